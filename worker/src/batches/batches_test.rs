@@ -14,12 +14,12 @@ use kafka::fake::Faults;
 use crate::clock::Now;
 use crate::world_test::*;
 
-/// A world whose records 0 to 49 are copied and stored.
+/// A world whose records 0 to 49 are copied and committed.
 fn copied_world() -> BatchWorld {
     copied_world_with("CreateTime")
 }
 
-/// The same with this timestamp type at the target.
+/// Like `copied_world`, with this timestamp type at the target.
 fn copied_world_with(timestamp_type: &str) -> BatchWorld {
     let mut world = BatchWorld::new(1);
     world.target.set_config("t", "message.timestamp.type", timestamp_type);
@@ -30,16 +30,16 @@ fn copied_world_with(timestamp_type: &str) -> BatchWorld {
     world
 }
 
-/// Writes ten records, and ends the process when they are at the target but not stored.
+/// Writes ten records, and ends the process when they are at the target but not committed.
 fn crash_before_commit(world: &mut BatchWorld) {
     fill(world, 0, 50..60);
     let end = world.target.end("t", 0).0;
     world.run_until("the records arrive", |world| world.target.end("t", 0).0 == end + 10);
-    assert!(!world.is_copied(0), "the offset is not stored yet");
+    assert!(!world.is_copied(0), "the offset is not committed yet");
     world.process = None;
 }
 
-/// Writes other records under the next numbers of the partition.
+/// Writes other records with the partition's producer id and next sequences.
 fn write_as_another_owner(world: &BatchWorld, records: usize) {
     let last = world.target.records("t", 0).pop().and_then(|record| record.number).expect("it was copied in a batch");
     let value = Some(&b"of another writer"[..]);
@@ -113,7 +113,7 @@ fn an_offset_that_is_committed_again_between_two_commits_keeps_its_offset_syncs(
 fn an_idle_partition_commits_its_offset_syncs_after_an_owner_without_any() {
     let mut world = copied_world();
     let committed = |world: &BatchWorld| {
-        let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+        let offset = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
         CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
     };
     world.source.set_group_offset(GROUP, "t", 0, CommittedOffset { offset_syncs: None, ..committed(&world) }.into());
@@ -328,7 +328,7 @@ fn an_owner_that_cannot_read_the_target_never_uses_the_sequences_of_the_previous
     fill(&world, 0, 50..51);
     world.start(1);
     world.run_until("the record arrives", |world| world.target.end("t", 0).0 == 51);
-    assert!(!world.is_copied(0), "the offset is not stored yet");
+    assert!(!world.is_copied(0), "the offset is not committed yet");
     fill(&world, 0, 51..52);
     world.source.compact_away("t", 0, 50);
     world.start(1);
@@ -381,7 +381,7 @@ fn two_first_owners_use_one_producer_id() {
     let mut world = BatchWorld::new(1);
     world.start(1);
     world.run_for(Duration::from_millis(100));
-    // The second one claims as if it had read the stored offset before the first one's claim.
+    // The second one claims as if it had read the committed offset before the first one's claim.
     let mut other = world.process.take();
     world.source.forget_group_offset(GROUP, "t", 0);
     world.start(1);
@@ -398,7 +398,7 @@ fn two_first_owners_use_one_producer_id() {
 #[test]
 fn an_old_committed_offset_that_returns_repeats_nothing() {
     let mut world = copied_world();
-    let old = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let old = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
     fill(&world, 0, 50..60);
     finish(&mut world);
     world.source.set_group_offset(GROUP, "t", 0, old);
@@ -410,11 +410,11 @@ fn a_batch_that_a_restarted_broker_has_but_calls_out_of_order_is_not_written_aga
     let mut world = copied_world();
     // This owner has searched the target before the batches of another one arrive.
     let waiting = world.process.take();
-    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
     world.start(1);
     crash_before_commit(&mut world);
     world.source.set_group_offset(GROUP, "t", 0, committed);
-    // The broker now knows only the last batch, and answers the first one with error 45.
+    // The broker now has only the last batch in its producer state, and rejects the first as out of order.
     world.target.truncate("t", 0, 60);
     world.process = waiting;
     finish(&mut world);
@@ -533,7 +533,7 @@ fn first_sequences(world: &BatchWorld) -> Vec<i32> {
 #[test]
 fn a_refused_producer_id_is_replaced_and_the_next_owner_finds_the_new_one() {
     let mut world = copied_world();
-    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
     for records in [50..55, 55..60] {
         world.target.refuse_known_producers("t", 0);
         fill(&world, 0, records);
@@ -548,7 +548,7 @@ fn a_refused_producer_id_is_replaced_and_the_next_owner_finds_the_new_one() {
 #[test]
 fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
     let mut world = copied_world();
-    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
     world.target.refuse_all_producers("t", 0, true);
     fill(&world, 0, 50..60);
     world.run_for(Duration::from_secs(20));
@@ -567,12 +567,12 @@ fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
 /// The last sequence number at which a batch starts.
 const LAST_BASE_SEQUENCE: i32 = i32::MAX - (1 << 26);
 
-/// A world whose first record gets this sequence number, and its stored offset.
+/// A world whose first record gets this sequence number, and its committed offset.
 fn world_at_sequence(sequence: i32) -> (BatchWorld, CommittedOffset) {
     let mut world = BatchWorld::new(1);
     world.start(1);
     world.run_until("it is claimed", |world| world.is_copied(0));
-    let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let offset = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
     let mut committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
     let mark = OffsetSync { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
     committed.offset_syncs = committed.offset_syncs.map(|offset_syncs| OffsetSyncs::at(offset_syncs.producer, mark));
@@ -616,7 +616,7 @@ fn two_routes_copy_the_same_partition_through_one_lane() {
     finish(&mut world);
     let committed =
         |world: &mut BatchWorld| world.source.group_offset("other", "t", 0).map(|offset| offset.next_offset.0);
-    world.run_until("the other route has stored its offset", |world| committed(world) == Some(60));
+    world.run_until("the other route has committed its offset", |world| committed(world) == Some(60));
     assert_eq!(["t", "u"].map(|topic| world.target.records(topic, 0).len()), [60, 60]);
 }
 

@@ -2,7 +2,8 @@
 
 use kafka::batch::Codec;
 
-/// In the order in which they are tried: those that need little CPU time first, and no compression last.
+/// The substitutes in the order in which they are tried: those that need little CPU time first, and no compression
+/// last.
 const SUBSTITUTES: [Codec; 5] = [Codec::Lz4, Codec::Zstd, Codec::Snappy, Codec::Gzip, Codec::None];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -13,7 +14,8 @@ impl RefusedCodecs {
         self.0[codec as usize]
     }
 
-    /// Returns the substitute. If none is left, the codec was not the cause, and all are forgotten.
+    /// Adds a rejected codec, and returns its substitute. If all are rejected, codecs are not the cause, and the set is
+    /// cleared.
     pub(super) fn insert(&mut self, codec: Codec) -> Option<Codec> {
         self.0[codec as usize] = true;
         let substitute = self.substitute();

@@ -1,7 +1,8 @@
 //! Compares records of the source with those that the target has. Pure.
 //!
-//! The number of records beyond a mark tells where to continue, if the source still has the same records there. It may have been
-//! compacted or truncated since, and two owners may have written different parts. So all of these records are compared.
+//! After a failure, the number of records that the target has after an offset sync shows how many to skip at the
+//! source. But the source may have been compacted or truncated since, and two workers may have written different parts.
+//! So the skipped records are also compared by a hash.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
@@ -9,7 +10,7 @@ use std::ops::Range;
 use common::bug::{self, Bug};
 use kafka::batch::{Batch, Damaged, HEADER_BYTES, RawRecord};
 
-/// Stands for any number of records in their order, without their offsets.
+/// A hash of a series of records. It depends on their order, but not on their offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Digest {
     /// A hash of their keys, values and headers.
@@ -32,7 +33,7 @@ impl Digest {
         })
     }
 
-    /// The same. A batch that cannot be decoded counts with its stored bytes, so it equals only a copy that was not encoded again.
+    /// Like `add_batch`, but hashes the raw bytes of a batch that cannot be decoded. Only an exact copy then matches.
     pub(super) fn add_any_batch(&mut self, batch: &Batch, offsets: Range<i64>) {
         if self.add_batch(batch, offsets).is_err() {
             self.bodies = hash((self.bodies, &batch.bytes()[HEADER_BYTES..]));
@@ -56,16 +57,16 @@ pub(super) fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// The records that the target already has, while the source passes them.
+/// The records that the target already has, which the reader skips at the source.
 #[derive(Clone, Debug)]
 pub(super) struct RecordsToSkip {
-    /// How many records are left to pass.
+    /// How many records are left to skip.
     remaining_records: u64,
     target_digest: Digest,
     source_digest: Digest,
 }
 
-/// The result after the last record.
+/// The result of the comparison, which is known after the last skipped record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Comparison {
     /// More records follow.
@@ -80,12 +81,12 @@ impl RecordsToSkip {
         Self { remaining_records: count, target_digest, source_digest: Digest::default() }
     }
 
-    /// Plants a bug.
+    /// Implements `Bug::CountsHidden`, a deliberate bug that the simulation must find.
     pub(super) fn miscount(&mut self, records: u64) {
         self.remaining_records = self.remaining_records.saturating_sub(records).max(1);
     }
 
-    /// Passes a record of the source.
+    /// Skips one record of the source.
     pub(super) fn skip_record(&mut self, record: &RawRecord<'_>) -> Comparison {
         self.source_digest.add(record);
         self.remaining_records -= 1;

@@ -1,10 +1,12 @@
-//! Which partition of a lane reads the source next, if its route has a rate limit.
+//! Decides which partition of a lane fetches from the source next, if its route has a rate limit.
 //!
-//! The limit applies before a read. So waiting partitions hold no memory, and the link to the source is limited too. They wait in
-//! two queues for each route: *live* partitions, which were at the end of the source a moment ago, and those with a backlog.
+//! The limit applies before a fetch, so waiting partitions use no memory, and traffic from the source is limited too.
+//! Each route has two queues: one for *live* partitions, which had no lag a moment ago, and one for those with a
+//! backlog.
 //!
-//! Nothing is reserved for a read at the end of the source, because it may never be answered. If many such reads get records at once,
-//! the rest is cancelled and waits again. An answer that was on its way then crosses the link to the source twice.
+//! A fetch reserves its expected size in the route's token bucket. A fetch at the end of the source reserves nothing,
+//! because records may never come. If many such fetches return at once and empty the bucket, the others are cancelled
+//! and queued again. Records that were already in transit are then fetched twice.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,21 +19,22 @@ use tokio::time::Instant;
 
 use crate::rates::Rates;
 
-/// How long a partition stays live. The leader needs some heartbeats to raise the share of a worker.
+/// How long a partition stays live after it had no lag. The leading controller needs several heartbeats to raise this
+/// worker's share of the rate limit.
 const LIVE_FOR: Duration = Duration::from_secs(5);
-/// How often waiting partitions ask again.
+/// How often the token buckets are checked while partitions are waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// What is expected of the first answer: the usual limit for a partition.
+/// The expected size of a partition's first response: Kafka's default for `max.partition.fetch.bytes`.
 const FIRST_RESPONSE_BYTES: usize = 1 << 20;
 
-/// Whether a partition may request batches of the source.
+/// Whether a partition may fetch from the source.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Permit {
-    /// Its route has no limit.
+    /// The route has no rate limit.
     Unlimited,
-    Limited {
-        bytes_per_second: u64,
-    },
+    /// The partition may send one fetch, with a size that suits this rate.
+    Limited { bytes_per_second: u64 },
+    /// The partition must wait in the scheduler's queue.
     Wait,
 }
 
@@ -41,7 +44,7 @@ pub(super) struct FetchScheduler {
     /// The live partitions of a route come first, by the key `false`.
     queues: BTreeMap<(bool, RouteName), VecDeque<PartitionIndex>>,
     states: BTreeMap<PartitionIndex, FetchState>,
-    /// The partitions whose open read has no reservation.
+    /// The partitions whose in-flight fetch has reserved no bytes.
     unreserved_fetches: BTreeMap<RouteName, BTreeSet<PartitionIndex>>,
 }
 
@@ -50,7 +53,7 @@ struct FetchState {
     is_waiting: bool,
     has_lag: bool,
     live_until: Option<Instant>,
-    /// The size of its last answer, and what is reserved for the next one.
+    /// The size of the last response in the current backlog. The next fetch reserves as much.
     last_response_bytes: Option<usize>,
     reserved_bytes: usize,
 }
@@ -66,12 +69,12 @@ impl FetchScheduler {
         Self { rates, queues: BTreeMap::new(), states: BTreeMap::new(), unreserved_fetches: BTreeMap::new() }
     }
 
-    /// The gate of a partition that does not have its turn.
+    /// The permit of a partition that `next_permit` has not selected.
     pub(super) fn permit(&self, route: &RouteName) -> Permit {
         self.rates.with(route, |_| Permit::Wait).unwrap_or(Permit::Unlimited)
     }
 
-    /// Forgets the previous partition of a slot.
+    /// Removes the state of the previous partition with this index.
     pub(super) fn forget(&mut self, index: PartitionIndex) {
         self.unreserved_fetches.values_mut().for_each(|indexes| _ = indexes.remove(&index));
         if self.states.remove(&index).is_some_and(|state| state.is_waiting) {
@@ -79,7 +82,7 @@ impl FetchScheduler {
         }
     }
 
-    /// Lets a partition wait for its turn, unless it does already.
+    /// Queues a partition for a permit, unless it is queued already.
     pub(super) fn enqueue(&mut self, route: &RouteName, index: PartitionIndex, has_lag: bool, now: Instant) {
         let state = self.states.entry(index).or_default();
         if !std::mem::replace(&mut state.is_waiting, true) {
@@ -89,7 +92,7 @@ impl FetchScheduler {
         }
     }
 
-    /// The next partition that may read.
+    /// Takes the next partition that may fetch from its queue.
     pub(super) fn next_permit(&mut self, now: Instant) -> Option<(PartitionIndex, Permit)> {
         self.queues.retain(|_, queue| !queue.is_empty());
         self.queues.iter_mut().find_map(|((has_backlog, route), queue)| {
@@ -116,8 +119,8 @@ impl FetchScheduler {
         })
     }
 
-    /// The partitions that must cancel their read, because their route has used up its share. A delayed read stays open, so that an
-    /// outage of the source is reported.
+    /// Returns the partitions that must cancel their fetch, because their route has used up its share of the rate
+    /// limit. A fetch that the source delays is kept, so that an outage of the source is still reported.
     pub(super) fn take_fetches_to_cancel(
         &mut self,
         is_delayed: impl Fn(PartitionIndex) -> bool,
@@ -132,7 +135,7 @@ impl FetchScheduler {
         to_cancel
     }
 
-    /// Counts an answer of the source.
+    /// Charges a Fetch response from the source to the route's token bucket.
     pub(super) fn on_fetched(&mut self, route: &RouteName, index: PartitionIndex, bytes: usize, now: Instant) {
         self.unreserved_fetches.get_mut(route).map(|indexes| indexes.remove(&index));
         let state = self.states.entry(index).or_default();

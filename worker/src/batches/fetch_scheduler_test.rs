@@ -1,4 +1,4 @@
-//! Tests a lane whose route has a rate limit, and what its turns reserve.
+//! Tests a lane whose route has a rate limit, and what its fetches reserve.
 
 use std::sync::Arc;
 
@@ -41,8 +41,9 @@ fn a_backlog_keeps_to_the_share_and_a_live_partition_does_not_wait_for_it() {
     assert!(world.is_copied(0), "the limit is removed");
 }
 
-/// Gives a partition one turn for each entry: whether it has lag, and the size of its answer, if one comes. Then it gets a turn with lag.
-/// Tells whether another backlog may read meanwhile, which it may unless a whole answer is reserved.
+/// Lets a partition fetch once for each entry, which has its demand and the size of the response, if one comes. Then
+/// the partition fetches with lag. Returns whether another backlog may fetch meanwhile, which it may unless a full
+/// response is reserved.
 fn admits_other_backlog_after(earlier: &[(bool, Option<usize>)]) -> bool {
     let (rates, mut route, start) = (Arc::new(Rates::default()), route(), Instant::now());
     route.options.rate_limit = Rate::new(SHARE);
@@ -60,7 +61,7 @@ fn admits_other_backlog_after(earlier: &[(bool, Option<usize>)]) -> bool {
 
 #[test]
 fn a_backlog_reserves_the_size_of_its_last_response() {
-    assert!(!admits_other_backlog_after(&[]), "the first answer is expected to be whole");
+    assert!(!admits_other_backlog_after(&[]), "the first response is expected to be whole");
     assert!(admits_other_backlog_after(&[(true, Some(100))]));
 }
 

@@ -1,6 +1,7 @@
-//! Counts the transaction markers among target offsets that others have taken. Pure.
+//! Counts the transaction markers among the target offsets that this route has not written. Pure.
 //!
-//! A marker is no record. For example, after a switch the old source aborts a transaction that was left open.
+//! Records of other producers are reported, but their markers must not be. For example, after a failover the old source
+//! aborts a transaction that was left open.
 
 use common::offset_syncs::is_computed;
 use kafka::batch::Batch;
@@ -8,12 +9,12 @@ use kafka::client::batches::{Fetched, RequestId};
 
 use crate::lane::foreign_writes::UnexplainedRange;
 
-/// Offsets that are not read with so many responses count as records.
+/// Offsets that are still unread after this many fetches count as records.
 const FETCHES_MAX: u32 = 64;
 
 #[derive(Debug)]
 pub(super) struct ForeignMarkers {
-    /// What is still to be read and to be found.
+    /// The offsets that are still to be fetched, and how many of them other producers have written.
     remaining: UnexplainedRange,
     markers: u64,
     fetches: u32,
@@ -25,7 +26,7 @@ impl ForeignMarkers {
         Self { remaining, markers: 0, fetches: 0, request: None }
     }
 
-    /// The offset to fetch with this id, unless a request is open.
+    /// The offset to fetch with this id, unless a fetch is in flight.
     pub(super) fn next_fetch(&mut self, id: RequestId) -> Option<i64> {
         if self.request.is_some() {
             return None;
@@ -34,7 +35,8 @@ impl ForeignMarkers {
         Some(self.remaining.offsets.start)
     }
 
-    /// Returns the number of markers when nothing more is read. `None` stands for an error. `producer` is our own.
+    /// Handles a Fetch response, or an error if `fetched` is `None`. Returns the number of markers once the count is
+    /// finished. `producer` is our own producer id.
     pub(super) fn on_fetched(&mut self, fetched: Option<Fetched>, producer: i64) -> Option<u64> {
         self.request = None;
         self.fetches += 1;

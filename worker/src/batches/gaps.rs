@@ -1,13 +1,16 @@
-//! Keeps the offsets of a partition identical: decides how the target passes the offsets that have no record at the source. Pure.
+//! Keeps the offsets of a partition identical, by filling the target offsets that have no record at the source. Pure.
+//!
+//! Offsets below the source's log start offset get *fillers*: placeholder records that DeleteRecords then removes. All
+//! other gaps get transaction abort *markers*, which take an offset each and are invisible to consumers.
 //!
 //! ```text
 //!   source                    start            [records] commit [aborted] abort [records]
 //!   target   [fillers, deleted when complete]  [records] marker [markers .....] [records]
 //! ```
 //!
-//! An offset that was passed cannot be taken back. So one step is open at a time, and only while no batch is in flight. After each
-//! failure or surprise, a search finds out where the target ends. Offsets that differ nevertheless are noted, and copying goes on.
-//! `docs/design/offsets.md` has the reasons.
+//! A filled offset cannot be taken back. So only one request is in flight at a time, and only while no batch is. After
+//! an error or an unexpected offset, a search fetches the target to find its end. If offsets diverge nevertheless,
+//! their range is recorded and copying continues. `docs/design/offsets.md` has the reasons.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -27,52 +30,56 @@ use super::search::SearchResult;
 use super::writer::AckedBatch;
 use crate::clock::Now;
 
-/// An earlier owner writes for at most this long after a claim, because it reads the stored offset once a second.
+/// The previous owner writes for at most this long after a takeover. It checks the committed offset once a second.
 const PREVIOUS_OWNER_WRITES_FOR: Duration = Duration::from_millis(2_500);
-/// How long a partition waits for the permission to write markers. Then its records matter more than their offsets.
+/// How long a partition waits for the ACL to write markers. After that, it copies records with diverged offsets.
 const PERMISSION_TIMEOUT: Duration = Duration::from_secs(30);
-/// Fillers are deleted after so many, because a new owner must read them all: about 50 MB.
+/// Fillers are deleted whenever there are this many (about 50 MB), because a new owner must fetch them all.
 const UNDELETED_FILLERS_MAX: i64 = 1 << 26;
 const MARKER_ACL_HINT: &str = "grant Alter on the target cluster (ClusterAction on older brokers)";
 
 #[derive(Debug)]
 pub(super) struct Gaps {
     pub diverged: DivergedRange,
-    /// The first offset that it speaks for. That stays when the producer id changes.
+    /// Offsets are identical from here on, except for `diverged`. A change of the producer id does not reset this.
     identical_from: i64,
     pub returned_fillers: ReturnedFillers,
-    /// Where the target ends when all that was sent is written, and where it should end before the next record.
+    /// The end offset that the target has once all in-flight batches are written.
     target_end: i64,
+    /// The end offset that the target must have before the next record is written.
     fill_until: i64,
     /// The source offset of the first record, if none was copied before this owner. Otherwise 0.
     first_record_offset: i64,
-    /// Whether gaps are filled. If that is denied, it is tried again after the next search.
+    /// Cleared when the target does not allow filling. The next search sets it again.
     is_filling_enabled: bool,
+    /// When the target first denied markers for lack of an ACL.
     denied_since: Option<Instant>,
     log_start_move: Option<LogStartMove>,
     in_flight: Option<(RequestId, Step)>,
-    /// Set while other markers may be on their way: when to search again before the next ones.
+    /// Set while markers of another owner may still arrive. No marker is sent before a search at this time.
     search_at: Option<Instant>,
     marker_producer: MarkerProducer,
     /// Whether a request with markers has succeeded since the last search.
     has_fenced: bool,
-    /// Whether the target topic refuses to delete records, and how many fillers it accepts in a batch.
+    /// Whether the target topic rejects DeleteRecords, as a compacted topic does.
     refuses_deletion: bool,
+    /// The most fillers in one batch. It is halved when the target rejects a batch as too large.
     fillers_max: u32,
     refused_codecs: RefusedCodecs,
     /// Whether this owner has moved the start of the target, and has not read the source since.
     pub has_moved_log_start: bool,
 }
 
-/// A target without records, which must start at `Gaps::fill_until`.
+/// The progress of moving the log start offset of a target without records to `Gaps::fill_until`.
 #[derive(Debug)]
 struct LogStartMove {
-    /// The target has only fillers from its start up to their end.
+    /// The fillers that are not deleted yet. They begin at the log start offset.
     fillers: Range<i64>,
-    /// Whether the target has shown that it deletes records. No filler is written before.
+    /// Whether a DeleteRecords request has succeeded. No filler is written until then.
     is_deletion_allowed: bool,
 }
 
+/// A request that fills offsets or deletes fillers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Step {
     Fillers(Range<i64>),
@@ -87,27 +94,27 @@ pub(super) enum Action {
     LogOperation(LogOperation),
     /// Search again, at this time.
     Search(Instant),
-    /// Change to the successor of the producer id, and ask again.
+    /// Switch to the successor of the producer id, and call `before_write` again.
     ChangeProducer,
 }
 
-/// What follows from the answer to a step.
+/// The result of a request that `before_write` has returned.
 #[derive(Debug)]
 pub(super) enum Outcome {
     /// A search can begin at this target offset from now on, if there is one.
     Done(Option<i64>),
-    /// The target would delete fillers. That is no progress.
+    /// The trial DeleteRecords request has succeeded. No offset was filled.
     DeletionAllowed,
-    /// Search again.
+    /// The partition must search the target again.
     Failed(String),
-    /// Wait for a permission.
+    /// The partition must wait for an operator, who usually has to grant an ACL.
     Denied(String),
-    /// Go on without filling gaps.
+    /// Copying continues without filling gaps.
     GivenUp(String),
 }
 
 impl Gaps {
-    /// `None` if the trail does not keep offsets identical.
+    /// Returns `None` if the route does not keep offsets identical.
     pub(super) fn new(offset_syncs: &OffsetSyncs, now: Now) -> Option<Self> {
         let OffsetSync { source, sequence, target } = offset_syncs.newest();
         Some(Self {
@@ -147,7 +154,8 @@ impl Gaps {
         }
     }
 
-    /// Takes in the result of a search. Without `earlier_records_diverge`, records from before the route do not differ.
+    /// Continues at the end offset that a search has found. `earlier_records_diverge` is true if records that the
+    /// target had before this route began count as diverged.
     pub(super) fn after_search(&mut self, result: &SearchResult, earlier_records_diverge: bool, now: Now) {
         let SearchResult { sync, end, .. } = *result;
         let PlacementResult { fillers, diverged_offsets, gap_after_earlier_records, last_own_header, .. } =
@@ -167,7 +175,8 @@ impl Gaps {
         self.log_start_move = fillers.map(|fillers| LogStartMove { fillers, is_deletion_allowed: false });
     }
 
-    /// Called instead if the target denies reading. Returns whether copying may go on: not while only its start is missing.
+    /// Called instead if the target denies reading. Returns whether copying may go on: not while only its start is
+    /// missing.
     pub(super) fn after_denied_search(&mut self, sync: OffsetSync) -> bool {
         (self.target_end, self.fill_until, self.is_filling_enabled, self.log_start_move) =
             (sync.target, sync.source, false, None);
@@ -183,7 +192,7 @@ impl Gaps {
         self.target_end += records.cast_signed();
     }
 
-    /// Called when the target has acknowledged a batch. `in_flight` more records were sent.
+    /// Checks the offset of an acknowledged batch. `in_flight` is the number of records that were sent after it.
     pub(super) fn on_batch_acked(&mut self, batch: &AckedBatch, in_flight: u64, now: Now) {
         let OffsetSync { source, target, .. } = batch.offset_sync;
         self.marker_producer.on_written(batch.timestamp_ms, now);
@@ -193,7 +202,8 @@ impl Gaps {
         }
     }
 
-    /// The next step towards the record at this source offset, to be sent with this id. No batch may be in flight.
+    /// Returns what must happen before a record can be written at the offset `fill_until`. A returned request must be
+    /// sent with `id`. No batch may be in flight.
     pub(super) fn before_write(
         &mut self,
         fill_until: i64,
@@ -212,7 +222,8 @@ impl Gaps {
                 self.in_flight = Some((id, Step::Fillers(offsets.clone())));
                 return Some(Action::Write(fillers(start, offsets, self.refused_codecs.choose(Codec::Zstd))));
             }
-            // The first deletion removes nothing. The start stays, so an earlier owner's fillers have the same numbers as ours.
+            // The first DeleteRecords request only tests the permission, and removes nothing. The log start offset
+            // stays, so fillers of a previous owner have the same sequences as ours, and the broker deduplicates them.
             let before = if is_deletion_allowed { end } else { start };
             self.in_flight = Some((id, Step::Delete { before }));
             return Some(Action::LogOperation(LogOperation::Delete { before }));
@@ -224,13 +235,16 @@ impl Gaps {
             self.mark_diverged(self.target_end..fill_until + 1);
             return None;
         }
-        // Markers have no numbers that would show a rival. So only a search after its end counts.
+        // Markers have no sequences, so the broker cannot deduplicate those of two owners. The end offset is reliable
+        // only if the search ran after the previous owner had stopped.
         if let Some(at) = self.search_at.take() {
             return Some(Action::Search(at));
         }
-        // A slow broker can still work on an earlier request. One marker ends that, and its answer shows where.
+        // A slow broker may still be writing the markers of an earlier request. A single marker fences that request,
+        // and its response shows the end offset.
         let count = if self.has_fenced { MARKERS_MAX } else { 1 };
-        // All markers of a request share the producer id, which changes where their epoch wraps.
+        // The coordinator epoch of a marker is the low 31 bits of its offset. The producer id changes where that wraps,
+        // so a request must end there.
         let offsets =
             self.target_end..fill_until.min(self.target_end + count).min((self.target_end | i64::from(i32::MAX)) + 1);
         let Some(markers) = self.marker_producer.request(offsets.clone(), owner, now) else {
@@ -240,7 +254,7 @@ impl Gaps {
         Some(Action::LogOperation(markers))
     }
 
-    /// Takes in the answer to a request. `None` if that is not the open step.
+    /// Handles the response to a request from `before_write`. Returns `None` for any other request.
     pub(super) fn after_response(
         &mut self,
         id: RequestId,
@@ -347,7 +361,7 @@ impl Gaps {
         Outcome::GivenUp(text)
     }
 
-    /// Called when the source has shown that the records up to its offset `source` end at `target`.
+    /// Checks the offsets of skipped records. They begin at `from`, and end at the offsets `source` and `target`.
     pub(super) fn on_skipped(&mut self, from: OffsetSync, source: i64, target: i64) {
         if source != target && self.diverged.until <= from.source {
             self.mark_diverged(from.source.min(from.target)..target);
@@ -379,7 +393,7 @@ impl Gaps {
         self.has_request_in_flight() || self.is_moving_log_start()
     }
 
-    /// How many offsets are missing before the next record, if that is the first one or takes more than one step.
+    /// The number of unfilled offsets to report. A gap between records that one request can fill counts as 0.
     pub(super) fn offsets_to_fill(&self) -> u64 {
         let missing = u64::try_from(self.fill_until - self.target_end).unwrap_or(0);
         match self.is_moving_log_start() || self.target_end < self.first_record_offset && self.diverged.is_empty() {

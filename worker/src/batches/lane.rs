@@ -1,4 +1,4 @@
-//! The loop between the client and the partitions of one thread.
+//! The event loop of a *lane*: a thread that copies several partitions through one Kafka client.
 //!
 //! ```text
 //!   client.poll ──> Event ──> Partition::handle ──> Request ──> client.fetch, client.write
@@ -27,7 +27,7 @@ use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::Assignment;
 use crate::rates::Rates;
 
-/// The wait for the client after a turn with answers. Further ones follow soon.
+/// The poll timeout after an iteration that has received responses, because more are likely to follow.
 const WAIT_BUSY: Duration = Duration::from_millis(5);
 
 pub struct BatchLane<C> {
@@ -36,9 +36,10 @@ pub struct BatchLane<C> {
     memory: Memory,
     scheduler: FetchScheduler,
     requests: Requests,
-    /// See `Context`. It is emptied at each start, so it never outlives a topic.
+    /// See `Context::topics_with_sequences`. It is cleared whenever a partition starts, as its topic may be a new one.
     topics_with_sequences: BTreeSet<TopicName>,
-    /// What the last poll has returned. It is handled in the next turn, because the process may have been suspended in the poll.
+    /// The responses from the last poll. They are handled in the next iteration, after the lane has checked whether the
+    /// process was suspended during the poll.
     responses: Vec<Response>,
     timers: BTreeSet<(Instant, PartitionIndex)>,
 }
@@ -68,7 +69,8 @@ impl<C: BatchClient> BatchLane<C> {
         self.apply_with_permit(index, event, None, now);
     }
 
-    /// Gives an event to a partition, and sends its requests. `granted_permit` is set if it has waited for its turn.
+    /// Passes an event to a partition, and sends its requests. `granted_permit` is set if the scheduler has just
+    /// allowed the partition to fetch.
     fn apply_with_permit(&mut self, index: PartitionIndex, event: Event, granted_permit: Option<Permit>, now: Now) {
         // The partition may have been released since.
         let Some(partition) = self.partitions.get_mut(index) else { return };
@@ -113,7 +115,7 @@ impl<C: BatchClient> BatchLane<C> {
         self.partitions.review(index);
     }
 
-    /// Takes memory from stalled partitions, so that the others can be read.
+    /// Takes memory from stalled partitions, so that the others can fetch.
     fn reclaim_memory(&mut self, now: Now) {
         let stalled = self.partitions.iter().filter(|(_, partition)| self.memory.is_stalled(partition.usage(now)));
         let stalled: Vec<PartitionIndex> = stalled.map(|(index, _)| index).collect();

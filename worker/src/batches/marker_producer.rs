@@ -1,4 +1,4 @@
-//! Chooses the producer id and epoch of markers. Pure.
+//! Chooses the producer id and epoch of the transaction markers that fill offset gaps at the target. Pure.
 //!
 //! The log cleaner empties the markers of an active producer without records, and keeps them (`Cleaner.cleanInto`).
 //! Several clients fail on such a batch. So in a compacted topic, markers have the producer id of the records.
@@ -16,13 +16,15 @@ use tokio::time::Instant;
 use crate::clock::Now;
 use crate::offsets::request::Assignment;
 
-/// A producer of old records expires with the broker's next check, which is every ten minutes by default. For this long
-/// after a write, it is assumed to exist. Otherwise each gap of a backlog would take a new producer id.
+/// The state of a producer with old timestamps expires at the broker's next check, which is every ten minutes by
+/// default. It is assumed to exist for this long after a write. Otherwise each gap of a backlog would take a new
+/// producer id.
 const RECENT_WRITE: Duration = Duration::from_secs(2);
-/// One refusal can be caused by the markers of another owner. The search after it would show them.
+/// The producer id is replaced after this many fencing errors at one offset. A single error can be caused by the
+/// markers of another owner, which the next search finds.
 const FENCED_ERRORS_MAX: u32 = 2;
 
-/// The owner of a partition, and what it knows of the target.
+/// The assignment of the worker that copies the partition, and its view of the target.
 #[derive(Clone, Copy)]
 pub(super) struct Owner<'a> {
     pub assignment: &'a Assignment,
@@ -40,7 +42,7 @@ pub(super) struct MarkerProducer {
     /// The last offset whose marker was refused for its coordinator epoch, and how often.
     fenced_offset: i64,
     fenced_count: u32,
-    /// The offset at which an id of their own was last replaced.
+    /// The offset at which the markers' separate producer id was last replaced.
     replaced_at: Option<i64>,
     /// The timestamp of the last batch or marker, and when this owner has written it.
     last_timestamp_ms: Option<i64>,
@@ -85,14 +87,15 @@ impl MarkerProducer {
         }
     }
 
-    /// Half of the time is a margin for different clocks.
+    /// Whether the broker may have expired the producer state. Half of `expiry` is a margin for clock skew.
     fn may_have_expired(&self, expiry: Duration, now: Now) -> bool {
         let has_recent_write = self.written_at.is_some_and(|at| now.instant - at < RECENT_WRITE);
         let age = |timestamp_ms| Duration::from_millis(now.wall_ms.saturating_sub(timestamp_ms).max(0).unsigned_abs());
         !has_recent_write && self.last_timestamp_ms.is_none_or(|time| time < 0 || age(time) >= expiry / 2)
     }
 
-    /// The producer epoch grows with each grant and each failure, so the broker refuses the rest of an earlier request.
+    /// Builds markers with a separate producer id. The producer epoch grows with each assignment of the partition and
+    /// with each failure, so the broker rejects the remaining markers of an earlier request.
     fn with_own_id(&self, offsets: Range<i64>, owner: Owner<'_>) -> LogOperation {
         const GRANT_BITS: u32 = 9;
         const FAILURE_BITS: u32 = i16::BITS - 1 - GRANT_BITS;

@@ -1,12 +1,13 @@
-//! Shares the memory of a lane between its partitions. Pure.
+//! Shares the memory of a lane (a copy thread) between its partitions. Pure.
 //!
-//! Half of it is for batches, from the answer of the source until the target's acknowledgement. The rest is for answers on their way.
+//! One half is for batches, from the Fetch response until the target's acknowledgement. The other half is for Fetch
+//! responses that are being received.
 //!
-//! - The source is asked while batches fill less than three quarters of their half.
-//! - A partition reads ahead no more than is still free. So a slow one leaves room for the others.
-//! - While the memory is full, *stalled* partitions are paused. The others share three quarters of what those leave, and at least
-//!   one answer.
-//! - If paused partitions exceed the limit by a quarter, they give up their unsent batches.
+//! - The lane fetches while batches fill less than three quarters of their half.
+//! - A partition fetches only while its unsent batches are no larger than the free memory, so it cannot take it all.
+//! - While the memory is full, *stalled* partitions are paused. The others share three quarters of the remaining
+//!   memory, and can always fetch one response.
+//! - If paused partitions exceed the limit by a quarter, they drop their unsent batches.
 
 use std::time::Duration;
 
@@ -16,19 +17,20 @@ use crate::clock::Now;
 
 /// A partition is stalled if the target has acknowledged none of its batches for this long.
 const STALLED_AFTER: Duration = Duration::from_millis(400);
-/// The same while paused partitions leave nothing. The target may be slow for all, and each pause admits another answer.
+/// Replaces `STALLED_AFTER` while paused partitions use all memory. It is longer because the target may be slow for all
+/// partitions, and each pause lets another response in.
 const STALLED_WITHOUT_MEMORY_AFTER: Duration = Duration::from_secs(2);
-/// How often a lane with full memory looks for such partitions.
+/// How often a lane with full memory looks for stalled partitions.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// A batch keeps the whole answer in memory that it came in. So if one waits this long, all are copied out of their answers for
-/// `DETACH_FOR`.
+/// A batch keeps the buffer of its whole Fetch response alive. So if one waits this long, new batches are *detached*
+/// (copied out of that buffer) for `DETACH_FOR`.
 const DETACH_AFTER: Duration = Duration::from_millis(200);
 const DETACH_FOR: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Memory {
     batch_bytes_max: usize,
-    /// The size of the batches of partitions that are read, and of paused ones.
+    /// The size of the batches of partitions that are not paused.
     active_bytes: usize,
     paused_bytes: usize,
     detach_until: Instant,
@@ -40,16 +42,16 @@ pub(super) struct Memory {
 pub(super) struct Usage {
     pub bytes: usize,
     pub is_paused: bool,
-    /// The time since its last acknowledgement, and since its last answer of the source.
+    /// The time since the target last acknowledged a batch.
     pub since_last_ack: Duration,
     pub since_last_fetch: Duration,
 }
 
-/// What a partition must know before it reads.
+/// The memory limits for a partition's next fetch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MemoryBudget {
     pub free_bytes: usize,
-    /// Whether batches must be copied out of their answer.
+    /// Whether batches must be copied out of the response buffer.
     pub detaches_batches: bool,
 }
 
@@ -68,7 +70,7 @@ impl Memory {
         MemoryBudget { free_bytes: self.free_bytes(), detaches_batches: now.instant < self.detach_until }
     }
 
-    /// Notices a slow target.
+    /// Starts to detach batches if those of this partition have waited too long.
     pub(super) fn observe(&mut self, usage: Usage, now: Now) {
         if usage.bytes > 0 && usage.since_last_ack.max(usage.since_last_fetch) >= DETACH_AFTER {
             self.detach_until = now.instant + DETACH_FOR;
@@ -80,7 +82,7 @@ impl Memory {
         *self.counter_for(after) += after.bytes;
     }
 
-    /// The memory for responses of the source, if it is less than usual.
+    /// The free memory for Fetch responses, if the memory is full or partitions are paused.
     pub(super) fn free_if_short(&self) -> Option<usize> {
         let free_bytes = self.free_bytes();
         (free_bytes == 0 || self.paused_bytes > 0).then_some(free_bytes)
@@ -100,7 +102,7 @@ impl Memory {
         usage.bytes > 0 && (usage.is_paused || usage.since_last_ack > limit)
     }
 
-    /// Whether paused partitions must give up their unsent batches.
+    /// Whether paused partitions must drop their unsent batches.
     pub(super) fn is_exceeded(&self) -> bool {
         self.paused_bytes > self.batch_bytes_max / 4 * 5
     }

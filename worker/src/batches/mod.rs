@@ -7,8 +7,18 @@
 //!                    target have?
 //! ```
 //!
-//! `lane` is the loop between the client and the partitions, and `fetch_scheduler` keeps it to rate limits. All other modules are pure. `gaps` and
-//! `placement` serve identical offsets. `docs/design/batches.md` explains why each record arrives once.
+//! A *lane* is a thread that copies several partitions; `lane` is its event loop, and `fetch_scheduler` applies rate
+//! limits. All other modules are *pure*: they read no clock and do no I/O. `gaps` and `placement` serve routes with
+//! identical offsets. `docs/design/batches.md` explains why each record arrives once.
+//!
+//! Terms in this folder:
+//!
+//! - The *owner* of a partition is the worker that currently copies it.
+//! - The *acked offset* is the source offset below which the target has acknowledged every record.
+//! - An *offset sync* is a source offset with the matching target offset and producer sequence.
+//! - A *search* fetches the target from an offset sync on, to find out which records have arrived.
+//! - The *successor* of a producer id replaces it. Each owner can compute it from the id and its last sequence.
+//! - A *marker* is a transaction marker. A *filler* is a placeholder record that is written and then deleted.
 
 mod codecs;
 mod digest;

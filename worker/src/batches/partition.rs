@@ -1,19 +1,31 @@
 //! The state machine of one partition. Pure: it takes an event and the time, and returns requests.
 //!
 //! ```text
-//!             may copy, and                  the target's
-//!             nothing in flight              records are known
-//!   Stopped ───────────────────> Searching ───────────────────> Copying ── the source fails, or ──> Finishing
-//!      ^                             │                             │       a record cannot be          │
-//!      │                             │                             │       written                     │ all before it is
-//!      └─────────────────────────────┴─────────────────────────────┴───────────────────────────────────┘ written
+//!            may copy, and             the target's              the source fails, or a
+//!            nothing in flight         records are known         record cannot be written
+//!   Stopped ──────────────> Searching ──────────────> Copying ──────────────────────────> Draining
+//!      ^                        │                        │                                   │ all earlier
+//!      └────────────────────────┴────────────────────────┴───────────────────────────────────┘ batches are written
 //!         a write has failed, or the claim allows no copying
 //! ```
 //!
-//! A batch is never sent twice blindly: after each stop, a search finds out what the target has. With identical
-//! offsets, `Comparing` comes before it if the target has records that no trail accounts for.
+//! Identical offsets add the stage `Comparing`. They also add *filling* within `Copying` and `Draining`: batches wait
+//! while `Gaps` brings the target to the source offset of the next record.
 //!
-//! Invariant: the floor passes a batch only when the target has acknowledged it and all before it.
+//! ```text
+//!   Stopped or Searching ── the target has records of unknown origin or position ──> Comparing ──> Stopped
+//!
+//!                    the next record is past the target's
+//!                    end offset, and no batch is in flight
+//!   sending batches ───────────────────────────────────────> filling ── an error, an unexpected offset, ──> Stopped
+//!          ^                                                    │       or another owner may still write
+//!          └──────── the gap is filled, or is given up ─────────┘
+//! ```
+//!
+//! A failed batch is never simply retried: after each stop, a *search* fetches the target to find out which records
+//! have arrived. It starts at an *offset sync*, which is a source offset with its target offset and sequence.
+//!
+//! Invariant: the acked offset moves past a batch only when the target has acknowledged it and all earlier ones.
 
 mod start;
 mod target_checks;
@@ -57,9 +69,9 @@ use crate::lane::claim::{Claim, ClaimEvent, refusal};
 use crate::lane::report::CopyState;
 use crate::offsets::limits::RecordShape;
 
-/// The pause before a search after repeated failures, and before a read is repeated.
+/// The backoff before a search after repeated failures, and before a fetch is retried.
 const BACKOFF: Backoff = Backoff::from_millis(20, 2_000);
-/// Of `producer.id.expiration.ms`.
+/// Kafka's default for `producer.id.expiration.ms`.
 const DEFAULT_PRODUCER_EXPIRY: Duration = Duration::from_secs(86_400);
 
 #[derive(Debug)]
@@ -70,7 +82,7 @@ pub struct Partition {
     /// Set if records get a provenance header.
     provenance: Option<ProvenanceHeader>,
     stage: Stage,
-    /// The target has acknowledged all records below it.
+    /// The target has acknowledged all records below this source offset. This is the offset to commit.
     acked_offset: Position,
     writer: Writer,
     recovery: Recovery,
@@ -80,32 +92,35 @@ pub struct Partition {
     /// Set until the records that the target already has are compared.
     prefix: Option<Box<PrefixComparison>>,
     source_start: SourceStart,
-    /// Whether it stays stopped until the floor is committed.
+    /// Whether the partition stays stopped until the acked offset is committed.
     awaits_commit: bool,
     foreign_markers: Option<ForeignMarkers>,
     retention: RetentionGuard,
     outage: Outage,
-    /// The open request of the stage, and when the last one was answered.
+    /// The in-flight fetch of the current stage.
     fetch: Option<RequestId>,
+    /// When the last such fetch returned.
     fetched_at: Instant,
-    /// Where the source ended in its last answer.
+    /// The last stable offset in the latest Fetch response from the source.
     source_end: Option<i64>,
-    /// Nothing is read before this time.
+    /// No fetch is sent before this time.
     retry_at: Option<Instant>,
-    /// Nothing is read until the next acknowledgement.
+    /// Whether fetching is paused until the next acknowledgement, to save memory.
     is_paused: bool,
 }
 
 #[derive(Debug)]
 enum Stage {
     Stopped,
+    /// Records that the target already has are compared with the source; see `Partition::prefix`.
     Comparing,
-    /// Reads the target from `next_offset` on.
+    /// The search fetches the target from `next_offset` on.
     Searching {
         search: Box<Search>,
         next_offset: i64,
     },
     Copying(Reader),
+    /// The batches before the error are still written. The error is reported afterwards.
     Draining(CopyError),
 }
 
@@ -113,7 +128,7 @@ enum Stage {
 #[derive(Debug)]
 enum CopyError {
     Source(Error),
-    /// The target topic would refuse it.
+    /// The target topic would reject the record.
     Record(Reason, RecordShape),
 }
 
@@ -123,38 +138,40 @@ pub(super) enum Event {
     Client(Response),
     /// The time of `Partition::timer` has come.
     Timer,
-    /// The lane needs memory: read nothing more for now.
+    /// The lane is short of memory, so the partition must stop fetching.
     Pause,
-    /// That was not enough: give up the batches that were not sent.
+    /// Pausing has not freed enough memory, so the partition must drop its unsent batches.
     Evict,
-    /// The rate limit is used up: cancel the open read of the source.
+    /// The route has reached its rate limit, so the partition must cancel its fetch from the source.
     CancelFetch,
 }
 
 #[derive(Debug)]
 pub(super) enum Request {
     Fetch(RequestId, Side, FetchPosition),
+    /// A fetch from the source under a rate limit, in bytes per second.
     FetchAtRate(RequestId, FetchPosition, u64),
     Write(RequestId, SequencedBatch),
     LogOperation(RequestId, LogOperation),
     Cancel(RequestId),
 }
 
-/// The circumstances of an event, and where its requests go.
+/// The state of the lane that a partition needs to handle an event, and the queue for its requests.
 pub(super) struct Context<'a> {
     pub index: PartitionIndex,
     pub now: Now,
     pub budget: MemoryBudget,
+    /// Whether the round-trip time to the target is high.
     pub is_target_far: bool,
     pub permit: Permit,
     pub requests: &'a mut Requests,
-    /// The target topics of which a partition has passed its `SequenceCheck`. The others need none.
+    /// The target topics that are known to return sequences. Their other partitions skip the `SequenceCheck`.
     pub topics_with_sequences: &'a mut BTreeSet<TopicName>,
-    /// Set to the size of the batches in an answer of the source.
+    /// An output for the rate limit: the partition sets it to the size of the batches fetched from the source.
     pub fetched_bytes: Option<usize>,
 }
 
-/// The requests that a lane has not sent yet. Their ids grow, and end with the slot of their partition.
+/// The requests that a lane has not sent yet. A request id is a counter, with the partition index in its low 16 bits.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     unsent: Vec<Request>,
@@ -267,13 +284,13 @@ impl Partition {
         }
     }
 
-    /// Does everything that is possible now.
+    /// Makes the state transitions and sends the requests that are possible after an event.
     fn advance(&mut self, cx: &mut Context<'_>) {
         if !self.claim.may_copy() {
             self.stop(cx);
         }
         if self.claim.is_overdue(cx.now) {
-            // The next owner finds out what has arrived.
+            // The deadline for releasing the partition has passed. The next owner finds out what has arrived.
             self.writer.clear();
             self.gaps.iter_mut().for_each(Gaps::abandon_request);
         }
@@ -291,7 +308,7 @@ impl Partition {
         self.send_target_checks(cx);
     }
 
-    /// Reads nothing more, and sends no further batch. Those in flight are still answered.
+    /// Stops fetching and drops the unsent batches. The responses to in-flight batches are still handled.
     fn stop(&mut self, cx: &mut Context<'_>) {
         self.stage = Stage::Stopped;
         self.writer.drop_unsent();
@@ -300,6 +317,7 @@ impl Partition {
         cx.cancel(self.fetch.take());
     }
 
+    /// Makes the state transitions that must wait until no batch is unsent or in flight.
     fn on_drained(&mut self, cx: &mut Context<'_>) {
         self.is_paused = false;
         cx.cancel(self.writer.read_back.clear());
@@ -339,7 +357,7 @@ impl Partition {
         }
     }
 
-    /// Requests the next batches of the stage, and those that must be read back.
+    /// Sends the next fetch of the current stage, and the fetch for batches that must be read back.
     fn send_fetches(&mut self, cx: &mut Context<'_>) {
         if let Some(offset) = self.writer.read_back.next_fetch(cx.next_id()) {
             self.outage.record_wait(None, cx.now);
@@ -440,7 +458,7 @@ impl Partition {
         self.resume(resume, now);
     }
 
-    /// Handles an answer of the target that has no batch, although the partition goes on.
+    /// Handles a Fetch response from the target that has no batch, although the fetch offset is below the end offset.
     fn on_empty_target_response(&mut self, now: Now) {
         self.outage.record_wait(Some(format!("{} returns no records below its end", self.target)), now);
         self.retry_at = Some(now.instant + BACKOFF.first);
@@ -542,7 +560,7 @@ impl Partition {
         }
     }
 
-    /// Gives the writer what was read from the offset `from` on.
+    /// Passes the batches that were read from the source offset `from` on to the writer.
     fn enqueue(
         &mut self,
         ReadResult { skipped_to, pending_batches, error, .. }: ReadResult,
@@ -560,12 +578,13 @@ impl Partition {
         }
         for pending in pending_batches {
             crash_point::pass("after-poll");
-            // The target lacks records below the floor. Only the first piece can show that, and it begins at `from`.
+            // A batch below the acked offset means that the target has lost records, so the acked offset is rewound.
+            // This can only happen for the first batch, which begins at `from`.
             if pending.last_offset < self.acked_offset.next_offset.0 {
                 self.acked_offset = Position::at(from);
             }
-            // Of several records, the writer finds out which one is refused. Timestamps are left to the target, because our clock
-            // may be wrong.
+            // Only single records are validated here; the writer splits a larger batch if the target rejects it.
+            // Timestamps are left to the target, because our clock may be wrong.
             if let Some(record) = pending.single_record()
                 && let Some(reason) = self.claim.limits().refusal(&record, now.wall_ms)
             {
@@ -608,7 +627,7 @@ impl Partition {
             crash_point::pass("after-produce");
         }
         if self.writer.is_exhausted() {
-            // The search that follows is the last one that can go back to the marks of this producer id.
+            // Stopping causes a search. It is the last chance to detect lost records of this producer id.
             self.recovery.on_exhausted(self.writer.next_sequence());
             self.stop(cx);
         }
@@ -648,7 +667,7 @@ impl Partition {
         }
     }
 
-    /// Handles a batch whose result is certain.
+    /// Handles the final result of a batch, which comes from its Produce response or from reading it back.
     fn on_write_result(&mut self, id: RequestId, result: WriteResult, cx: &mut Context<'_>) {
         self.writer.on_response(id, result);
         while let Some(acked) = self.writer.take_acked(cx.is_target_far, cx.now) {
@@ -695,7 +714,7 @@ impl Partition {
 
 /// Identical offsets.
 impl Partition {
-    /// Lets the target pass the offsets before the next record, or before the end of what was read.
+    /// Fills the target up to the source offset of the next unsent batch, or up to the fetch position if there is none.
     fn fill_gap(&mut self, cx: &mut Context<'_>) {
         let Some(gaps) = &mut self.gaps else { return };
         let fill_until = match &self.stage {
@@ -749,7 +768,7 @@ impl Partition {
             Outcome::Denied(text) => self.claim.hold(Reason::Waiting { text }, None, self.state(), cx.now),
             Outcome::GivenUp(cause) => {
                 self.claim.report.log_offsets_event(cause, cx.now);
-                // The next owner must not take the offsets of the following records for those of the source.
+                // A new producer id shows the next owner that the following records may not have their source offsets.
                 self.writer.retire_producer();
             }
         }
@@ -773,6 +792,7 @@ impl Partition {
         self.gaps.as_ref().filter(|gaps| !gaps.diverged.is_empty()).map(|gaps| gaps.diverged.from)
     }
 
+    /// Adds what this owner has found out about the target, for the commit or the progress report.
     fn with_target_state(&self, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
         offset_syncs.diverged = self.gaps.as_ref().map(|gaps| gaps.diverged_range_to_commit(offset_syncs.first()));
         offset_syncs.hides_sequences = self.hides_sequences();
@@ -780,7 +800,7 @@ impl Partition {
     }
 }
 
-/// Targets that hide sequences.
+/// Some targets *hide sequences*: they return batches without the producer id or sequence that was written.
 impl Partition {
     fn hides_sequences(&self) -> bool {
         self.sequence_check.result == SequenceVisibility::Hidden
@@ -811,9 +831,9 @@ impl Partition {
     }
 }
 
-/// What the lane asks.
+/// Queries for the lane.
 impl Partition {
-    /// Whether it would read the source now, and then whether the source is known to have more.
+    /// Returns `None` unless the partition is ready to fetch from the source.
     pub(super) fn fetch_demand(&self, budget: MemoryBudget) -> Option<bool> {
         if let Some(prefix) = self.comparison() {
             let is_ready = self.fetch.is_none() && self.retry_at.is_none() && prefix.side() == Side::Source;
@@ -833,7 +853,7 @@ impl Partition {
         if side == Side::Source { &self.source } else { &self.target }
     }
 
-    /// When it needs an `Event::Timer`.
+    /// When the partition needs its next `Event::Timer`.
     pub(super) fn timer(&self, now: Now) -> Option<Instant> {
         let fillers = self.gaps.as_ref().and_then(|gaps| gaps.returned_fillers.timer(now));
         [self.retry_at, self.claim.deadline(now), self.sequence_check.deadline(), fillers].into_iter().flatten().min()
@@ -849,12 +869,12 @@ impl Partition {
         }
     }
 
-    /// The open request of the stage, if it goes to this cluster.
+    /// The in-flight fetch of the current stage, if it goes to this cluster.
     pub(super) fn open_fetch(&self, side: Side) -> Option<RequestId> {
         self.fetch.filter(|_| self.reads_target() == (side == Side::Target))
     }
 
-    /// The open request for the next records, and their offset.
+    /// The in-flight fetch for the next records to copy.
     pub(super) fn awaited_records(&self) -> Option<(RequestId, NextOffset)> {
         let Stage::Copying(reader) = &self.stage else { return None };
         let fetch = self.fetch.filter(|_| self.source_start.position().is_none())?;
@@ -866,14 +886,14 @@ impl Partition {
             || self.comparison().is_some_and(|prefix| prefix.side() == Side::Target)
     }
 
-    /// Since when the target has accepted nothing, and why. `client_error` is what the client reports.
+    /// Since when the target has accepted nothing, and why. `client_error` is the last error of the Kafka client.
     pub(super) fn outage(&self, client_error: Option<&str>, now: Now) -> Option<(Instant, String)> {
         let is_searching = self.reads_target();
         let (since, cause) = self.outage.current(is_searching || self.is_writing(), now)?;
         Some((since, format!("{}{}", client_error.filter(|_| is_searching).unwrap_or(cause), self.recovery.remedy())))
     }
 
-    /// Whether the target must still answer.
+    /// Whether a batch is unsent, or a write to the target is in flight.
     fn is_writing(&self) -> bool {
         !self.writer.is_empty() || self.gaps.as_ref().is_some_and(Gaps::has_request_in_flight)
     }
@@ -889,7 +909,7 @@ impl Partition {
         } else {
             self.acked_offset
         };
-        // The next owner needs the result of the check.
+        // A release also waits for the sequence check, because the next owner needs its result.
         let is_writing = self.is_writing() || self.claim.is_stopping() && self.sequence_check.is_awaited();
         CopyState { acked_offset: floor, read_offset: head, is_writing, is_settled: true, is_counted: read.is_some() }
     }

@@ -1,8 +1,11 @@
-//! What a search learns about a partition with identical offsets: whether the records beyond the mark have their source offsets. Pure.
+//! Checks during a search whether our records at the target are *in place*, which means at their source offsets. Only
+//! routes with identical offsets need this. Pure.
 //!
-//! An owner sends a record only when the target has reached its offset. So a record can only be too late, and then something else takes
-//! up an offset before it. It is in place if each offset since the mark has one of our numbers or a marker that was meant for it, or if
-//! it directly follows such a marker. If the log cleaner has removed offsets in between, only the source can tell.
+//! A worker sends a record only when the target has reached its offset. So a record can only get too high an offset (it
+//! is *displaced*), and then something else has taken an offset before it. A record is in place if each offset since
+//! the search's offset sync has one of our sequences or a transaction marker that was written for that offset, or if it
+//! directly follows such a marker. If the log cleaner has removed offsets in between, the records must be compared with
+//! the source.
 
 use std::ops::Range;
 
@@ -15,23 +18,24 @@ pub(super) struct Placement {
     /// Whether compaction removes records on both sides, so that they cannot be compared.
     pub is_compacted: bool,
     diverged: DivergedRange,
-    /// Before the first record: where the target starts, and where the fillers there end.
+    /// The placeholder records (fillers) from the target's log start offset on. Only set before the first copy.
     fillers: Option<Range<i64>>,
-    /// Whether the batch at their end is still to be seen.
+    /// Whether the search has yet to find the end of the fillers.
     pub reads_fillers: bool,
-    /// The records before this offset are in place, and so many markers follow them.
+    /// The records before this offset are in place.
     verified_until: i64,
+    /// The number of markers after `verified_until` that are at their intended offsets.
     marker_count: i64,
     /// The offset after the last of these markers.
     markers_end: i64,
-    /// Whether anything else was seen since the mark.
+    /// Whether there are batches after the offset sync that are neither our records nor such markers.
     has_other_batches: bool,
     is_displaced: bool,
     /// Whether the records can be in place, although the target alone does not show it.
     needs_comparison: bool,
     /// The last batch or marker with our producer id.
     pub last_own_header: Option<Header>,
-    /// From the first record of another producer to the last one, or to the last filler behind it.
+    /// The offsets from the first record of another producer to its last one, or to the last filler after that.
     foreign_offsets: Option<Range<i64>>,
 }
 
@@ -41,7 +45,7 @@ pub(super) struct PlacementResult {
     pub fillers: Option<Range<i64>>,
     /// Offsets that differ, or may differ.
     pub diverged_offsets: Vec<Range<i64>>,
-    /// The offsets from the end of earlier records of others to the start of this route.
+    /// If the target had records before this route: the offsets from their end to the route's start offset.
     pub gap_after_earlier_records: Option<Range<i64>>,
     /// Offsets that must be compared with the source.
     pub offsets_to_compare: Option<Range<i64>>,
@@ -78,7 +82,7 @@ impl Placement {
         self.fillers.as_ref().is_some_and(|fillers| fillers.end == offset)
     }
 
-    /// Takes in the batches from there on, in a target with these offsets.
+    /// Handles the batches from `fillers_end` on. `offsets` is the target's range from log start offset to end offset.
     pub(super) fn read_leading_fillers(&mut self, mut batches: Bytes, offsets: Range<i64>) {
         let end = self.fillers_end().clamp(offsets.start, offsets.end.max(offsets.start));
         let fillers = self.fillers.insert(offsets.start..end);
@@ -94,7 +98,7 @@ impl Placement {
         self.reads_fillers = fillers.end < offsets.end;
     }
 
-    /// Starts at a mark.
+    /// Starts the check at an offset sync.
     pub(super) fn begin(&mut self, OffsetSync { source, target, .. }: OffsetSync) {
         (self.verified_until, self.marker_count, self.markers_end, self.foreign_offsets) = (target, 0, target, None);
         self.is_displaced = target > source || self.diverged.until > source;
@@ -103,12 +107,13 @@ impl Placement {
         self.last_own_header = None;
     }
 
-    /// Takes in the first batch of a successor of the producer id. Without a marker, an owner may have left out a gap.
+    /// Handles the first batch after a change of our producer id. If no marker comes with the change, the worker may
+    /// have given up filling a gap.
     pub(super) fn on_successor_batch(&mut self, header: &Header) {
         self.needs_comparison |= self.is_compacted && (header.is_control() || self.marker_count > 0);
     }
 
-    /// Takes in a marker, or a batch of another producer id.
+    /// Handles a marker, or a batch of another producer id.
     pub(super) fn on_other_batch(&mut self, batch: &Batch) {
         let header = &batch.header;
         if header.base_offset < self.verified_until {
@@ -120,12 +125,12 @@ impl Placement {
         }
         self.has_other_batches |= !header.is_emptied_marker();
         if !header.is_control() && (self.foreign_offsets.is_some() || !header.is_filler()) {
-            // In a gap they displace no record, but consumers read them.
+            // Foreign records inside a gap displace none of ours, but they diverge because consumers read them.
             self.foreign_offsets.get_or_insert(header.base_offset..0).end = header.next_offset();
         }
     }
 
-    /// Takes in our records at these offsets. Compaction has removed so many since the last ones.
+    /// Handles our records at these offsets. Compaction has removed `compacted_records` since our previous batch.
     pub(super) fn on_own_records(&mut self, offsets: Range<i64>, compacted_records: i64) {
         let follows_marker = compacted_records == 0 && offsets.start == self.markers_end;
         let expected = self.verified_until + self.marker_count + compacted_records;
@@ -143,11 +148,12 @@ impl Placement {
         !self.is_displaced
     }
 
-    /// The result for a search from `sync` on, in which our last record has ended at `own_end_offset`. `first` is where counting started.
+    /// The result of a search from `sync` on, in which our last record ends at `own_end_offset`. `first` is the oldest
+    /// offset sync.
     pub(super) fn result(&self, first: OffsetSync, sync: OffsetSync, own_end_offset: i64) -> PlacementResult {
         let displaced_offsets =
             (self.is_displaced && own_end_offset > sync.target).then_some(self.verified_until..own_end_offset);
-        // Another tool or route has copied them, and has not reached the offset of the source.
+        // Another tool or route has written records to the target, and they end below this route's start offset.
         let has_earlier_records = self.fillers.as_ref().is_some_and(|fillers| fillers.end < first.target);
         let needs_comparison = self.needs_comparison && !self.is_displaced && own_end_offset > sync.source;
         PlacementResult {

@@ -5,8 +5,9 @@
 //!   target      [b][c][d] end       equal: copying continues with e
 //! ```
 //!
-//! It reads a window of the target, and then the same offsets of the source. A record that only one cluster has must be
-//! explained by retention, compaction or an aborted transaction, and then at least one other record must be equal.
+//! The comparison fetches a window of the target, and then the same offsets of the source. A record that only one
+//! cluster has must be explained by retention, compaction or an aborted transaction. In that case, at least one other
+//! record must be equal.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -17,7 +18,7 @@ use kafka::client::batches::{FetchPosition, Fetched};
 
 use super::digest::hash;
 
-/// The records in a window. They take 256 KiB.
+/// The most records in a window. Their hashes take 256 KiB.
 const WINDOW_RECORDS_MAX: usize = 8_192;
 /// The size of the sample of keys that must appear later in a compacted target.
 const MISSING_KEYS_MAX: usize = 4_096;
@@ -30,11 +31,11 @@ pub(super) struct PrefixComparison {
     /// The records of the target from the start of `remaining_offsets` to `window_end`.
     window: VecDeque<TargetRecord>,
     window_end: i64,
-    /// Hashes of keys whose last value so far only the source has.
+    /// The hashes of keys whose latest record so far is missing at the target.
     missing_keys: BTreeSet<u64>,
     has_equal_record: bool,
     has_uncompared_record: bool,
-    /// No record before this offset must be copied.
+    /// The records before this offset need not be copied.
     equal_until: i64,
     /// The log start offset of the target, if that has deleted offsets before they were compared.
     deleted_until: Option<i64>,
@@ -47,7 +48,7 @@ struct TargetRecord {
     key: u64,
     content: u64,
     has_append_time: bool,
-    /// The target is read without its list of aborted transactions.
+    /// Whether the record is transactional. The target is fetched without its list of aborted transactions.
     may_be_aborted: bool,
 }
 
@@ -56,7 +57,7 @@ pub(super) enum Step {
     Fetch,
     /// The response had nothing to compare.
     Retry,
-    /// The source ends before the records that would decide.
+    /// The source ends before the offsets that are still to be compared.
     SourceEnded,
     Done,
 }
@@ -71,7 +72,7 @@ impl From<Damaged> for Mismatch {
 }
 
 impl PrefixComparison {
-    /// `is_copy` tells that the target is known to have copies of this source.
+    /// `is_copy` is true if the target is known to have copies of this source.
     pub(super) fn new(offsets: Range<i64>, is_compacted: bool, is_copy: bool) -> Self {
         Self {
             is_compacted,
@@ -106,7 +107,7 @@ impl PrefixComparison {
         self.deleted_until
     }
 
-    /// Whether the target has all records of the source, and further offsets. The source may still get the same.
+    /// Whether the target has all records of the source and more. The source may still receive those further records.
     pub(super) fn is_target_ahead(&self) -> bool {
         self.is_target_ahead
     }
@@ -207,7 +208,7 @@ impl PrefixComparison {
         }
     }
 
-    /// Passes offsets at which the source has no record.
+    /// Skips the offsets before `end`, at which the source has no record.
     fn skip_source_gap(&mut self, end: i64) -> Result<(), Mismatch> {
         while let Some(record) = self.take_before(end) {
             if !self.is_compacted && !record.may_be_aborted {
@@ -219,7 +220,7 @@ impl PrefixComparison {
         Ok(())
     }
 
-    /// Passes offsets that one of the clusters has deleted.
+    /// Skips offsets that one of the clusters has deleted.
     fn skip_to(&mut self, offset: i64) {
         self.window.retain(|record| record.offset >= offset);
         self.has_uncompared_record = true;

@@ -1,13 +1,13 @@
 //! Finds out whether a target with `LogAppendTime` has written a batch. Pure.
 //!
-//! A broker drops a batch whose numbers it has seen, whatever the records are. Usually its answer shows that. With
-//! `LogAppendTime` it answers a dropped batch like a written one. So a batch counts as acknowledged only after its records were
-//! read from the offset that the answer names.
+//! A broker drops a batch with duplicate sequences, whatever its records are. Usually the Produce response shows that.
+//! With `LogAppendTime`, the responses for a dropped and a written batch look the same. So a batch counts as
+//! acknowledged only after its records were fetched from the offset in the response.
 //!
 //! ```text
-//!   expect ─> sent ── answered ─> unread ── see ─> the same records: acknowledged
-//!                        │                   └───> others, or none: failed
-//!                        └─ any other answer is clear
+//!   on_sent ─> in flight ── on_response ─> unread ── on_fetched ─> the same records: acknowledged
+//!                               │                        └───────> other records, or none: failed
+//!                               └─ an error, or certainly no duplicate: the response is final
 //! ```
 
 use std::collections::VecDeque;
@@ -19,14 +19,14 @@ use kafka::error::ErrorKind;
 
 use super::digest::Digest;
 
-/// What became of a batch.
+/// The result of writing a batch.
 pub(super) type WriteResult = Result<Written, ErrorKind>;
 
 #[derive(Debug, Default)]
 pub(super) struct ReadBack {
     /// The batches of one partition that are in flight, in order. The writer limits their number.
     checks: VecDeque<Check>,
-    /// The open request to the target, and its offset.
+    /// The in-flight fetch from the target.
     request: Option<(RequestId, i64)>,
 }
 
@@ -36,7 +36,7 @@ struct Check {
     records: i32,
     sent_digest: Digest,
     fetched_digest: Digest,
-    /// The answer, and the offsets at the target that are still to be read.
+    /// Set once the Produce response has arrived.
     unread: Option<(Written, Range<i64>)>,
 }
 
@@ -49,7 +49,7 @@ impl ReadBack {
         self.checks.push_back(Check { id, records, sent_digest, fetched_digest: Digest::default(), unread: None });
     }
 
-    /// Takes in the answer to a batch. Returns it if it is clear.
+    /// Handles a Produce response. Returns it, unless the batch must be read back first.
     pub(super) fn on_response(&mut self, id: RequestId, response: WriteResult) -> Option<WriteResult> {
         let Some(index) = self.checks.iter().position(|check| check.id == id) else { return Some(response) };
         if let Ok(written @ Written { offset, is_repeated: true }) = response {
@@ -61,7 +61,7 @@ impl ReadBack {
         Some(response)
     }
 
-    /// The offset of the target to request with this id, unless a request is open.
+    /// The target offset to fetch with this id, unless a fetch is in flight.
     pub(super) fn next_fetch(&mut self, id: RequestId) -> Option<i64> {
         if self.request.is_some() {
             return None;
@@ -76,8 +76,8 @@ impl ReadBack {
         std::mem::take(self).request.map(|(id, _)| id)
     }
 
-    /// Takes in the answer to a request. Returns the answers to batches that are clear now. `None` if it has no batch, although
-    /// the partition goes on: the request must be repeated.
+    /// Handles a Fetch response, and returns the results of the batches that it decides. Returns `None` if the fetch
+    /// must be retried, because the response has no batch although the offset is below the end offset.
     pub(super) fn on_fetched(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, WriteResult)>> {
         let Some((_, fetch_offset)) = self.request.take_if(|(open, _)| *open == id) else { return Some(Vec::new()) };
         let Fetched { batches: mut bytes, log_start_offset: start, last_stable_offset: end, .. } = fetched;

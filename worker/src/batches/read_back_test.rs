@@ -27,11 +27,11 @@ fn undecodable(values: &[u8], offset: i64) -> Batch {
     batch
 }
 
-/// Sends a batch. The target's answer names offset 10, and its answers to reads have these batches.
+/// Sends a batch. The Produce response has offset 10, and the Fetch responses have these batches.
 fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<WriteResult> {
     let mut read_back = ReadBack::default();
     read_back.on_sent(WRITE, &sent.with_sequence(ProducerSequence { producer: 1, sequence: 0 }));
-    assert_eq!(read_back.on_response(WRITE, Ok(WRITTEN)), None, "the answer alone confirms nothing");
+    assert_eq!(read_back.on_response(WRITE, Ok(WRITTEN)), None, "the response alone confirms nothing");
     let mut responses = Vec::new();
     for batches in reads {
         assert!(read_back.next_fetch(FETCH).is_some());

@@ -1,7 +1,7 @@
-//! Splits an answer of the source into the batches to write. Pure.
+//! Splits a Fetch response from the source into the batches to write. Pure.
 //!
-//! It leaves out control batches, aborted transactions, and records that the target already has. Most other batches are forwarded
-//! as they are. The rest is built anew by `transform`.
+//! The reader drops control batches, aborted transactions, and records that the target already has. It forwards most
+//! other batches unchanged, and `transform` rebuilds the remainder.
 
 use bytes::{Bytes, BytesMut};
 use common::batch_filter::BatchFilter;
@@ -14,7 +14,7 @@ use super::digest::{Comparison, RecordsToSkip};
 use super::transform::Splitter;
 use super::writer::{BatchLimits, PendingBatch};
 
-/// A batch keeps the whole answer in memory that it came in. So a partition's part is copied out of it if it is smaller than this.
+/// A batch keeps the buffer of its whole Fetch response alive. So a partition's data is copied out below this size.
 const COPY_BELOW_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
@@ -26,16 +26,17 @@ pub(super) struct Reader {
     filter: Option<Box<BatchFilter>>,
 }
 
-/// The content of an answer.
+/// What the reader has extracted from one Fetch response.
 #[derive(Debug, Default)]
 pub(super) struct ReadResult {
-    /// The position after the records that the target already has, if the answer contains the last of them.
+    /// The position after the records that the target already has, if the response contains the last of them.
     pub skipped_to: Option<Position>,
     pub pending_batches: Vec<PendingBatch>,
-    /// Why nothing after them can be read.
+    /// Why nothing after `pending_batches` can be read.
     pub error: Option<ReadError>,
-    /// The size of its whole batches.
+    /// The size of all complete batches in the response.
     pub bytes: usize,
+    /// The size of the rebuilt batches.
     built_bytes: usize,
 }
 
@@ -61,18 +62,19 @@ impl Reader {
         Self { filter, ..self }
     }
 
-    /// Whether the source must still pass records that the target already has.
+    /// Whether the reader must still skip records that the target already has.
     pub(super) fn is_skipping(&self) -> bool {
         self.skip.is_some()
     }
 
-    /// What to request next.
+    /// The position of the next fetch.
     pub(super) fn fetch_position(&self) -> FetchPosition {
         let Position { next_offset, leader_epoch } = self.position;
         FetchPosition { offset: next_offset.0, leader_epoch, returns_at_end: self.is_skipping() }
     }
 
-    /// Takes in an answer. `provenance` adds a header to records, or leaves them out. With `detaches`, no piece refers to the answer.
+    /// Reads a Fetch response. `provenance` adds a header to each record, or drops a record that would be copied in a
+    /// loop. With `detaches`, the batches are copied out of the response buffer.
     pub(super) fn read(
         &mut self,
         fetched: Fetched,
@@ -110,7 +112,8 @@ impl Reader {
         let is_wanted = is_visible && !is_filtered && header.records > 0 && header.next_offset() > next_offset;
         let is_whole = self.skip.is_none() && header.base_offset >= next_offset && provenance.is_none();
         let is_forwarded = is_wanted && is_whole && header.is_forwardable() && limits.allows(&batch);
-        // The target checks the checksum of a forwarded batch. Others are checked here, so that damage hides no records.
+        // The target verifies the checksum of a forwarded batch. Others are verified here, so that a corrupt header
+        // cannot cause records to be skipped.
         let is_decoded = !is_forwarded || header.records == 1;
         if is_decoded {
             batch.check()?;

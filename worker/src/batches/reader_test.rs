@@ -22,7 +22,7 @@ fn compressed(codec: Codec, offset: i64, values: &[&str]) -> Vec<u8> {
     builder.finish(offset, 0).expect("the codec works").bytes().to_vec()
 }
 
-/// The same with another byte at this place.
+/// Flips a bit of the byte at this index.
 fn damaged(mut bytes: Vec<u8>, at: usize) -> Vec<u8> {
     bytes[at] ^= 0x80;
     bytes
@@ -41,7 +41,7 @@ fn read(from: i64, batches: Vec<u8>) -> (ReadResult, i64) {
     (read, reader.fetch_position().offset)
 }
 
-/// How many pieces become one batch, and its records.
+/// How many batches are merged into one, and the number of its records.
 fn merged(pending_batches: &VecDeque<PendingBatch>) -> (usize, i32) {
     merge(pending_batches, BatchLimits::default())
         .map_or((1, pending_batches[0].batch.header.records), |(batch, count)| (count, batch.header.records))

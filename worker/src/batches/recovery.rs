@@ -1,7 +1,9 @@
-//! Decides where copying continues after a search, and under which producer id. Keeps the trail. Pure.
+//! Decides where copying continues after a search of the target, and with which producer id. Pure.
 //!
-//! The rule for everything unexpected is: repeat records, never skip any. The numbers then start again under a new producer id, so
-//! that the target accepts the repeated records.
+//! It maintains the *offset syncs*: source offsets with their target offset and sequence, at which a search can start.
+//!
+//! In any unexpected situation, records are copied again and never skipped. The sequence then restarts with a new
+//! producer id, so that the target does not drop them as duplicates.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -21,18 +23,18 @@ use super::search::{Search, SearchResult, UnreplicatedTail};
 use crate::clock::Now;
 use crate::lane::report::Report;
 
-/// After so many repetitions in a row, the target itself is the cause: a proxy, or a broker that encodes records again.
+/// If records are copied again this often in a row, the target itself alters them, as a proxy might.
 const RECOPIES_MAX: u32 = 3;
-/// After so many refusals of its numbers with nothing written, a producer id is replaced. The first one can be caused by a batch
-/// that arrived during the search.
+/// A producer id is replaced after the target has rejected the same sequence this often. A single rejection can be
+/// caused by a batch that arrived during the search.
 const REFUSALS_MAX: u32 = 2;
-/// The same if other producers keep moving the end, so that no search is complete. With the pauses, this takes longer than a leader
-/// waits for a replica (`replica.lag.time.max.ms`).
+/// Replaces `REFUSALS_MAX` if other producers keep moving the end offset, so that no search is complete. With backoff,
+/// these attempts take longer than a leader waits for a replica (`replica.lag.time.max.ms`).
 const REFUSALS_WHILE_BUSY_MAX: u32 = 30;
-/// How long the source may lack records that the target has. A new leader needs time until it returns everything.
+/// How long the source may lack records that the target has. The high watermark of a new leader can lag for a while.
 const SOURCE_BEHIND_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The default stands until the partition is claimed.
+/// The default value is a placeholder until the partition is claimed.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
     offset_syncs: OffsetSyncs,
@@ -42,43 +44,45 @@ pub(super) struct Recovery {
     recopy_reason: Option<String>,
     /// Since when the source has lacked records that the target has.
     source_behind_since: Option<Instant>,
-    /// How often records were repeated since the last acknowledgement.
+    /// How often records were copied again since the last acknowledgement.
     recopies: u32,
-    /// How often the target has refused which number since the last acknowledgement. Successors continue the count.
+    /// The rejections since the last acknowledgement. A new producer id continues the count.
     refusals: Option<(u32, ProducerSequence)>,
-    /// Whether a batch may wait for its replicas, and the target would not refuse its repetition.
+    /// Whether a batch may be above the high watermark, and the target would not reject a duplicate of it.
     awaits_replicas: bool,
-    /// The number at which the producer id is used up.
+    /// The sequence at which the producer id has run out of sequences.
     exhausted_at: Option<ProducerSequence>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct LastSearch {
-    /// The source offset of the newest mark that the target still has.
+    /// The source offset of the newest offset sync that the target still matches.
     source: i64,
-    /// The end of the target partition, and of our last batch there. Those of other producers can follow.
+    /// The end offset of the target partition.
     target_end: i64,
+    /// The target offset after our last batch. Batches of other producers can follow.
     own_end_offset: i64,
-    /// The floor at that time, and how many of the last records before it the target has lost.
+    /// The acked offset at the time of the search.
     acked_offset: i64,
+    /// How many of the last records before `acked_offset` the target has lost.
     lost_records: u64,
 }
 
-/// What to do if the target answers a batch as it answers a repeated one.
+/// What to do if a Produce response looks like the response to a duplicate batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum OnDuplicate {
-    /// Someone else has written records under these numbers. Only a search tells which.
+    /// Another owner has written records with these sequences. Only a search shows which records.
     #[default]
     Search,
-    /// The target sets the timestamps of records, so all its answers look like that.
+    /// The target uses `LogAppendTime`, so all its responses look like that. Each batch is fetched and compared.
     ReadBack,
-    /// Reading would not tell: the target denies it, or alters records. The producer id is a new one.
+    /// The batch counts as written, because the target denies Read or alters records. The producer id is a new one.
     Accept,
 }
 
 /// How copying continues.
 pub(super) struct ResumePoint {
-    /// The number of the next record.
+    /// The producer id and sequence of the next record.
     pub next_sequence: ProducerSequence,
     /// Whether that record gets the successor of the producer id instead.
     pub needs_new_producer: bool,
@@ -91,13 +95,13 @@ impl Recovery {
         Self { offset_syncs, ..Self::default() }
     }
 
-    /// A new search, and the first offset that it reads.
+    /// Creates a search for a partition with translated offsets.
     pub(super) fn search(&self) -> (Search, i64) {
         let awaits_replicas = self.awaits_replicas || self.refused_sequence().is_some();
         Search::new(self.offset_syncs, if awaits_replicas { UnreplicatedTail::Await } else { UnreplicatedTail::Ignore })
     }
 
-    /// The same for a partition with identical offsets.
+    /// Creates a search for a partition with identical offsets.
     pub(super) fn search_with_identical_offsets(&self, diverged: DivergedRange, is_compacted: bool) -> (Search, i64) {
         Search::with_identical_offsets(self.offset_syncs, Placement::new(&self.offset_syncs, diverged, is_compacted))
     }
@@ -144,7 +148,7 @@ impl Recovery {
             return self.copy_again("the target does not show which records it has", report);
         }
         self.offset_syncs.go_back_to(sync);
-        // With identical offsets, a search can tell a later mark.
+        // With identical offsets, a search can return a newer offset sync than it started from.
         if (sync.sequence, sync.target) > (newest.sequence, newest.target) {
             self.offset_syncs.reach(sync);
         }
@@ -162,10 +166,11 @@ impl Recovery {
         }
         self.recopy_reason =
             (lost_records > 0).then(|| format!("the target has lost {lost_records} records that it had acknowledged"));
-        // The floor's epoch belongs to the record before it.
+        // The leader epoch is that of the record before the acked offset, so it is not valid for earlier records.
         let leader_epoch =
             acked_offset.leader_epoch.filter(|_| (newest.source..=acked_offset.next_offset.0).contains(&sync.source));
-        // Markers move a mark beyond the floor. Only the floor has the epoch that shows a truncated source.
+        // Markers can move an offset sync past the acked offset. Fetching then resumes at the acked offset, because its
+        // leader epoch is needed to detect a truncated source.
         let position = match sync.sequence == newest.sequence && sync.source > acked_offset.next_offset.0 {
             true => acked_offset,
             false => Position { next_offset: NextOffset(sync.source), leader_epoch },
@@ -176,7 +181,8 @@ impl Recovery {
         ResumePoint { next_sequence, needs_new_producer: is_exhausted || is_refused, reader }
     }
 
-    /// Continues without a search. Users often may not read what they write. Copying then works, but not exactly once.
+    /// Continues without a search, because the principal lacks Read on the target topic. Delivery is then
+    /// at-least-once.
     pub(super) fn resume_without_search(
         &mut self,
         acked_offset: Position,
@@ -201,11 +207,11 @@ impl Recovery {
         self.restart_sequence(None)
     }
 
-    /// Copies the records from the last search's mark on, although the target may have some of them.
+    /// Copies the records from the last search's offset sync on, although the target may have some of them.
     pub(super) fn copy_again(&mut self, cause: &str, report: &mut Report) -> ResumePoint {
         self.recopies += 1;
-        // If no batch is confirmed under several new producer ids, no other owner is the cause. Reading back would then repeat
-        // the same batch forever.
+        // If no batch is confirmed under several new producer ids, no other owner is the cause. Reading back would then
+        // repeat the same batch forever.
         if self.recopies >= RECOPIES_MAX && self.on_duplicate == OnDuplicate::ReadBack {
             report.log(Level::WARN, "the target alters records, so they can arrive twice", None);
             self.on_duplicate = OnDuplicate::Accept;
@@ -225,12 +231,12 @@ impl Recovery {
         }
     }
 
-    /// Starts to count at a later source offset. Nothing was written yet, and the target ends at `target`.
+    /// Restarts the offset syncs at a later source offset. Nothing was written yet, and the target ends at `target`.
     pub(super) fn start_at(&mut self, source: i64, target: i64) {
         self.offset_syncs = self.offset_syncs.begin_again(source, target);
     }
 
-    /// Forgets the count, because these offsets are compared with the source instead.
+    /// Discards the offset syncs, because the records at these offsets are compared with the source instead.
     pub(super) fn start_comparison(&mut self, offsets: Range<i64>) {
         self.offset_syncs =
             OffsetSyncs::comparing(self.offset_syncs.begin_again(offsets.start, offsets.end).producer, offsets);
@@ -248,12 +254,12 @@ impl Recovery {
 
 /// While the source is read.
 impl Recovery {
-    /// Whether there are such source offsets, and all were below the floor at the last search.
+    /// Whether this range of source offsets is not empty, and was below the acked offset at the last search.
     pub(super) fn were_copied(&self, offsets: Range<i64>) -> bool {
         !offsets.is_empty() && offsets.end <= self.last_search.acked_offset
     }
 
-    /// Called when the source has deleted such offsets. Counts the records that the target has lost among them.
+    /// Called when the source has deleted offsets that were copied. Counts those records that the target has lost too.
     pub(super) fn on_source_deleted(&mut self, offsets: Range<i64>, report: &mut Report, now: Now) {
         let LastSearch { acked_offset, lost_records, .. } = self.last_search;
         let unrecoverable_records = lost_records.saturating_sub((acked_offset - offsets.end).unsigned_abs());
@@ -263,13 +269,14 @@ impl Recovery {
             .then(|| format!("both clusters have lost the records from source offset {} on", offsets.start));
     }
 
-    /// Notes whether an answer of the source ends before the records that the target has. Returns whether that has lasted too long.
+    /// Records whether the source ends before the records that the target has. Returns true once that has lasted for
+    /// `SOURCE_BEHIND_TIMEOUT`.
     pub(super) fn track_source_behind(&mut self, is_behind: bool, now: Now) -> bool {
         self.source_behind_since = is_behind.then(|| self.source_behind_since.unwrap_or(now.instant));
         self.source_behind_since.is_some_and(|since| now.instant - since >= SOURCE_BEHIND_TIMEOUT)
     }
 
-    /// Called when the source has shown all records that the search found. `next_sequence` is the number after them.
+    /// Called when the reader has skipped all records that the search found. They end at the offset `source`.
     pub(super) fn on_skipped(&mut self, source: i64, next_sequence: ProducerSequence) {
         self.advance_to(
             OffsetSync { source, sequence: next_sequence.sequence, target: self.last_search.own_end_offset },
@@ -277,8 +284,8 @@ impl Recovery {
         );
     }
 
-    /// Moves the newest mark past records that were left out, when the target has all others. Otherwise the next owner would read
-    /// them again, and copy them if the route's rules have changed.
+    /// Moves the newest offset sync past filtered records, once the target has all others. Otherwise the next owner
+    /// would fetch them again, and copy them if the route's rules have changed.
     pub(super) fn on_records_filtered(&mut self, source: i64, next_sequence: ProducerSequence) {
         let sync = self.offset_syncs.newest();
         if next_sequence == (ProducerSequence { producer: self.offset_syncs.producer, sequence: sync.sequence }) {
@@ -293,8 +300,8 @@ impl Recovery {
         self.on_duplicate == OnDuplicate::ReadBack
     }
 
-    /// Whether a successful answer needs a search: the batch was a repeated one, or it lies before acknowledged records, which the
-    /// target has then lost.
+    /// Whether a successful Produce response needs a search. Either the batch was a duplicate, or its offset is below
+    /// acknowledged records, which means that the target has lost them.
     pub(super) fn needs_search(&self, written: Written) -> bool {
         let newest = self.offset_syncs.newest();
         written.is_repeated && self.on_duplicate == OnDuplicate::Search
@@ -306,7 +313,7 @@ impl Recovery {
         (self.recopies, self.refusals, self.awaits_replicas) = (0, None, false);
     }
 
-    /// Moves the newest mark past a gap, or a part of one. Otherwise each search would read its markers again.
+    /// Moves the newest offset sync past filled offsets. Otherwise each search would fetch their markers again.
     pub(super) fn on_filled(&mut self, target: i64) {
         let sync = self.offset_syncs.newest();
         self.on_acked(OffsetSync { source: sync.source.max(target), target, ..sync }, self.offset_syncs.producer);
@@ -327,7 +334,7 @@ impl Recovery {
 
     pub(super) fn on_producer_switched(&mut self, producer: i64) {
         match self.offset_syncs.newest() {
-            // The first mark tells what the target had before it was filled.
+            // The oldest offset sync is kept, because it shows where the target ended before it was filled.
             OffsetSync { sequence: 0, .. } => self.offset_syncs.producer = producer,
             newest => self.offset_syncs = OffsetSyncs::at(producer, OffsetSync { sequence: 0, ..newest }),
         }
@@ -337,7 +344,7 @@ impl Recovery {
         self.offset_syncs
     }
 
-    /// The trail to store. Call this about once a second.
+    /// Ages the offset syncs, and returns them for the commit. Call this about once a second.
     pub(super) fn keep_offset_syncs(&mut self) -> OffsetSyncs {
         self.offset_syncs.keep();
         self.offset_syncs
@@ -353,7 +360,7 @@ impl Recovery {
         }
     }
 
-    /// Moves the newest mark. `producer` has written the records before it, and can be a successor of the trail's.
+    /// Sets the newest offset sync. If `producer` is a new producer id, the offset syncs of the old one are discarded.
     fn advance_to(&mut self, sync: OffsetSync, producer: i64) {
         match self.offset_syncs.producer == producer {
             true => self.offset_syncs.reach(sync),
@@ -361,7 +368,7 @@ impl Recovery {
         }
     }
 
-    /// The number that the target refuses repeatedly, if there is one.
+    /// The sequence that the target rejects repeatedly, if there is one.
     fn refused_sequence(&self) -> Option<ProducerSequence> {
         self.refusals.filter(|(count, _)| *count >= REFUSALS_MAX).map(|(_, next_sequence)| next_sequence)
     }

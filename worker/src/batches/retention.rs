@@ -1,13 +1,14 @@
-//! Stops a partition with identical offsets before its markers push records out of the target. Pure.
+//! Stops a partition with identical offsets before the transaction markers that fill its gaps exceed `retention.bytes`
+//! of the target, which would delete records early. Pure.
 //!
-//! It counts what this owner reads, so it sees a gap before the first marker is written. The leader measures whole
-//! partitions, but only from time to time.
+//! The guard counts what this worker fetches, so it sees a gap before the first marker is written. The leading
+//! controller measures whole partitions, but only from time to time.
 
 use common::reason::Reason;
 use kafka::batch::Footprint;
 use kafka::client::batches::Fetched;
 
-/// The most recently read part of the source.
+/// Estimates the size that the source offsets `start_offset..next_offset` take at the target.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RetentionGuard {
     start_offset: i64,
@@ -20,8 +21,8 @@ pub(super) struct RetentionGuard {
 }
 
 impl RetentionGuard {
-    /// Counts the response to a fetch at `offset`, unless the target cannot keep it within `retention_bytes`.
-    /// `has_copies` tells whether earlier records were copied.
+    /// Counts the response to a fetch at `offset`. Fails if the target cannot keep it within `retention_bytes`.
+    /// `has_copies` is true if earlier records were copied.
     pub(super) fn admit(
         &mut self,
         fetched: &Fetched,
@@ -40,7 +41,8 @@ impl RetentionGuard {
         let mut footprint = self.footprint;
         let next_offset = footprint.add_batches(fetched.batches.clone(), &fetched.aborted, self.next_offset..i64::MAX);
         let is_exceeded = footprint.retention_bytes_min() > retention_bytes;
-        // Updates of keys exceed any limit in time, while both logs stay small. The leader measures their real size.
+        // In a compacted topic, updates of keys eventually add up to any limit, although both logs stay small. So the
+        // count restarts, and the controller measures the real size.
         let are_updates = self.was_at_end && footprint.added_markers == self.footprint.added_markers;
         if is_exceeded && self.is_compacted && are_updates {
             footprint = Footprint { has_record: true, ..Footprint::default() };

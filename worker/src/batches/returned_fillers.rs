@@ -1,4 +1,6 @@
-//! Deletes fillers again that a broker has brought back. Pure.
+//! Deletes fillers again that have reappeared at the target. Pure.
+//!
+//! *Fillers* are placeholder records that were written and deleted to move the target's log start offset.
 //!
 //! A broker writes its log start offsets to disk once a minute (`log.flush.fillers_end.offset.checkpoint.interval.ms`).
 //! If all replicas crash before that, deleted records return.
@@ -16,12 +18,12 @@ use tokio::time::Instant;
 use crate::clock::Now;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// After so many responses with the right start, the broker has run for three of its intervals.
+/// After this many checks with the expected log start offset, the broker has run for three checkpoint intervals.
 const CHECKS: u32 = 36;
 
 #[derive(Debug)]
 pub(super) struct ReturnedFillers {
-    /// Where the fillers have ended, if there were any.
+    /// The offset after the last filler, which is the expected log start offset.
     fillers_end: i64,
     checks_left: u32,
     step: Step,
@@ -48,7 +50,8 @@ impl ReturnedFillers {
         Self { fillers_end, checks_left, step: Step::ReadStart, next_check_at: now.instant, request: None }
     }
 
-    /// The request to send with this id, if one is due. A fetch at `target_end` returns the start without old records.
+    /// The request to send with this id, if a check is due. A fetch at `target_end` returns the log start offset
+    /// without transferring old records.
     pub(super) fn next_request(&mut self, id: RequestId, target_end: i64, now: Now) -> Option<Check> {
         if self.checks_left == 0
             || self.request.is_some()
@@ -75,17 +78,17 @@ impl ReturnedFillers {
         self.request == Some(id)
     }
 
-    /// Gives up the open request, and returns it. The step is repeated later.
+    /// Abandons the in-flight request, and returns its id. The step is repeated later.
     pub(super) fn cancel(&mut self) -> Option<RequestId> {
         self.request.take()
     }
 
-    /// `None` stands for an error.
+    /// Handles a Fetch response, or an error if `fetched` is `None`.
     pub(super) fn on_fetched(&mut self, fetched: Option<Fetched>, now: Now) {
         self.request = None;
         let Some(mut fetched) = fetched else { return };
         if fetched.log_start_offset >= self.fillers_end {
-            // A later start shows that the fill was long ago.
+            // A higher log start offset shows that the fillers were deleted long ago.
             self.checks_left = if fetched.log_start_offset == self.fillers_end { self.checks_left - 1 } else { 0 };
             self.step = Step::ReadStart;
         } else if self.step == Step::ReadStart {
@@ -103,7 +106,7 @@ impl ReturnedFillers {
         }
     }
 
-    /// Called after the deletion. The next check shows its effect. Returns the offset behind the fillers.
+    /// Handles the DeleteRecords response. The next check verifies it. Returns the offset after the last filler.
     pub(super) fn on_deleted(&mut self, has_succeeded: bool) -> i64 {
         self.request = None;
         self.step = Step::ReadStart;

@@ -1,12 +1,13 @@
-//! Finds out which of our records a target partition has. Pure: the headers of its batches tell.
+//! Finds out which of our records a target partition has, from the producer ids and sequences of its batches. Pure.
 //!
 //! ```text
 //!   target   … [ours 90..99] | [ours 100..104] [other] [ours 105..109] | end
-//!                            mark: 100                 -> 10 records beyond the mark
+//!                            offset sync: 100          -> 10 records after the sync
 //! ```
 //!
-//! Starts at the newest mark of the trail. If the target does not have the batch before a mark any more, it has lost its latest
-//! records, and an older mark is tried. Follows the producer id to its successors.
+//! The search starts at the newest *offset sync*: a source offset with its target offset and sequence. If the batch
+//! before that target offset is missing, the target was truncated, and the search tries an older offset sync. It also
+//! recognises the *successors* of the producer id, which an owner computes when it must replace the id.
 
 use std::ops::Range;
 
@@ -19,55 +20,58 @@ use kafka::client::batches::Fetched;
 use super::digest::Digest;
 use super::placement::{Placement, PlacementResult};
 
-/// With identical offsets, how often the search reads behind an end that keeps moving.
+/// With identical offsets, how often the search fetches past a high watermark that keeps moving.
 const TAIL_FETCHES_MAX: u32 = 10;
 
-/// What is known so far.
+/// A search in progress.
 #[derive(Clone, Debug)]
 pub(super) struct Search {
     offset_syncs: OffsetSyncs,
+    /// The offset sync from which records are counted.
     sync: OffsetSync,
     sync_index: usize,
-    /// The next offset to read.
+    /// The next target offset to read.
     next_offset: i64,
-    /// Whether the batch before the mark was found, or cannot be expected.
+    /// Whether the batch before `sync` was found, or cannot be expected to exist.
     is_sync_confirmed: bool,
-    /// Where to stop: the end of the partition when the search began.
+    /// The end offset of the partition when the search began.
     stop_offset: Option<i64>,
-    /// How many records were found beyond the mark.
+    /// How many of our records were found after `sync`.
     records_after_sync: u64,
-    /// The number of the record after them.
+    /// The producer id and sequence that our next record must have.
     next_sequence: ProducerSequence,
     digest: Digest,
     own_end_offset: i64,
     tail: UnreplicatedTail,
-    /// With identical offsets: how often it reads behind the end again, and whether compaction has removed some of our records.
+    /// Set if offsets are kept identical.
     placement: Option<Placement>,
     tail_fetches_left: u32,
+    /// Whether compaction has removed some of our records after `sync`.
     has_compacted_records: bool,
     has_seen_sequence: bool,
 }
 
-/// What to do about batches that the partition's leader has, and its replicas not yet. No reader sees them, but the leader checks
-/// numbers against them.
+/// How the search treats batches above the high watermark. A fetch does not return them, but the partition leader
+/// checks sequences against them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum UnreplicatedTail {
-    /// They only cause a refusal, and another search.
+    /// The search ignores them. At worst, the next write is rejected, and another search follows.
     Ignore,
-    /// Read behind the end. The answer comes when they are replicated, or at once if there are none.
+    /// The search will fetch past the high watermark. That fetch returns when the batches are replicated, or at once if
+    /// there are none.
     Await,
-    /// That request is open.
+    /// The fetch past the high watermark is in flight.
     Awaiting,
-    /// The leader had nothing behind the end.
+    /// The leader had no batches above the high watermark.
     Empty,
 }
 
 /// What to do next.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Step {
-    /// Read the target from this offset on.
+    /// Fetch the target from this offset on.
     Fetch(i64),
-    /// The answer has no batch, although the partition goes on. Ask again.
+    /// Repeat the fetch: the response had no batch, although the offset is below the end offset.
     Retry,
     Done(SearchResult),
 }
@@ -75,25 +79,25 @@ pub(super) enum Step {
 /// The result of a search.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct SearchResult {
-    /// The newest mark that is still true.
+    /// The newest offset sync that the target still matches.
     pub sync: OffsetSync,
-    /// How many records the target has beyond the mark. They are at the source from the mark on.
+    /// How many of our records the target has after `sync`. The reader must skip as many from `sync.source` on.
     pub records_after_sync: u64,
-    /// The number of the record after them.
+    /// The producer id and sequence of the next record to write.
     pub next_sequence: ProducerSequence,
-    /// The end of the target partition.
+    /// The end offset of the target partition.
     pub end: i64,
-    /// Where the last of these records ends. Those of other producers can follow.
+    /// The target offset after our last record. Records of other producers can follow.
     pub own_end_offset: i64,
-    /// The same records, to compare them with the source.
+    /// A hash of our records after `sync`, for the comparison with the source.
     pub digest: Digest,
-    /// Whether the leader certainly had no further batches.
+    /// Whether the leader certainly had no batches above the high watermark.
     pub is_complete: bool,
-    /// Whether the numbers must start again.
+    /// Whether our records could not be counted, so that copying must restart with a new producer id at sequence 0.
     pub restarts_sequence: bool,
     /// Whether the target has returned a batch with our producer id and its sequence.
     pub has_seen_sequence: bool,
-    /// Only with identical offsets.
+    /// Empty unless offsets are kept identical.
     pub placement: Box<PlacementResult>,
 }
 
@@ -121,8 +125,8 @@ impl Search {
         (search, next_offset)
     }
 
-    /// A search for a partition with identical offsets. A marker that waits for its replicas would be written twice, so it always reads
-    /// behind the end.
+    /// A search for a partition with identical offsets. It always fetches past the high watermark, because a marker
+    /// that is not replicated yet would otherwise be written twice.
     pub(super) fn with_identical_offsets(offset_syncs: OffsetSyncs, placement: Placement) -> (Self, i64) {
         let (search, next_offset) = Self::new(offset_syncs, UnreplicatedTail::Await);
         let next_offset = if placement.reads_fillers { placement.fillers_end() } else { next_offset };
@@ -137,7 +141,7 @@ impl Search {
         self
     }
 
-    /// Starts at a mark. The batch before it must have our records or our marker, unless no record was written yet.
+    /// Starts to count at an offset sync. The batch before it must be ours, unless no record was written yet.
     fn start_from(&mut self, sync: OffsetSync) {
         let OffsetSync { sequence, target, .. } = sync;
         self.sync = sync;
@@ -149,7 +153,7 @@ impl Search {
         self.placement.iter_mut().for_each(|placement| placement.begin(sync));
     }
 
-    /// Goes on with the batches at the requested offset.
+    /// Handles the response to the last fetch.
     pub(super) fn on_fetched(&mut self, fetched: Fetched) -> Step {
         let Fetched { batches, log_start_offset: start, last_stable_offset: end, .. } = fetched;
         if bug::is(Bug::TrustsCheckpoint) {
@@ -160,7 +164,7 @@ impl Search {
         }
         let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next_offset) } else { end };
         if self.tail == UnreplicatedTail::Awaiting {
-            // If the end has moved, further batches can wait behind it.
+            // If the high watermark has moved, there can be further batches above it.
             let later = if self.tail_fetches_left > 0 { UnreplicatedTail::Await } else { UnreplicatedTail::Ignore };
             self.tail = if end <= self.next_offset { UnreplicatedTail::Empty } else { later };
             self.tail_fetches_left = self.tail_fetches_left.saturating_sub(1);
@@ -179,11 +183,12 @@ impl Search {
             return self.try_older_sync(stop_offset);
         }
         if target < start {
-            // The target has deleted what would tell. Nothing is lost if the numbers start again.
+            // The target has deleted the records to count. A restart of the sequence may duplicate them, but loses
+            // none.
             return self.finish(stop_offset, true);
         }
         if self.next_offset < start {
-            // Only the batch before the mark is deleted.
+            // Only the batch before the offset sync is deleted.
             (self.is_sync_confirmed, self.next_offset) = (true, start);
             return Step::Fetch(start);
         }
@@ -201,7 +206,7 @@ impl Search {
         }
     }
 
-    /// Passes the fillers at the start of the target, which are before the first record.
+    /// Skips the placeholder records (fillers) between the target's log start offset and its first real record.
     fn read_leading_fillers(&mut self, batches: Bytes, offsets: Range<i64>) -> Step {
         let Some(placement) = &mut self.placement else { return Step::Retry };
         let previous_offset = placement.fillers_end();
@@ -241,10 +246,10 @@ impl Search {
             }
             // Markers can have our producer id, but have no sequence.
             let is_ours = has_our_id && !header.is_control();
-            // The first offset beyond the mark, and its number.
+            // The batch can begin before the offset sync. Only its records from there on count.
             let first = header.base_offset.max(target);
             let first_sequence = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
-            // If compaction has removed the batch before the mark, nothing can be compared.
+            // Only a batch that begins before the offset sync can confirm it. Compaction may have removed that batch.
             let confirms = || {
                 is_ours && first_sequence == wire_sequence(sequence)
                     || batch.is_marker_in_place()
@@ -258,7 +263,7 @@ impl Search {
                 continue;
             }
             let missing_records = first_sequence.wrapping_sub(self.next_sequence.wire_sequence()) & i32::MAX;
-            // The number was used before: the target had forgotten its producer, and has the records twice.
+            // The sequence went backwards: the producer state had expired, and the target has these records twice.
             if missing_records > 1 << 30 {
                 continue;
             }
@@ -282,8 +287,8 @@ impl Search {
         Verdict::Consistent
     }
 
-    /// At a target that hides sequences, each batch that can be ours counts as our next one. The comparison with the
-    /// source shows whether that is true.
+    /// If the target does not return sequences, each batch that can be ours is assumed to be our next one. The
+    /// comparison with the source later shows whether that is true.
     fn with_assumed_sequence(&self, header: Header) -> Header {
         let is_foreign = header.is_transactional()
             || header.is_filler()
@@ -303,7 +308,8 @@ impl Search {
             return self.finish(end, true);
         };
         self.sync_index = older;
-        // The first mark can be far back. Usually the place of the end is known without reading everything since.
+        // The oldest offset sync can be far back. If no offset was skipped since, a sync for the end offset can be
+        // computed, which saves fetching everything in between.
         let interpolated_sync =
             if older == first { self.offset_syncs.at_target_offset(end).filter(|sync| *sync != current) } else { None };
         if interpolated_sync.is_some() {
@@ -317,7 +323,7 @@ impl Search {
         let Self { offset_syncs, mut sync, mut records_after_sync, next_sequence, own_end_offset, digest, .. } = *self;
         let placement =
             self.placement.as_ref().map(|it| it.result(offset_syncs.first(), sync, own_end_offset)).unwrap_or_default();
-        // Compacted records cannot be compared, but their offsets tell where the source continues.
+        // Compacted records cannot be compared, but identical offsets show where to continue at the source.
         let offsets_show_position = self.placement.as_ref().is_some_and(|it| it.is_compacted && it.is_in_place())
             && !restarts_sequence
             && !offset_syncs.hides_sequences
@@ -343,9 +349,9 @@ impl Search {
 
 enum Verdict {
     Consistent,
-    /// The target has lost the batch before the mark.
+    /// The target has lost the batch before the offset sync.
     Truncated,
-    /// Numbers are missing.
+    /// Some of our sequences are missing, or a batch is corrupt.
     SequenceGap,
 }
 

@@ -5,7 +5,7 @@ use super::*;
 
 const OTHER: i64 = 5;
 
-/// A trail that started at source offset 0 and target offset 0, and has older marks at 0 and 40.
+/// Offset syncs that started at offset 0 of both clusters, with older entries at 0 and 40.
 fn offset_syncs(newest: u64) -> OffsetSyncs {
     let mut offset_syncs = OffsetSyncs::begin("p", 0, 0);
     for sequence in [40, 40, 40, 40, 40, 40, newest] {
@@ -34,7 +34,7 @@ fn log(offset_syncs: &OffsetSyncs, batches: &[(bool, u64, u32)]) -> Vec<Batch> {
     batches.iter().map(&mut build).collect()
 }
 
-/// Searches a partition that starts at `start`. An answer has two batches.
+/// Searches a partition that starts at `start`. A response has two batches.
 fn search_from(offset_syncs: &OffsetSyncs, log: &[Batch], start: i64) -> SearchResult {
     let end = log.last().map_or(0, |last| last.header.next_offset());
     let (mut search, mut next) = Search::new(*offset_syncs, UnreplicatedTail::Ignore);
@@ -51,7 +51,7 @@ fn search_from(offset_syncs: &OffsetSyncs, log: &[Batch], start: i64) -> SearchR
             last_stable_offset: end,
         }) {
             Step::Fetch(from) => next = from,
-            Step::Retry => panic!("the answer at {next} has batches"),
+            Step::Retry => panic!("the response at {next} has batches"),
             Step::Done(found) => return found,
         }
     }

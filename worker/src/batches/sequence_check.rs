@@ -1,7 +1,9 @@
-//! Finds out whether the target returns batches with the producer id and the sequence that they were written with. Pure.
+//! Finds out whether the target returns batches with the producer id and the sequence that they were written with.
+//! Pure.
 //!
-//! A search cannot tell: a batch without them can also be that of another producer, in the place of records that the
-//! target has lost. So the first batches are fetched right after their acknowledgement, while copying continues.
+//! A search after a failure cannot decide this: a batch without them might come from another producer, at the offsets
+//! of records that the target has lost. So the first batches are fetched right after their acknowledgement, while
+//! copying continues.
 
 use std::time::Duration;
 
@@ -12,15 +14,16 @@ use tokio::time::Instant;
 
 use super::digest::Digest;
 
-/// Usually two are fetched, because the sequence 0 proves nothing. A target that denies reading never gives a result.
+/// The most batches to fetch. Usually two are needed, because a target that hides sequences may return 0 for all. A
+/// target that denies Read never gives a result.
 const FETCHES_MAX: u8 = 4;
-/// How long a search or a release waits for the result.
+/// How long a search, or the handover of the partition, waits for the result.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct SequenceCheck {
     pub result: SequenceVisibility,
-    /// At most one with the sequence 0, and one with another.
+    /// The batches to check: at most one with base sequence 0, and one with a higher one.
     samples: Vec<Sample>,
     fetches: u8,
     /// Set while a result is awaited.
@@ -40,9 +43,9 @@ struct Sample {
     /// The id of the write, and then of the fetch.
     request: RequestId,
     sent_header: Header,
-    /// A target can split the batch, and then only a later part shows a wrong sequence.
+    /// The last record is checked, because a target can split the batch, and only a later part shows a wrong sequence.
     last_record: Digest,
-    /// Of that record at the target. Set while it is fetched.
+    /// The target offset of the last record. It is set while that record is fetched.
     offset: Option<i64>,
 }
 
@@ -62,7 +65,7 @@ impl SequenceCheck {
         }
     }
 
-    /// Takes in the offset of a batch, or `None` if it has failed. Returns the offset to request with the id `fetch`.
+    /// Handles a Produce response; `offset` is `None` after an error. Returns the offset to fetch with the id `fetch`.
     pub(super) fn on_written(
         &mut self,
         write: RequestId,
@@ -94,7 +97,7 @@ impl SequenceCheck {
         }
         let offset = offset?;
         if outcome.as_ref().map_or_else(Error::is_retryable, |fetched| fetched.batches.is_empty()) {
-            // A later batch takes its place.
+            // This attempt does not count, and a later batch is checked instead.
             self.fetches -= 1;
         }
         let mut fetched = outcome.ok()?;
@@ -123,7 +126,7 @@ impl SequenceCheck {
         self.deadline.take_if(|deadline| *deadline <= now);
     }
 
-    /// Gives up the open fetches, and returns their ids.
+    /// Abandons the in-flight fetches, and returns their ids.
     pub(super) fn cancel(&mut self) -> Vec<RequestId> {
         self.deadline = None;
         self.samples.extract_if(.., |sample| sample.offset.is_some()).map(|sample| sample.request).collect()

@@ -1,7 +1,8 @@
-//! Explains why the start of a source has moved before its first record was copied. Pure.
+//! Finds out why the log start offset of the source has moved before the first record was copied. Pure.
 //!
-//! In a chain, the source is the target of another route, which writes fillers and deletes them. Nothing is lost then.
-//! The first batch at the new start tells: it has further fillers, or the first record that the other route has copied.
+//! In a chain of routes, the source is the target of another route. That route writes placeholder records (*fillers*)
+//! and deletes them to move the log start offset, which loses nothing. In that case, the first batch at the new log
+//! start offset has further fillers, or the first record that the other route has copied.
 
 use std::time::Duration;
 
@@ -12,18 +13,18 @@ use tokio::time::Instant;
 
 use crate::clock::Now;
 
-/// How long to wait for that batch. The other route can need several seconds for its first markers.
+/// How long to wait for a batch at the new log start offset. The other route can need seconds for its first markers.
 const FIRST_BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct SourceStart {
-    /// The new log start offset while it is read, and when it was first seen.
+    /// Set while the batch at a new log start offset is fetched.
     new_start: Option<(i64, Instant)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
-    /// The response has what was asked for.
+    /// The source still has the next offset to copy.
     Unchanged,
     /// Another response is needed.
     Retry,
@@ -31,12 +32,12 @@ pub(super) enum Verdict {
     FillersUntil(i64),
     /// The source has deleted records.
     Deleted,
-    /// The source has no record that would tell what it has deleted.
+    /// The source has no record that would show what it has deleted.
     Empty,
 }
 
 impl SourceStart {
-    /// Where to read instead of the next offset to copy.
+    /// The position to fetch instead of the next offset to copy.
     pub(super) fn position(&self) -> Option<FetchPosition> {
         self.new_start.map(|(offset, _)| FetchPosition { offset, leader_epoch: None, returns_at_end: true })
     }

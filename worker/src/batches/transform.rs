@@ -1,21 +1,22 @@
-//! Builds new batches where the source's cannot be forwarded. Pure.
+//! Rebuilds the batches of the source that cannot be forwarded unchanged. Pure.
 //!
-//! A batch is built anew if copying resumes within it, if compaction has left gaps, if the source has set the timestamps,
-//! if the target refuses its size or its codec, or if records get a provenance header.
+//! A batch is rebuilt if copying resumes within it, if compaction has left gaps, if the source uses `LogAppendTime`, if
+//! the target rejects its size or its codec, or if records get a provenance header.
 
 use kafka::batch::{Builder, Damaged, Header, RawRecord};
 
 use super::writer::{BatchLimits, PendingBatch, UNCOMPRESSED_BYTES_MAX};
 
-/// The parts of a batch can be much larger than the batch, if it was compressed as a whole. This is their limit in one answer.
+/// The limit for all batches that are rebuilt from one Fetch response. The parts of a batch can be much larger than the
+/// batch, because they are compressed separately.
 const REBUILT_BYTES_MAX: usize = 256 << 20;
 
-/// Adds records of one source batch to a list of pieces.
+/// Packs the records of one source batch into new batches that keep to the limits of the target.
 pub(super) struct Splitter<'a> {
     source_header: Header,
     limits: BatchLimits,
     pending_batches: &'a mut Vec<PendingBatch>,
-    /// The size of all pieces that were built from this answer.
+    /// The size of all batches that were rebuilt from this Fetch response.
     built_bytes: &'a mut usize,
     builder: Builder,
     last_offset: i64,
@@ -59,7 +60,7 @@ impl<'a> Splitter<'a> {
         Ok(())
     }
 
-    /// Ends the current piece.
+    /// Completes the current batch.
     pub(super) fn finish(&mut self) -> Result<(), Damaged> {
         if self.builder.count() > 0 {
             let Header { base_offset, leader_epoch, .. } = self.source_header;

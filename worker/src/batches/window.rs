@@ -1,19 +1,19 @@
 //! How many batches of a partition may be in flight. Pure.
 //!
-//! Kafka's producers allow five, because a broker recognises only the last five when they are repeated. This engine never repeats a
-//! batch without a search, so it can send more. That pays only if the target is far away. While batches wait for the window, it grows
-//! until they begin to queue on their way, which shows in the time of their answers.
+//! Kafka's producers allow five, because a broker detects duplicates only among the last five batches. This engine
+//! checks the target before it resends a batch, so it can allow more. That helps only if the round-trip time is high.
+//! The window grows while batches wait for it, and shrinks when the latency shows that they queue in the network.
 
 use std::time::Duration;
 
 const BATCHES_MIN: usize = 5;
-/// Fewer than the requests that a connection may have open.
+/// This is below the limit of in-flight requests on a connection.
 const BATCHES_MAX: usize = 96;
 
 #[derive(Debug)]
 pub(super) struct Window {
     batches: usize,
-    /// The shortest time from a batch to its answer.
+    /// The lowest Produce latency so far, which approximates the round-trip time.
     latency_min: Duration,
 }
 
@@ -28,7 +28,7 @@ impl Window {
         self.batches
     }
 
-    /// Takes in the time from a batch to its acknowledgement, and whether a larger window would be used.
+    /// Adapts the window to the latency of a batch. `wants_to_grow` is true if a larger window would be used.
     pub(super) fn on_acked(&mut self, latency: Duration, wants_to_grow: bool) {
         self.latency_min = self.latency_min.min(latency);
         if latency > 2 * self.latency_min {

@@ -1,13 +1,13 @@
-//! The batches of one partition on their way to the target, and their sequence numbers. Pure.
+//! Queues the batches of one partition for the target, assigns their sequences, and tracks their responses. Pure.
 //!
 //! ```text
-//!   push ──> unsent ── next: numbered ──> sent ── answered ──> take_acknowledged, in order
-//!                                                          └─> take_failure, when all are answered
+//!   push ──> unsent ── next_batch ──> in flight ── on_response ──> take_acked, in order
+//!                                                              └─> take_failure, when all have a response
 //! ```
 //!
-//! Several batches are in flight while the broker remembers our numbers: it then refuses every batch after a refused one. A
-//! broker forgets a producer whose last record is older than `producer.id.expiration.ms` by its timestamp. It accepts
-//! any number then, so old records are sent one batch at a time.
+//! Several batches may be in flight while the broker has state for our producer id, because it then rejects every batch
+//! after a rejected one. A broker expires that state when the timestamp of the producer's last record is older than
+//! `producer.id.expiration.ms`. It then accepts any sequence, so old records are sent one batch at a time.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -28,27 +28,28 @@ use super::window::Window;
 use crate::clock::Now;
 use crate::offsets::limits::RecordShape;
 
-/// Smaller batches are merged if more are waiting than may be in flight: at most five batches arrive in one round trip.
+/// Batches below this size are merged if more are waiting than may be in flight, so that a round trip carries more
+/// data.
 const SMALL_BATCH_BYTES: usize = 16 << 10;
-/// Up to this size. Merging copies the records, and may have to compress them again.
+/// The size limit of a merged batch. Merging copies the records, and may have to compress them again.
 const MERGED_BYTES_MAX: usize = 128 << 10;
-/// A new batch has at most this size before compression, unless it has a single record. Consumers decompress a whole batch at once,
-/// and have limits for that. Producers have the same default (`batch.size` of librdkafka).
+/// A new batch has at most this size before compression, unless it has a single record. Consumers decompress a whole
+/// batch at once, and have limits for that. Producers have the same default (`batch.size` of librdkafka).
 pub(super) const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
 /// The memory of an unsent batch besides its bytes.
 const PENDING_OVERHEAD_BYTES: usize = 256;
-/// No batch starts at these numbers, so none reaches 2^31. Kafka continues with 0 there, but some brokers refuse that. A greater
-/// count is from an earlier release, and shows that the target accepts it.
+/// No batch starts at these sequences, so none reaches 2^31. Kafka wraps to 0 there, but some brokers reject that. A
+/// higher sequence comes from an earlier release, and shows that this target accepts the wrap.
 const EXHAUSTED_SEQUENCES: Range<u64> = (1 << 31) - (1 << 26)..1 << 31;
 
 #[derive(Debug, Default)]
 pub(super) struct Writer {
-    /// What the target accepts. Refused batches are split until the refused record is alone.
+    /// The limits shrink after a rejection, so batches are split until the rejected record is alone.
     pub limits: BatchLimits,
     pub read_back: ReadBack,
-    /// Of the target, if it is known.
+    /// `producer.id.expiration.ms` of the target, if it is known.
     pub producer_expiry: Option<Duration>,
-    /// The number of the next record.
+    /// The producer id and sequence of the next record.
     next_sequence: ProducerSequence,
     /// Whether the next batch gets the successor of the producer id.
     needs_new_producer: bool,
@@ -56,15 +57,15 @@ pub(super) struct Writer {
     unsent_bytes: usize,
     in_flight: VecDeque<InFlightBatch>,
     window: Window,
-    /// The greatest timestamp of the last batch that the target has accepted under these numbers.
+    /// The maximum timestamp of the last batch that the target has acknowledged for this producer id.
     last_acked_timestamp_ms: Option<i64>,
 }
 
-/// A batch that a target accepts: a batch of the source, a part of one, or the records of several.
+/// A batch that waits to be sent: a batch of the source, or a rebuilt part of one.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct PendingBatch {
     pub batch: Batch,
-    /// The source offset of the last record. The source can have gaps before it, the batch has none.
+    /// The source offset of the last record. The batch's own offsets are consecutive even if the source has gaps.
     pub last_offset: i64,
     /// Whether the first record has a key. Only known for a single record.
     pub has_key: bool,
@@ -81,7 +82,7 @@ impl PendingBatch {
         self.last_offset + 1 - i64::from(self.batch.header.records)
     }
 
-    /// Its record without the timestamp, if it has only one.
+    /// The properties to validate, if the batch has exactly one record. The timestamp is left out.
     pub(super) fn single_record(&self) -> Option<RecordShape> {
         (self.batch.header.records == 1).then(|| RecordShape {
             offset: self.last_offset,
@@ -92,7 +93,7 @@ impl PendingBatch {
     }
 }
 
-/// The batches that the target accepts, as far as known.
+/// The limits for batches to the target, as far as its rejections have shown them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct BatchLimits {
     pub records: u32,
@@ -115,7 +116,7 @@ impl BatchLimits {
             && !self.refused_codecs.contains(codec_of(&batch.header))
     }
 
-    /// A builder with the codec of this batch, if the target accepts that.
+    /// A builder with the codec of this batch, or with a substitute if the target rejects that codec.
     pub(super) fn builder_like(self, header: &Header) -> Builder {
         Builder::new(self.refused_codecs.choose(codec_of(header)))
     }
@@ -128,15 +129,16 @@ struct InFlightBatch {
     base_sequence: ProducerSequence,
     header: Header,
     bytes: usize,
-    /// The source offset of its last record, and the size of its pieces before they were merged.
+    /// The source offset of the last record.
     last_offset: i64,
+    /// The size before merging.
     source_bytes: usize,
     result: Option<WriteResult>,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) struct AckedBatch {
-    /// The place after the batch.
+    /// The offsets and the sequence after the last record of the batch.
     pub offset_sync: OffsetSync,
     pub leader_epoch: Option<LeaderEpoch>,
     pub timestamp_ms: i64,
@@ -148,8 +150,9 @@ pub(super) struct AckedBatch {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Failure {
     pub kind: ErrorKind,
-    /// The number of its first record, and the source offset of its last.
+    /// The producer id and sequence of the first record.
     pub base_sequence: ProducerSequence,
+    /// The source offset of the last record.
     pub last_offset: i64,
     pub codec: Codec,
     records: u32,
@@ -162,7 +165,7 @@ impl Failure {
         matches!(self.kind, RecordTooLarge | InvalidTimestamp | InvalidRecord | Corrupt)
     }
 
-    /// What the target has judged, if it has refused the timestamp.
+    /// The offset and timestamp of the record, if the target has rejected it for its timestamp.
     pub(super) fn record_with_refused_timestamp(self) -> Option<RecordShape> {
         let record = RecordShape {
             offset: self.last_offset,
@@ -186,10 +189,10 @@ impl Failure {
 }
 
 impl Writer {
-    /// Continues with this number, or with the successor of its producer id.
+    /// Continues with this sequence. With `needs_new_producer`, the next batch gets the successor of the producer id.
     ///
     /// # Panics
-    /// If it has batches.
+    /// If a batch is unsent or in flight.
     pub(super) fn start(&mut self, base_sequence: ProducerSequence, needs_new_producer: bool) {
         assert!(self.is_empty(), "numbers change while batches are outstanding");
         (self.next_sequence, self.needs_new_producer, self.last_acked_timestamp_ms, self.window) =
@@ -206,7 +209,7 @@ impl Writer {
         self.needs_new_producer = true;
     }
 
-    /// Where the next batch begins at the source, with `BatchLimits::splits_at_gaps`.
+    /// The source offset of the next unsent record. It is exact only with `BatchLimits::splits_at_gaps`.
     pub(super) fn next_offset(&self) -> Option<i64> {
         self.unsent.front().map(PendingBatch::first_offset)
     }
@@ -216,12 +219,12 @@ impl Writer {
         self.in_flight.front().map_or(0, |sent| self.next_sequence.sequence - sent.base_sequence.sequence)
     }
 
-    /// Changes to the successor of a retired producer id, if there is something to send. Returns it.
+    /// Switches to the successor of a retired producer id once there is a batch to send. Returns the new id.
     pub(super) fn switch_producer_if_retired(&mut self) -> Option<i64> {
         (self.needs_new_producer && !self.unsent.is_empty()).then(|| self.switch_producer())
     }
 
-    /// Changes to the successor now, and returns it. No batch may be in flight.
+    /// Switches to the successor of the producer id, and returns it. No batch may be in flight.
     pub(super) fn switch_producer(&mut self) -> i64 {
         self.next_sequence = ProducerSequence {
             producer: successor(self.next_sequence.producer, self.next_sequence.sequence),
@@ -303,7 +306,7 @@ impl Writer {
         })
     }
 
-    /// Gives up all batches, if the first one has failed and all are answered.
+    /// If the oldest batch has failed and all in-flight batches have a response, drops all and returns that failure.
     pub(super) fn take_failure(&mut self) -> Option<Failure> {
         let kind = self.first_error().filter(|_| self.in_flight.iter().all(|sent| sent.result.is_some()))?;
         let InFlightBatch { base_sequence, header, bytes, last_offset, .. } = self.in_flight.pop_front()?;
@@ -329,7 +332,7 @@ impl Writer {
         (self.unsent, self.unsent_bytes) = Default::default();
     }
 
-    /// Gives up all batches. Later answers to them are ignored.
+    /// Drops all batches. Later responses to them are ignored.
     pub(super) fn clear(&mut self) {
         self.drop_unsent();
         self.in_flight.clear();
@@ -343,7 +346,7 @@ impl Writer {
         self.unsent.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Whether the next batch waits only because the numbers of the producer id are used up.
+    /// Whether the next batch waits only because the producer id has run out of sequences.
     pub(super) fn is_exhausted(&self) -> bool {
         EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence)
             && self.in_flight.is_empty()
@@ -354,7 +357,7 @@ impl Writer {
         self.unsent_bytes
     }
 
-    /// The memory of all its batches.
+    /// The memory of all unsent and in-flight batches.
     pub(super) fn bytes(&self) -> usize {
         self.unsent_bytes + self.in_flight.iter().map(|sent| sent.bytes).sum::<usize>()
     }
@@ -364,14 +367,14 @@ impl Writer {
     }
 }
 
-/// Whether a broker certainly remembers a producer whose last record has this timestamp.
+/// Whether a broker certainly still has the state of a producer whose last record has this timestamp.
 fn is_recent(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> bool {
     let age_ms = now.wall_ms.saturating_sub(timestamp_ms).max(0);
     timestamp_ms >= 0 && Duration::from_millis(age_ms.unsigned_abs()) < remembered_for(producer_expiry)
 }
 
-/// Merges the first pieces into one batch, as many as fit into `limits` and `UNCOMPRESSED_BYTES_MAX`. Returns how many that were. `None`
-/// if fewer than two.
+/// Merges as many of the first batches as fit into `limits` and `UNCOMPRESSED_BYTES_MAX`. Returns `None` if fewer than
+/// two fit.
 pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimits) -> Option<(Batch, usize)> {
     let first = &pending_batches.front()?.batch.header;
     let mut builder = limits.builder_like(first);
@@ -385,7 +388,7 @@ pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimit
         if bytes > limits.bytes || records > limits.records || batch.header.codec() != first.codec() {
             break;
         }
-        // The new batch gets a new checksum.
+        // The merged batch gets a new checksum, which would hide corruption. So the old checksum is verified first.
         let remaining_bytes = UNCOMPRESSED_BYTES_MAX.saturating_sub(builder.size());
         let Ok(records) = batch.check().and_then(|()| batch.records_within(remaining_bytes)) else { break };
         for record in records.iter() {

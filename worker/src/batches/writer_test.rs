@@ -15,7 +15,7 @@ fn pending_batch(offset: i64, timestamp_ms: i64) -> PendingBatch {
     PendingBatch { batch: builder.finish(offset, 0).expect("there is no codec"), last_offset: offset, has_key: false }
 }
 
-/// Sends records of this age one by one. Returns how many are in flight before the first answer, and after it.
+/// Sends records of this age one by one. Returns how many are in flight before the first response, and after it.
 fn in_flight(age_ms: i64) -> (usize, usize) {
     let mut writer = Writer { producer_expiry: Some(Duration::from_secs(120)), ..Writer::default() };
     writer.start(ProducerSequence { producer: 1, sequence: 0 }, false);

@@ -1,4 +1,5 @@
-//! Moves the start of a partition: behind records that the target already has, or behind fillers of the source.
+//! Moves the offset at which copying starts: past records that the target already has, or past placeholder records
+//! (*fillers*) that another route has written to the source.
 
 use std::time::Duration;
 
@@ -13,12 +14,13 @@ use crate::batches::outage::Outage;
 use crate::batches::prefix::{PrefixComparison, Step};
 use crate::batches::source_start::Verdict;
 
-/// The pause between reads while the source has no record that would decide.
+/// The backoff between fetches while the source does not yet have the record that a decision needs.
 const SOURCE_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Comparing.
 impl Partition {
-    /// Prepares the comparison that the trail asks for. `is_copy` tells that this route has written the records.
+    /// Prepares a comparison if the offset syncs have a range that is not compared yet. `is_copy` is true if this route
+    /// is known to have written those records.
     pub(super) fn begin_comparison(&mut self, is_copy: bool) {
         let offset_syncs = self.recovery.offset_syncs();
         let is_copy = is_copy || offset_syncs.newest().source > offset_syncs.first().source;
@@ -27,7 +29,7 @@ impl Partition {
             offsets.map(|offsets| Box::new(PrefixComparison::new(offsets, self.claim.limits().compacted, is_copy)));
     }
 
-    /// The comparison, while it may read.
+    /// The comparison, if the partition is in the stage `Comparing`.
     pub(super) fn comparison(&self) -> Option<&PrefixComparison> {
         self.prefix.as_deref().filter(|_| matches!(self.stage, Stage::Comparing))
     }
@@ -90,7 +92,8 @@ impl Partition {
         self.start_at(next_offset, unconfirmed_offsets.end, cx);
     }
 
-    /// Begins a new trail. Nothing is written until it is committed, because the next owner needs its producer id.
+    /// Restarts the offset syncs at these offsets, with a new producer id. Nothing is written until they are committed,
+    /// because the next owner needs that id.
     fn start_at(&mut self, source: i64, target: i64, cx: &mut Context<'_>) {
         self.recovery.start_at(source, target);
         self.acked_offset = Position::at(NextOffset(source));
@@ -100,9 +103,9 @@ impl Partition {
     }
 }
 
-/// Following the source.
+/// Following the log start offset of the source.
 impl Partition {
-    /// Handles a response of the source before the first copy. Returns whether its batches are to be copied.
+    /// Handles a Fetch response from the source before any record was copied. Returns whether to copy its batches.
     pub(super) fn follow_source_start(&mut self, next_offset: i64, fetched: &Fetched, cx: &mut Context<'_>) -> bool {
         let verdict = self.source_start.on_fetched(next_offset, fetched, cx.now);
         let first = self.recovery.offset_syncs().first();
@@ -126,7 +129,8 @@ impl Partition {
             }
             Verdict::FillersUntil(start) => {
                 let text = format!("another route has filled the source up to offset {start}; starting there");
-                // In the middle of a log, sequence 0 can also be that of a successor, behind deleted records.
+                // In the middle of a log, sequence 0 can also mean that the other route has changed its producer id.
+                // Real records may then have been deleted, so this is reported as an event.
                 if (1..fetched.log_start_offset).contains(&next_offset) {
                     self.claim.report.log_offsets_event(
                         format!("the source has deleted offsets from {next_offset} on; {text}"),
