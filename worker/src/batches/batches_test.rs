@@ -340,7 +340,9 @@ fn an_owner_that_cannot_read_the_target_never_uses_the_sequences_of_the_previous
 fn a_source_that_deletes_records_while_the_target_gets_them_again_is_copied_further() {
     let mut world = BatchWorld::new(1);
     let value = "v".repeat(20_000);
-    (0..200).for_each(|key| _ = world.source.append_text("t", 0, &key.to_string(), &value, 900_000));
+    for key in 0..200 {
+        world.source.append_text("t", 0, &key.to_string(), &value, 900_000);
+    }
     world.start(1);
     finish(&mut world);
     world.target.truncate("t", 0, 0);
@@ -631,14 +633,20 @@ fn many_stalled_partitions_neither_fill_the_memory_nor_stop_their_neighbour() {
             world.target.stall_partition("t", partition);
         }
         let value = |number| format!("{number}{}", "v".repeat(1_000));
-        (0..200).for_each(|number| _ = world.source.append_text("t", partition, "key", &value(number), 900_000));
+        for number in 0..200 {
+            world.source.append_text("t", partition, "key", &value(number), 900_000);
+        }
     }
     world.run_until("the neighbour is copied", |world| world.is_copied(0));
     world.run_for(MINUTE);
     let now = Now::at(world.now, 0);
     let bytes = world.process().lane.batch_bytes(now);
     assert!(bytes <= world.memory_bytes, "{bytes}");
-    (1..20).for_each(|partition| world.target.unstall_partition("t", partition));
+    for partition in 1..20 {
+        world.target.unstall_partition("t", partition);
+    }
     world.run_until("all are copied", |world| (0..20).all(|partition| world.is_copied(partition)));
-    (0..20).for_each(|partition| assert_eq!(world.check_order(partition), world.target.records("t", partition).len()));
+    for partition in 0..20 {
+        assert_eq!(world.check_order(partition), world.target.records("t", partition).len());
+    }
 }

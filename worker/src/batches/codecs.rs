@@ -27,7 +27,7 @@ impl RefusedCodecs {
 
     /// The codec for a new batch.
     pub(super) fn choose(self, preferred: Codec) -> Codec {
-        self.substitute().filter(|_| self.contains(preferred)).unwrap_or(preferred)
+        if self.contains(preferred) { self.substitute().unwrap_or(preferred) } else { preferred }
     }
 
     fn substitute(self) -> Option<Codec> {

@@ -35,7 +35,8 @@ impl Digest {
 
     /// Like `add_batch`, but hashes the raw bytes of a batch that cannot be decoded. Only an exact copy then matches.
     pub(super) fn add_any_batch(&mut self, batch: &Batch, offsets: Range<i64>) {
-        if self.add_batch(batch, offsets).is_err() {
+        let decoding = self.add_batch(batch, offsets);
+        if decoding.is_err() {
             self.bodies = hash((self.bodies, &batch.bytes()[HEADER_BYTES..]));
         }
     }

@@ -38,14 +38,42 @@ pub(super) enum Permit {
     Wait,
 }
 
+/// What a partition expects of the fetch that it wants to send.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum FetchDemand {
+    /// The source is known to have further records.
+    Lagging,
+    /// The fetch will wait for new records.
+    CaughtUp,
+}
+
+/// A partition that may fetch now.
+#[derive(Debug)]
+pub(super) struct ScheduledFetch {
+    pub index: PartitionIndex,
+    pub permit: Permit,
+}
+
 #[derive(Debug)]
 pub(super) struct FetchScheduler {
     rates: Arc<Rates>,
-    /// The live partitions of a route come first, by the key `false`.
-    queues: BTreeMap<(bool, RouteName), VecDeque<PartitionIndex>>,
+    queues: BTreeMap<QueueKey, VecDeque<PartitionIndex>>,
     states: BTreeMap<PartitionIndex, FetchState>,
     /// The partitions whose in-flight fetch has reserved no bytes.
     unreserved_fetches: BTreeMap<RouteName, BTreeSet<PartitionIndex>>,
+}
+
+/// Queues are served in the order of their keys, so all live partitions come first.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct QueueKey {
+    priority: Priority,
+    route: RouteName,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Priority {
+    Live,
+    Backlog,
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +90,15 @@ impl FetchState {
     fn is_live(&self, now: Instant) -> bool {
         !self.has_lag || self.live_until.is_some_and(|until| now < until)
     }
+
+    /// The bytes to reserve for the next fetch.
+    fn expected_bytes(&self, bytes_per_second: u64) -> usize {
+        if !self.has_lag {
+            // At the end of the source, records may never come.
+            return 0;
+        }
+        self.last_response_bytes.unwrap_or(FIRST_RESPONSE_BYTES).min(fetch_bytes_at_rate(bytes_per_second))
+    }
 }
 
 impl FetchScheduler {
@@ -76,47 +113,60 @@ impl FetchScheduler {
 
     /// Removes the state of the previous partition with this index.
     pub(super) fn forget(&mut self, index: PartitionIndex) {
-        self.unreserved_fetches.values_mut().for_each(|indexes| _ = indexes.remove(&index));
-        if self.states.remove(&index).is_some_and(|state| state.is_waiting) {
-            self.queues.values_mut().for_each(|queue| queue.retain(|other| *other != index));
+        for indexes in self.unreserved_fetches.values_mut() {
+            indexes.remove(&index);
+        }
+        let Some(state) = self.states.remove(&index) else { return };
+        if state.is_waiting {
+            for queue in self.queues.values_mut() {
+                queue.retain(|other| *other != index);
+            }
         }
     }
 
     /// Queues a partition for a permit, unless it is queued already.
-    pub(super) fn enqueue(&mut self, route: &RouteName, index: PartitionIndex, has_lag: bool, now: Instant) {
+    pub(super) fn enqueue(&mut self, route: &RouteName, index: PartitionIndex, demand: FetchDemand, now: Instant) {
         let state = self.states.entry(index).or_default();
-        if !std::mem::replace(&mut state.is_waiting, true) {
-            // Answers from before the end of the source say nothing about the next backlog.
-            (state.has_lag, state.last_response_bytes) = (has_lag, state.last_response_bytes.filter(|_| has_lag));
-            self.queues.entry((!state.is_live(now), route.clone())).or_default().push_back(index);
+        if state.is_waiting {
+            return;
         }
+        state.is_waiting = true;
+        state.has_lag = demand == FetchDemand::Lagging;
+        if !state.has_lag {
+            // The responses of a finished backlog do not predict those of the next one.
+            state.last_response_bytes = None;
+        }
+        let priority = if state.is_live(now) { Priority::Live } else { Priority::Backlog };
+        self.queues.entry(QueueKey { priority, route: route.clone() }).or_default().push_back(index);
     }
 
     /// Takes the next partition that may fetch from its queue.
-    pub(super) fn next_permit(&mut self, now: Instant) -> Option<(PartitionIndex, Permit)> {
+    pub(super) fn next_permit(&mut self, now: Instant) -> Option<ScheduledFetch> {
         self.queues.retain(|_, queue| !queue.is_empty());
-        self.queues.iter_mut().find_map(|((has_backlog, route), queue)| {
-            let state = self.states.get_mut(queue.front()?)?;
-            let admitted = self.rates.with(route, |bucket| {
-                let bytes_per_second = bucket.admit(!has_backlog, now)?;
-                let bytes = fetch_bytes_at_rate(bytes_per_second);
-                // At the end of the source, the answer may never come.
-                state.reserved_bytes = if state.has_lag {
-                    state.last_response_bytes.unwrap_or(FIRST_RESPONSE_BYTES).min(bytes)
-                } else {
-                    0
+        for (QueueKey { priority, route }, queue) in &mut self.queues {
+            let Some(&index) = queue.front() else { continue };
+            let Some(state) = self.states.get_mut(&index) else { continue };
+            let permit = self.rates.with(route, |bucket| {
+                let Some(bytes_per_second) = bucket.admit(*priority == Priority::Live, now) else {
+                    return Permit::Wait;
                 };
+                state.reserved_bytes = state.expected_bytes(bytes_per_second);
                 bucket.reserve(state.reserved_bytes);
-                Some(Permit::Limited { bytes_per_second })
+                Permit::Limited { bytes_per_second }
             });
-            let permit = admitted.unwrap_or(Some(Permit::Unlimited))?;
-            let index = queue.pop_front()?;
+            // The route has no bucket if its limit was removed while the partition waited.
+            let permit = permit.unwrap_or(Permit::Unlimited);
+            if permit == Permit::Wait {
+                continue;
+            }
+            queue.pop_front();
             state.is_waiting = false;
             if state.reserved_bytes == 0 && permit != Permit::Unlimited {
                 self.unreserved_fetches.entry(route.clone()).or_default().insert(index);
             }
-            Some((index, permit))
-        })
+            return Some(ScheduledFetch { index, permit });
+        }
+        None
     }
 
     /// Returns the partitions that must cancel their fetch, because their route has used up its share of the rate
@@ -126,23 +176,28 @@ impl FetchScheduler {
         is_delayed: impl Fn(PartitionIndex) -> bool,
     ) -> Vec<PartitionIndex> {
         let mut to_cancel = Vec::new();
-        self.unreserved_fetches.retain(|route, indexes| {
-            if self.rates.with(route, |bucket| bucket.is_used_up()) != Some(false) {
+        for (route, indexes) in &mut self.unreserved_fetches {
+            // If the limit was removed, the fetches are cancelled too, and sent again without it.
+            let must_cancel = self.rates.with(route, |bucket| bucket.is_used_up()).unwrap_or(true);
+            if must_cancel {
                 to_cancel.extend(indexes.extract_if(.., |index| !is_delayed(*index)));
             }
-            !indexes.is_empty()
-        });
+        }
+        self.unreserved_fetches.retain(|_, indexes| !indexes.is_empty());
         to_cancel
     }
 
     /// Charges a Fetch response from the source to the route's token bucket.
     pub(super) fn on_fetched(&mut self, route: &RouteName, index: PartitionIndex, bytes: usize, now: Instant) {
-        self.unreserved_fetches.get_mut(route).map(|indexes| indexes.remove(&index));
+        if let Some(indexes) = self.unreserved_fetches.get_mut(route) {
+            indexes.remove(&index);
+        }
         let state = self.states.entry(index).or_default();
         if !state.has_lag {
             state.live_until = Some(now + LIVE_FOR);
         }
-        let (reserved_bytes, is_live) = (std::mem::take(&mut state.reserved_bytes), state.is_live(now));
+        let reserved_bytes = std::mem::take(&mut state.reserved_bytes);
+        let is_live = state.is_live(now);
         self.rates.with(route, |bucket| bucket.charge(bytes, reserved_bytes, is_live));
         state.last_response_bytes = state.has_lag.then_some(bytes);
     }

@@ -6,6 +6,7 @@ use common::route_options::Rate;
 use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
+use super::fetch_scheduler::FetchDemand::{self, CaughtUp, Lagging};
 use super::fetch_scheduler::FetchScheduler;
 use crate::rates::Rates;
 use crate::world_test::*;
@@ -14,7 +15,9 @@ const SHARE: u64 = 200_000;
 const VALUE_BYTES: usize = 1_000;
 
 fn append(world: &BatchWorld, partition: u32, records: usize) {
-    (0..records).for_each(|_| _ = world.source.append_text("t", partition, "key", &"x".repeat(VALUE_BYTES), 900_000));
+    for _ in 0..records {
+        world.source.append_text("t", partition, "key", &"x".repeat(VALUE_BYTES), 900_000);
+    }
 }
 
 #[test]
@@ -44,33 +47,38 @@ fn a_backlog_keeps_to_the_share_and_a_live_partition_does_not_wait_for_it() {
 /// Lets a partition fetch once for each entry, which has its demand and the size of the response, if one comes. Then
 /// the partition fetches with lag. Returns whether another backlog may fetch meanwhile, which it may unless a full
 /// response is reserved.
-fn admits_other_backlog_after(earlier: &[(bool, Option<usize>)]) -> bool {
-    let (rates, mut route, start) = (Arc::new(Rates::default()), route(), Instant::now());
+fn admits_other_backlog_after(earlier: &[(FetchDemand, Option<usize>)]) -> bool {
+    let rates = Arc::new(Rates::default());
+    let mut route = route();
+    let start = Instant::now();
     route.options.rate_limit = Rate::new(SHARE);
     rates.set_routes([&route].into_iter(), start);
     rates.set_shares(&[(route.name.clone(), SHARE)].into(), start);
-    let (mut scheduler, now) = (FetchScheduler::new(rates), start + Duration::from_secs(1));
-    for (has_lag, response) in earlier.iter().chain([&(true, None)]) {
-        scheduler.enqueue(&route.name, PartitionIndex(0), *has_lag, now);
-        assert_eq!(scheduler.next_permit(now).map(|(index, _)| index), Some(PartitionIndex(0)));
-        response.inspect(|bytes| scheduler.on_fetched(&route.name, PartitionIndex(0), *bytes, now));
+    let mut scheduler = FetchScheduler::new(rates);
+    let now = start + Duration::from_secs(1);
+    for (demand, response) in earlier.iter().chain([&(Lagging, None)]) {
+        scheduler.enqueue(&route.name, PartitionIndex(0), *demand, now);
+        assert_eq!(scheduler.next_permit(now).map(|fetch| fetch.index), Some(PartitionIndex(0)));
+        if let Some(bytes) = response {
+            scheduler.on_fetched(&route.name, PartitionIndex(0), *bytes, now);
+        }
     }
-    scheduler.enqueue(&route.name, PartitionIndex(1), true, now);
+    scheduler.enqueue(&route.name, PartitionIndex(1), Lagging, now);
     scheduler.next_permit(now).is_some()
 }
 
 #[test]
 fn a_backlog_reserves_the_size_of_its_last_response() {
     assert!(!admits_other_backlog_after(&[]), "the first response is expected to be whole");
-    assert!(admits_other_backlog_after(&[(true, Some(100))]));
+    assert!(admits_other_backlog_after(&[(Lagging, Some(100))]));
 }
 
 #[test]
 fn a_response_at_the_end_of_the_source_says_nothing_about_the_next_backlog() {
-    assert!(!admits_other_backlog_after(&[(false, Some(100))]));
+    assert!(!admits_other_backlog_after(&[(CaughtUp, Some(100))]));
 }
 
 #[test]
 fn the_last_response_of_a_backlog_says_nothing_about_the_next_backlog() {
-    assert!(!admits_other_backlog_after(&[(true, Some(100)), (false, None)]));
+    assert!(!admits_other_backlog_after(&[(Lagging, Some(100)), (CaughtUp, None)]));
 }

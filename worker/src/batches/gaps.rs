@@ -55,7 +55,7 @@ pub(super) struct Gaps {
     /// When the target first denied markers for lack of an ACL.
     denied_since: Option<Instant>,
     log_start_move: Option<LogStartMove>,
-    in_flight: Option<(RequestId, Step)>,
+    in_flight: Option<InFlightStep>,
     /// Set while markers of another owner may still arrive. No marker is sent before a search at this time.
     search_at: Option<Instant>,
     marker_producer: MarkerProducer,
@@ -77,6 +77,12 @@ struct LogStartMove {
     fillers: Range<i64>,
     /// Whether a DeleteRecords request has succeeded. No filler is written until then.
     is_deletion_allowed: bool,
+}
+
+#[derive(Debug)]
+struct InFlightStep {
+    id: RequestId,
+    step: Step,
 }
 
 /// A request that fills offsets or deletes fillers.
@@ -116,9 +122,10 @@ pub(super) enum Outcome {
 impl Gaps {
     /// Returns `None` if the route does not keep offsets identical.
     pub(super) fn new(offset_syncs: &OffsetSyncs, now: Now) -> Option<Self> {
+        let diverged = offset_syncs.diverged?;
         let OffsetSync { source, sequence, target } = offset_syncs.newest();
         Some(Self {
-            diverged: Some(offset_syncs.diverged?).filter(|diverged| !diverged.is_empty()).unwrap_or_default(),
+            diverged: if diverged.is_empty() { DivergedRange::default() } else { diverged },
             identical_from: offset_syncs.identical_from(),
             returned_fillers: ReturnedFillers::new(offset_syncs.identical_from(), now),
             target_end: target,
@@ -164,11 +171,16 @@ impl Gaps {
         if let Some(offsets) = gap_after_earlier_records {
             self.mark_diverged(if earlier_records_diverge { 0..offsets.end } else { offsets });
         }
-        (self.target_end, self.fill_until, self.is_filling_enabled, self.has_fenced) = (end, sync.source, true, false);
+        self.target_end = end;
+        self.fill_until = sync.source;
+        self.is_filling_enabled = true;
+        self.has_fenced = false;
         if !result.is_complete {
             self.search_at = Some(now.instant + PREVIOUS_OWNER_WRITES_FOR);
         }
-        diverged_offsets.into_iter().for_each(|offsets| self.mark_diverged(offsets));
+        for offsets in diverged_offsets {
+            self.mark_diverged(offsets);
+        }
         let has_work = |fillers: &Range<i64>| !fillers.is_empty() || fillers.end == end && end < sync.source;
         // A deletion before a negative offset would remove everything.
         let fillers = fillers.filter(|fillers| has_work(fillers) && !self.refuses_deletion && fillers.start >= 0);
@@ -178,8 +190,10 @@ impl Gaps {
     /// Called instead if the target denies reading. Returns whether copying may go on: not while only its start is
     /// missing.
     pub(super) fn after_denied_search(&mut self, sync: OffsetSync) -> bool {
-        (self.target_end, self.fill_until, self.is_filling_enabled, self.log_start_move) =
-            (sync.target, sync.source, false, None);
+        self.target_end = sync.target;
+        self.fill_until = sync.source;
+        self.is_filling_enabled = false;
+        self.log_start_move = None;
         sync.sequence > 0 || sync.target >= sync.source
     }
 
@@ -219,13 +233,13 @@ impl Gaps {
             let needs_fillers = end == self.target_end && end < fill_until;
             if needs_fillers && is_deletion_allowed && end - start < UNDELETED_FILLERS_MAX {
                 let offsets = end..fill_until.min(end + i64::from(self.fillers_max));
-                self.in_flight = Some((id, Step::Fillers(offsets.clone())));
+                self.in_flight = Some(InFlightStep { id, step: Step::Fillers(offsets.clone()) });
                 return Some(Action::Write(fillers(start, offsets, self.refused_codecs.choose(Codec::Zstd))));
             }
             // The first DeleteRecords request only tests the permission, and removes nothing. The log start offset
             // stays, so fillers of a previous owner have the same sequences as ours, and the broker deduplicates them.
             let before = if is_deletion_allowed { end } else { start };
-            self.in_flight = Some((id, Step::Delete { before }));
+            self.in_flight = Some(InFlightStep { id, step: Step::Delete { before } });
             return Some(Action::LogOperation(LogOperation::Delete { before }));
         }
         if fill_until <= self.target_end {
@@ -245,12 +259,12 @@ impl Gaps {
         let count = if self.has_fenced { MARKERS_MAX } else { 1 };
         // The coordinator epoch of a marker is the low 31 bits of its offset. The producer id changes where that wraps,
         // so a request must end there.
-        let offsets =
-            self.target_end..fill_until.min(self.target_end + count).min((self.target_end | i64::from(i32::MAX)) + 1);
+        let epoch_wraps_at = (self.target_end | i64::from(i32::MAX)) + 1;
+        let offsets = self.target_end..fill_until.min(self.target_end + count).min(epoch_wraps_at);
         let Some(markers) = self.marker_producer.request(offsets.clone(), owner, now) else {
             return Some(Action::ChangeProducer);
         };
-        self.in_flight = Some((id, Step::Markers(offsets)));
+        self.in_flight = Some(InFlightStep { id, step: Step::Markers(offsets) });
         Some(Action::LogOperation(markers))
     }
 
@@ -261,7 +275,7 @@ impl Gaps {
         response: &Result<Written, Error>,
         now: Now,
     ) -> Option<Outcome> {
-        let (_, step) = self.in_flight.take_if(|(open, _)| *open == id)?;
+        let InFlightStep { step, .. } = self.in_flight.take_if(|in_flight| in_flight.id == id)?;
         let offset = match response {
             Ok(written) => written.offset,
             Err(error) => return Some(self.on_step_failed(&step, error, now)),
@@ -274,8 +288,8 @@ impl Gaps {
         if offset != expected {
             return Some(Outcome::Failed(format!("the target is at offset {offset} instead of {expected}")));
         }
-        if let Some(log_start_move) =
-            self.log_start_move.as_mut().filter(|log_start_move| !log_start_move.is_deletion_allowed)
+        if let Some(log_start_move) = &mut self.log_start_move
+            && !log_start_move.is_deletion_allowed
         {
             log_start_move.is_deletion_allowed = true;
             return Some(Outcome::DeletionAllowed);
@@ -287,17 +301,20 @@ impl Gaps {
     fn on_step_succeeded(&mut self, step: Step, now: Now) -> Option<i64> {
         match (step, &mut self.log_start_move) {
             (Step::Fillers(offsets), Some(log_start_move)) => {
-                (log_start_move.fillers.end, self.target_end) = (offsets.end, offsets.end)
+                log_start_move.fillers.end = offsets.end;
+                self.target_end = offsets.end;
             }
             (Step::Delete { before }, Some(log_start_move)) => {
                 *log_start_move = LogStartMove { fillers: before..before, is_deletion_allowed: true };
                 if before != self.target_end || before >= self.fill_until {
-                    (self.log_start_move, self.has_moved_log_start) = (None, before == self.target_end);
+                    self.log_start_move = None;
+                    self.has_moved_log_start = before == self.target_end;
                     return Some(before.min(self.fill_until));
                 }
             }
             (Step::Markers(offsets), _) => {
-                (self.target_end, self.has_fenced) = (offsets.end, true);
+                self.target_end = offsets.end;
+                self.has_fenced = true;
                 self.marker_producer.on_written(now.wall_ms, now);
                 return Some(offsets.end);
             }
@@ -326,8 +343,8 @@ impl Gaps {
             }
             (Step::Delete { .. } | Step::Fillers(_), TopicDenied) => {
                 return Outcome::Denied(format!(
-                    "the target cannot be made to start at offset {}: {error}; grant Delete and Write on the target topic, or set --offsets \
-                     translated",
+                    "the target cannot be made to start at offset {}: {error}; grant Delete and Write on the target \
+                     topic, or set --offsets translated",
                     self.fill_until
                 ));
             }
@@ -340,8 +357,8 @@ impl Gaps {
             }
             (Step::Markers(offsets), ClusterDenied) => {
                 let text = format!("the gap at offset {} cannot be filled: {error}; {MARKER_ACL_HINT}", offsets.start);
-                let waited = now.instant - *self.denied_since.get_or_insert(now.instant);
-                if waited >= PERMISSION_TIMEOUT || self.diverged.until > offsets.start {
+                let denied_since = *self.denied_since.get_or_insert(now.instant);
+                if now.instant - denied_since >= PERMISSION_TIMEOUT || self.diverged.until > offsets.start {
                     return self.give_up(format!("{text}, then pause and resume the topic"));
                 }
                 return Outcome::Denied(format!(
@@ -363,12 +380,13 @@ impl Gaps {
 
     /// Checks the offsets of skipped records. They begin at `from`, and end at the offsets `source` and `target`.
     pub(super) fn on_skipped(&mut self, from: OffsetSync, source: i64, target: i64) {
-        if source != target && self.diverged.until <= from.source {
+        if source == target {
+            return;
+        }
+        if self.diverged.until <= from.source {
             self.mark_diverged(from.source.min(from.target)..target);
         }
-        if source != target {
-            self.mark_diverged(source.min(target)..target.max(source + 1));
-        }
+        self.mark_diverged(source.min(target)..target.max(source + 1));
     }
 
     pub(super) fn mark_diverged(&mut self, offsets: Range<i64>) {
@@ -396,10 +414,13 @@ impl Gaps {
     /// The number of unfilled offsets to report. A gap between records that one request can fill counts as 0.
     pub(super) fn offsets_to_fill(&self) -> u64 {
         let missing = u64::try_from(self.fill_until - self.target_end).unwrap_or(0);
-        match self.is_moving_log_start() || self.target_end < self.first_record_offset && self.diverged.is_empty() {
-            true => missing.max(1),
-            false if self.is_filling_enabled && missing > MARKERS_MAX.unsigned_abs() => missing,
-            false => 0,
+        let is_before_first_record = self.target_end < self.first_record_offset && self.diverged.is_empty();
+        if self.log_start_move.is_some() || is_before_first_record {
+            missing.max(1)
+        } else if self.is_filling_enabled && missing > MARKERS_MAX.unsigned_abs() {
+            missing
+        } else {
+            0
         }
     }
 }

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::TopicName;
+use common::offsets::NextOffset;
 use common::reason::Side;
 use kafka::client::batches::{BatchClient, Event as Response};
 use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
-use super::fetch_scheduler::{FetchScheduler, Permit};
+use super::fetch_scheduler::{FetchScheduler, Permit, ScheduledFetch};
 use super::memory::Memory;
 use super::partition::{Context, Event, Partition, Request, Requests};
 use crate::clock::Now;
@@ -41,22 +42,27 @@ pub struct BatchLane<C> {
     /// The responses from the last poll. They are handled in the next iteration, after the lane has checked whether the
     /// process was suspended during the poll.
     responses: Vec<Response>,
-    timers: BTreeSet<(Instant, PartitionIndex)>,
+    timers: BTreeSet<Timer>,
+}
+
+/// Timers are ordered by their deadline.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Timer {
+    deadline: Instant,
+    index: PartitionIndex,
 }
 
 impl<C: BatchClient> BatchLane<C> {
     pub fn new(client: C, memory_bytes: usize, rates: Arc<Rates>, now: Now) -> Self {
-        let (partitions, memory) = (Partitions::new(now), Memory::new(memory_bytes, now));
-        let (requests, responses, timers) = Default::default();
         Self {
             client,
-            partitions,
-            memory,
+            partitions: Partitions::new(now),
+            memory: Memory::new(memory_bytes, now),
             scheduler: FetchScheduler::new(rates),
-            requests,
+            requests: Requests::default(),
             topics_with_sequences: BTreeSet::new(),
-            responses,
-            timers,
+            responses: Vec::new(),
+            timers: BTreeSet::new(),
         }
     }
 
@@ -76,7 +82,8 @@ impl<C: BatchClient> BatchLane<C> {
         let Some(partition) = self.partitions.get_mut(index) else { return };
         let usage_before = partition.usage(now);
         self.memory.observe(usage_before, now);
-        let (budget, is_target_far) = (self.memory.budget(now), self.client.is_target_far());
+        let budget = self.memory.budget(now);
+        let is_target_far = self.client.is_target_far();
         let permit = granted_permit.unwrap_or_else(|| self.scheduler.permit(partition.route()));
         let mut cx = Context {
             index,
@@ -90,10 +97,12 @@ impl<C: BatchClient> BatchLane<C> {
         };
         partition.handle(event, &mut cx);
         if permit == Permit::Wait {
-            cx.fetched_bytes.inspect(|bytes| self.scheduler.on_fetched(partition.route(), index, *bytes, now.instant));
-            partition
-                .fetch_demand(budget)
-                .inspect(|has_lag| self.scheduler.enqueue(partition.route(), index, *has_lag, now.instant));
+            if let Some(bytes) = cx.fetched_bytes {
+                self.scheduler.on_fetched(partition.route(), index, bytes, now.instant);
+            }
+            if let Some(demand) = partition.fetch_demand(budget) {
+                self.scheduler.enqueue(partition.route(), index, demand, now.instant);
+            }
         }
         self.memory.update(usage_before, partition.usage(now));
         for request in self.requests.drain() {
@@ -111,7 +120,9 @@ impl<C: BatchClient> BatchLane<C> {
                 Request::Cancel(id) => self.client.cancel(id),
             }
         }
-        self.timers.extend(partition.timer(now).map(|at| (at, index)));
+        if let Some(deadline) = partition.timer(now) {
+            self.timers.insert(Timer { deadline, index });
+        }
         self.partitions.review(index);
     }
 
@@ -119,9 +130,13 @@ impl<C: BatchClient> BatchLane<C> {
     fn reclaim_memory(&mut self, now: Now) {
         let stalled = self.partitions.iter().filter(|(_, partition)| self.memory.is_stalled(partition.usage(now)));
         let stalled: Vec<PartitionIndex> = stalled.map(|(index, _)| index).collect();
-        stalled.iter().for_each(|index| self.apply(*index, Event::Pause, now));
+        for &index in &stalled {
+            self.apply(index, Event::Pause, now);
+        }
         if self.memory.is_exceeded() {
-            stalled.iter().for_each(|index| self.apply(*index, Event::Evict, now));
+            for &index in &stalled {
+                self.apply(index, Event::Evict, now);
+            }
         }
     }
 }
@@ -148,45 +163,54 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         for response in responses.drain(..) {
             self.apply(Requests::partition_of(response.request_id()), Event::Client(response), now);
         }
-        while let Some(&(_, index)) = self.timers.first().filter(|(at, _)| *at <= now.instant) {
+        while let Some(&Timer { deadline, index }) = self.timers.first()
+            && deadline <= now.instant
+        {
             self.timers.pop_first();
             self.apply(index, Event::Timer, now);
         }
-        while let Some((index, permit)) = self.scheduler.next_permit(now.instant) {
-            self.apply_with_permit(index, Event::Timer, Some(permit), now);
+        while let Some(ScheduledFetch { index, permit }) = self.scheduler.next_permit(now.instant) {
+            self.apply_with_permit(index, Event::FetchPermitted, Some(permit), now);
         }
         let source_fetch_of = |index| self.partitions.get(index)?.open_fetch(Side::Source);
         let is_delayed = |index| source_fetch_of(index).is_some_and(|id| self.client.delay(id).is_some());
         for index in self.scheduler.take_fetches_to_cancel(is_delayed) {
             self.apply(index, Event::CancelFetch, now);
         }
-        if self.memory.take_scan_due(now) {
+        if self.memory.is_scan_due(now) {
+            self.memory.on_scan(now);
             self.reclaim_memory(now);
         }
         self.client.limit_source(self.memory.free_if_short());
 
-        let next_timer = self.timers.first().map_or(WAIT_IDLE, |(at, _)| *at - now.instant);
+        let next_timer = self.timers.first().map_or(WAIT_IDLE, |timer| timer.deadline - now.instant);
         let wait_max = self.partitions.wait_max(now).min(next_timer).min(self.scheduler.wait_max());
-        let mut wait = timeout.min(wait_max);
-        responses.extend(std::iter::from_fn(|| self.client.poll(std::mem::take(&mut wait))));
+        let mut poll_timeout = timeout.min(wait_max);
+        while let Some(response) = self.client.poll(poll_timeout) {
+            responses.push(response);
+            // Only the first poll blocks.
+            poll_timeout = Duration::ZERO;
+        }
         self.responses = responses;
         Turn::Next(if self.responses.is_empty() { wait_max } else { WAIT_BUSY })
     }
 
     fn fetched_end(&self, index: PartitionIndex, now: Now) -> Option<EndOffsets> {
-        let (request_id, offset) = self.partitions[index].awaited_records()?;
-        let as_of = self.client.at_end_as_of(request_id, now.instant.into_std())?;
+        let fetch = self.partitions[index].awaited_records()?;
+        let offset = NextOffset(fetch.offset);
+        let as_of = self.client.at_end_as_of(fetch.id, now.instant.into_std())?;
         Some(EndOffsets::new(offset, offset, None, Instant::from_std(as_of), now.wall_ms))
     }
 
     fn delays(&self, index: PartitionIndex, now: Now) -> Delays {
-        let (partition, client) = (&self.partitions[index], &self.client);
+        let partition = &self.partitions[index];
+        let client = &self.client;
         let delay_at = |side| client.delay(partition.open_fetch(side)?);
         let target_error = delay_at(Side::Target).map(|(_, error)| error).or(client.last_error(Side::Target));
         Delays {
             source: delay_at(Side::Source)
                 .map(|(since, cause)| Stall { since: Instant::from_std(since), cause: cause.to_owned() }),
-            target: partition.outage(target_error, now).map(|(since, cause)| Stall { since, cause }),
+            target: partition.outage(target_error, now),
             source_throttled_until: client.throttled_until(Side::Source),
             target_throttled_until: client.throttled_until(Side::Target),
             ..Delays::default()

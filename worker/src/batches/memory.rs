@@ -89,12 +89,12 @@ impl Memory {
     }
 
     /// Whether the lane must look for stalled partitions now.
-    pub(super) fn take_scan_due(&mut self, now: Now) -> bool {
-        let is_due = self.free_bytes() == 0 && now.instant >= self.scan_after;
-        if is_due {
-            self.scan_after = now.instant + SCAN_INTERVAL;
-        }
-        is_due
+    pub(super) fn is_scan_due(&self, now: Now) -> bool {
+        self.free_bytes() == 0 && now.instant >= self.scan_after
+    }
+
+    pub(super) fn on_scan(&mut self, now: Now) {
+        self.scan_after = now.instant + SCAN_INTERVAL;
     }
 
     pub(super) fn is_stalled(&self, usage: Usage) -> bool {

@@ -36,7 +36,8 @@ fn finish(world: &mut BatchWorld) -> Option<i64> {
 
 /// The source offsets of the records that the target does not have at the same offset.
 fn displaced(world: &BatchWorld) -> Vec<i64> {
-    let (mut source, target) = (world.source.records("t", 0), world.target.records("t", 0));
+    let mut source = world.source.records("t", 0);
+    let target = world.target.records("t", 0);
     source.retain(|record| !target.iter().any(|copy| copy.offset == record.offset && copy.same_content(record)));
     source.into_iter().map(|record| record.offset).collect()
 }
@@ -53,7 +54,9 @@ fn a_late_start_and_gaps_of_each_kind_are_kept() {
     for (start, policy) in [(0, "delete"), (700, "delete"), (700, "compact")] {
         let mut world = world(start);
         world.target.set_config("t", "cleanup.policy", policy);
-        (0..3).for_each(|round| write_round(&world, round));
+        for round in 0..3 {
+            write_round(&world, round);
+        }
         world.source.compact_away("t", 0, start + 2);
         world.source.skip_to("t", 0, start + 12_000);
         write_round(&world, 3);
@@ -67,9 +70,13 @@ fn a_late_start_and_gaps_of_each_kind_are_kept() {
 fn a_crash_at_any_step_changes_no_offset() {
     for steps in 0..400 {
         let mut world = world(30);
-        (0..3).for_each(|round| write_round(&world, round));
+        for round in 0..3 {
+            write_round(&world, round);
+        }
         world.start(1);
-        (0..steps).for_each(|_| world.step());
+        for _ in 0..steps {
+            world.step();
+        }
         world.start(1);
         assert_identical(&mut world);
     }
@@ -85,7 +92,8 @@ fn with_lost_and_late_requests_each_displaced_record_is_reported() {
             world.start(1);
             world.run_for(Duration::from_millis(700 * u64::from(round)));
         }
-        let (reported, displaced) = (finish(&mut world), displaced(&world));
+        let reported = finish(&mut world);
+        let displaced = displaced(&world);
         assert!(
             displaced.first().is_none_or(|first| reported.is_some_and(|from| from <= *first)),
             "seed {seed}: {reported:?} {displaced:?}"
@@ -160,7 +168,9 @@ fn without_the_permission_to_delete_nothing_is_written() {
 #[test]
 fn a_target_that_is_ahead_of_the_source_is_reported_and_gets_all_records() {
     let mut world = world(0);
-    (0..3).for_each(|_| _ = world.target.append_text("t", 0, "earlier", "record", 900_000));
+    for _ in 0..3 {
+        world.target.append_text("t", 0, "earlier", "record", 900_000);
+    }
     fill(&world, 0, 0..10);
     world.start(1);
     assert_eq!((finish(&mut world), world.target.end("t", 0).0), (Some(0), 13));
@@ -272,9 +282,13 @@ fn markers_of_a_compacted_topic_are_cleaned_and_a_crash_at_any_step_changes_no_o
     for steps in 100..300 {
         for is_cleaned_meanwhile in [false, true] {
             let mut world = compacted_world();
-            (0..3).for_each(|round| write_round(&world, round));
+            for round in 0..3 {
+                write_round(&world, round);
+            }
             world.start(1);
-            (0..steps).for_each(|_| world.step());
+            for _ in 0..steps {
+                world.step();
+            }
             if is_cleaned_meanwhile {
                 world.target.clean_markers("t", 0);
             }
@@ -336,7 +350,9 @@ fn a_new_route_continues_behind_equal_records_with_a_crash_at_any_step() {
         fill(&world, 0, 0..120);
         fill_target(&world, 0..100);
         world.start(1);
-        (0..steps).for_each(|_| world.step());
+        for _ in 0..steps {
+            world.step();
+        }
         world.start(1);
         assert_identical(&mut world);
         assert!(is_identical_at(&world, 50));

@@ -16,27 +16,48 @@ const NEXT_WRITE_MAX: Duration = Duration::from_secs(2);
 pub(super) struct Outage {
     /// How many writes have failed.
     pub failures: u32,
-    /// When it began, and when it was last noted.
-    span: Option<(Instant, Instant)>,
+    span: Option<Span>,
     last_error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    started_at: Instant,
+    updated_at: Instant,
 }
 
 impl Outage {
     /// Records that the partition waits for the target. Without a new error, the last one of this outage is kept.
     pub(super) fn record_wait(&mut self, last_error: Option<String>, now: Now) {
-        let earlier = self.span.filter(|(_, last)| now.instant - *last < GAP_MAX);
-        self.last_error = last_error.or(self.last_error.take().filter(|_| earlier.is_some()));
-        self.span = Some((earlier.map_or(now.instant, |(since, _)| since), now.instant));
+        match &mut self.span {
+            Some(span) if now.instant - span.updated_at < GAP_MAX => span.updated_at = now.instant,
+            _ => {
+                self.span = Some(Span { started_at: now.instant, updated_at: now.instant });
+                self.last_error = None;
+            }
+        }
+        if last_error.is_some() {
+            self.last_error = last_error;
+        }
     }
 
     /// After failed writes, a successful search does not end the outage.
     pub(super) fn on_search_ended(&mut self, now: Now) {
-        self.span = self.span.filter(|_| self.failures > 0).map(|(since, _)| (since, now.instant));
+        if self.failures == 0 {
+            self.span = None;
+        } else if let Some(span) = &mut self.span {
+            span.updated_at = now.instant;
+        }
     }
 
-    /// The start and the cause of the outage, unless it has ended.
-    pub(super) fn current(&self, is_waiting: bool, now: Now) -> Option<(Instant, &str)> {
-        let (since, _) = self.span.filter(|(_, last)| is_waiting || now.instant - *last < NEXT_WRITE_MAX)?;
-        Some((since, self.last_error.as_deref().unwrap_or("the target partition does not answer")))
+    /// When the outage began, unless it has ended. `is_waiting` is true while the partition waits for the target.
+    pub(super) fn since(&self, is_waiting: bool, now: Now) -> Option<Instant> {
+        let span = self.span?;
+        let is_ongoing = is_waiting || now.instant - span.updated_at < NEXT_WRITE_MAX;
+        is_ongoing.then_some(span.started_at)
+    }
+
+    pub(super) fn cause(&self) -> &str {
+        self.last_error.as_deref().unwrap_or("the target partition does not answer")
     }
 }

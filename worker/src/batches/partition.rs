@@ -48,25 +48,25 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
 
-use super::fetch_scheduler::Permit;
+use super::fetch_scheduler::{FetchDemand, Permit};
 use super::foreign_markers::ForeignMarkers;
 use super::gaps::{Action, Gaps, Outcome};
 use super::marker_producer::Owner;
 use super::memory::{MemoryBudget, Usage};
 use super::outage::Outage;
 use super::prefix::PrefixComparison;
-use super::read_back::WriteResult;
+use super::read_back::{BatchResult, InFlightFetch, WriteResult};
 use super::reader::{ReadError, ReadResult, Reader};
 use super::recovery::{Recovery, ResumePoint};
 use super::retention::RetentionGuard;
 use super::search::{Search, SearchResult, Step};
 use super::sequence_check::{SequenceCheck, SequenceVisibility};
 use super::source_start::SourceStart;
-use super::writer::Writer;
+use super::writer::{Failure, Writer};
 use crate::clock::Now;
 use crate::crash_point;
 use crate::lane::claim::{Claim, ClaimEvent, refusal};
-use crate::lane::report::CopyState;
+use crate::lane::report::{CopyState, Stall};
 use crate::offsets::limits::RecordShape;
 
 /// The backoff before a search after repeated failures, and before a fetch is retried.
@@ -138,6 +138,8 @@ pub(super) enum Event {
     Client(Response),
     /// The time of `Partition::timer` has come.
     Timer,
+    /// The scheduler allows the partition to fetch; see `Context::permit`.
+    FetchPermitted,
     /// The lane is short of memory, so the partition must stop fetching.
     Pause,
     /// Pausing has not freed enough memory, so the partition must drop its unsent batches.
@@ -206,7 +208,8 @@ impl Context<'_> {
 
 impl Partition {
     pub(super) fn new(claim: Claim, now: Now) -> Self {
-        let (source, target) = (claim.assignment.grant.partition.source(), claim.assignment.grant.target());
+        let source = claim.assignment.grant.partition.source();
+        let target = claim.assignment.grant.target();
         Self {
             provenance: Provenance::of(&claim.assignment.route).map(|it| it.marker(&source.topic, &target.topic)),
             claim,
@@ -234,24 +237,35 @@ impl Partition {
 
     pub(super) fn handle(&mut self, event: Event, cx: &mut Context<'_>) {
         let was_diverged = self.diverged_from().is_some();
-        if let Event::Client(_) = event {
-            self.claim.note_activity();
-        }
         match event {
-            Event::Client(Response::Fetched { request_id, outcome }) if self.fetch == Some(request_id) => {
-                (self.fetch, self.fetched_at) = (None, cx.now.instant);
+            Event::Client(response) => self.on_response(response, cx),
+            Event::Claim(event) => self.on_claim_event(event, cx.now),
+            Event::Pause => self.is_paused = true,
+            Event::Evict => self.stop(cx),
+            Event::CancelFetch if !self.reads_target() => cx.cancel(self.fetch.take()),
+            Event::CancelFetch | Event::FetchPermitted | Event::Timer => {}
+        }
+        self.advance(cx);
+        if !was_diverged && let Some(from) = self.diverged_from() {
+            self.claim.report.log_offsets_event(format!("offsets are not identical from offset {from} on"), cx.now);
+        }
+    }
+
+    /// Passes a response to the component that has sent the request.
+    fn on_response(&mut self, response: Response, cx: &mut Context<'_>) {
+        self.claim.note_activity();
+        match response {
+            Response::Fetched { request_id, outcome } if self.fetch == Some(request_id) => {
+                self.fetch = None;
+                self.fetched_at = cx.now.instant;
                 match self.stage {
                     Stage::Searching { .. } => self.on_search_fetched(outcome, cx.now),
                     Stage::Comparing => self.on_comparison_fetched(outcome, cx),
                     _ => self.on_source_fetched(outcome, cx),
                 }
             }
-            Event::Client(response) if self.is_target_check(response.request_id()) => {
-                self.on_target_check_response(response, cx.now)
-            }
-            Event::Client(Response::Fetched { request_id, outcome })
-                if self.sequence_check.has_requested(request_id) =>
-            {
+            response if self.is_target_check(response.request_id()) => self.on_target_check_response(response, cx.now),
+            Response::Fetched { request_id, outcome } if self.sequence_check.has_requested(request_id) => {
                 if let Some(result) = self.sequence_check.on_fetched(request_id, outcome) {
                     self.set_sequence_visibility(result, cx.now);
                     if result == SequenceVisibility::Returned {
@@ -259,28 +273,22 @@ impl Partition {
                     }
                 }
             }
-            Event::Client(Response::Fetched { request_id, outcome }) => self.on_read_back(request_id, outcome, cx),
-            Event::Client(Response::Written { request_id, outcome }) => self.on_written(request_id, outcome, cx),
-            Event::Claim(event) => {
-                if let Some(start) = self.claim.handle(event, self.state(), cx.now) {
-                    let offset_syncs = start.offset_syncs.expect("a claim for whole batches finds or begins a trail");
-                    (self.acked_offset, self.recovery) = (start.position, Recovery::new(offset_syncs));
-                    self.gaps = Gaps::new(&offset_syncs, cx.now);
-                    self.writer.limits.splits_at_gaps = self.gaps.is_some();
-                    self.begin_comparison(false);
-                    if offset_syncs.hides_sequences {
-                        self.set_sequence_visibility(SequenceVisibility::Hidden, cx.now);
-                    }
-                }
-            }
-            Event::Pause => self.is_paused = true,
-            Event::Evict => self.stop(cx),
-            Event::CancelFetch if !self.reads_target() => cx.cancel(self.fetch.take()),
-            Event::CancelFetch | Event::Timer => {}
+            Response::Fetched { request_id, outcome } => self.on_read_back(request_id, outcome, cx),
+            Response::Written { request_id, outcome } => self.on_written(request_id, outcome, cx),
         }
-        self.advance(cx);
-        if let Some(from) = self.diverged_from().filter(|_| !was_diverged) {
-            self.claim.report.log_offsets_event(format!("offsets are not identical from offset {from} on"), cx.now);
+    }
+
+    /// Passes an event to the claim. When the claim succeeds, the partition starts from its committed offset.
+    fn on_claim_event(&mut self, event: ClaimEvent, now: Now) {
+        let Some(start) = self.claim.handle(event, self.state(), now) else { return };
+        let offset_syncs = start.offset_syncs.expect("a claim of the batch engine always has offset syncs");
+        self.acked_offset = start.position;
+        self.recovery = Recovery::new(offset_syncs);
+        self.gaps = Gaps::new(&offset_syncs, now);
+        self.writer.limits.splits_at_gaps = self.gaps.is_some();
+        self.begin_comparison(false);
+        if offset_syncs.hides_sequences {
+            self.set_sequence_visibility(SequenceVisibility::Hidden, now);
         }
     }
 
@@ -292,7 +300,9 @@ impl Partition {
         if self.claim.is_overdue(cx.now) {
             // The deadline for releasing the partition has passed. The next owner finds out what has arrived.
             self.writer.clear();
-            self.gaps.iter_mut().for_each(Gaps::abandon_request);
+            if let Some(gaps) = &mut self.gaps {
+                gaps.abandon_request();
+            }
         }
         self.advance_sequence_check(cx);
         self.send_batches(cx);
@@ -301,7 +311,9 @@ impl Partition {
             self.on_drained(cx);
         }
         self.claim.advance(self.state(), cx.now);
-        self.retry_at.take_if(|at| *at <= cx.now.instant);
+        if self.retry_at.is_some_and(|retry_at| retry_at <= cx.now.instant) {
+            self.retry_at = None;
+        }
         if self.retry_at.is_none() {
             self.send_fetches(cx);
         }
@@ -363,9 +375,14 @@ impl Partition {
             self.outage.record_wait(None, cx.now);
             cx.send(Request::Fetch(cx.next_id(), Side::Target, target_position(offset)));
         }
-        let (side, from) = match &self.stage {
-            Stage::Copying(_) if self.is_paused => return cx.cancel(self.fetch.take()),
-            _ if self.fetch.is_some() => return,
+        if self.is_paused && matches!(self.stage, Stage::Copying(_)) {
+            cx.cancel(self.fetch.take());
+            return;
+        }
+        if self.fetch.is_some() {
+            return;
+        }
+        let (side, position) = match &self.stage {
             Stage::Searching { next_offset, .. } => (Side::Target, target_position(*next_offset)),
             Stage::Copying(reader) if self.may_fetch(cx.budget) => {
                 (Side::Source, self.source_start.position().unwrap_or(reader.fetch_position()))
@@ -376,11 +393,12 @@ impl Partition {
             },
         };
         let id = cx.next_id();
-        cx.send(match (side, cx.permit) {
-            (Side::Target, _) | (_, Permit::Unlimited) => Request::Fetch(id, side, from),
-            (_, Permit::Limited { bytes_per_second }) => Request::FetchAtRate(id, from, bytes_per_second),
+        let request = match (side, cx.permit) {
+            (Side::Target, _) | (_, Permit::Unlimited) => Request::Fetch(id, side, position),
+            (_, Permit::Limited { bytes_per_second }) => Request::FetchAtRate(id, position, bytes_per_second),
             (_, Permit::Wait) => return,
-        });
+        };
+        cx.send(request);
         self.fetch = Some(id);
     }
 
@@ -398,11 +416,12 @@ fn target_position(offset: i64) -> FetchPosition {
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
-        let (search, next_offset) = match &self.gaps {
+        let search = match &self.gaps {
             Some(gaps) => self.recovery.search_with_identical_offsets(gaps.diverged, self.claim.limits().compacted),
             None => self.recovery.search(),
         };
         let search = search.with_hidden_sequences(self.hides_sequences());
+        let next_offset = search.first_fetch_offset();
         self.stage = Stage::Searching { search: Box::new(search), next_offset };
         self.outage.record_wait(None, cx.now);
         if self.outage.failures > 1 {
@@ -413,25 +432,30 @@ impl Partition {
 
     fn on_search_fetched(&mut self, outcome: Result<Fetched, Error>, now: Now) {
         let Stage::Searching { search, next_offset } = &mut self.stage else { return };
-        match outcome.map(|fetched| search.on_fetched(fetched)) {
-            Ok(Step::Fetch(from)) => *next_offset = from,
-            Ok(Step::Retry) => self.on_empty_target_response(now),
-            Ok(Step::Done(result)) => self.on_search_done(result, now),
-            Err(error) if error.kind == ErrorKind::TopicDenied => {
-                let newest = self.recovery.offset_syncs().newest();
-                if self.gaps.as_mut().is_some_and(|gaps| !gaps.after_denied_search(newest)) {
-                    let text = "identical offsets need Read on the target topic; grant it, or set --offsets translated";
-                    return self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
-                }
-                let resume = self.recovery.resume_without_search(self.acked_offset, &mut self.claim.report, now);
-                self.resume(resume, now);
-            }
+        match outcome {
+            Ok(fetched) => match search.on_fetched(fetched) {
+                Step::Fetch(offset) => *next_offset = offset,
+                Step::Retry => self.on_empty_target_response(now),
+                Step::Done(result) => self.on_search_done(result, now),
+            },
+            Err(error) if error.kind == ErrorKind::TopicDenied => self.on_search_denied(now),
             // The committer checks the topic, and holds the partition if it is missing.
             Err(error) => {
                 self.outage.record_wait(Some(error.text), now);
                 self.retry_at = Some(now.instant + BACKOFF.max);
             }
         }
+    }
+
+    fn on_search_denied(&mut self, now: Now) {
+        let newest = self.recovery.offset_syncs().newest();
+        if self.gaps.as_mut().is_some_and(|gaps| !gaps.after_denied_search(newest)) {
+            let text = "identical offsets need Read on the target topic; grant it, or set --offsets translated";
+            self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
+            return;
+        }
+        let resume = self.recovery.resume_without_search(self.acked_offset, &mut self.claim.report, now);
+        self.resume(resume, now);
     }
 
     fn on_search_done(&mut self, result: SearchResult, now: Now) {
@@ -478,13 +502,14 @@ impl Partition {
         if let Some(cause) = &reason {
             self.claim.report.on_rewind(cause, position.next_offset, self.acked_offset.next_offset, now);
         }
-        match self.writer.is_empty() {
-            true if reason.is_some() && self.recovery.has_lost_records() => {
-                self.acked_offset = Position::at(position.next_offset)
-            }
-            // The floor can be further, behind offsets without records.
-            true => self.advance_acked_offset(position),
-            false => {}
+        if !self.writer.is_empty() {
+            return;
+        }
+        if reason.is_some() && self.recovery.has_lost_records() {
+            self.acked_offset = Position::at(position.next_offset);
+        } else {
+            // The acked offset can already be higher, past offsets without records.
+            self.advance_acked_offset(position);
         }
     }
 }
@@ -492,25 +517,34 @@ impl Partition {
 /// Copying.
 impl Partition {
     fn on_source_fetched(&mut self, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
-        let (Stage::Copying(reader), now) = (&self.stage, cx.now) else { return };
+        let Stage::Copying(reader) = &self.stage else { return };
+        let now = cx.now;
         let fetched = match outcome {
             Ok(fetched) => fetched,
-            Err(error) => return self.stage = Stage::Draining(CopyError::Source(error)),
+            Err(error) => {
+                self.stage = Stage::Draining(CopyError::Source(error));
+                return;
+            }
         };
-        let (next_offset, start, end) =
-            (reader.position.next_offset.0, fetched.log_start_offset, fetched.last_stable_offset);
-        self.source_end = Some(end);
-        if self.recovery.were_copied(next_offset..start) {
-            return self.on_source_deleted(next_offset..start, now);
+        let next_offset = reader.position.next_offset.0;
+        let Fetched { log_start_offset, last_stable_offset, .. } = fetched;
+        self.source_end = Some(last_stable_offset);
+        if self.recovery.were_copied(next_offset..log_start_offset) {
+            self.on_source_deleted(next_offset..log_start_offset, now);
+            return;
         }
         let is_before_first_copy =
             self.writer.next_sequence().sequence == 0 && self.writer.is_empty() && !reader.is_skipping();
-        let has_end = self.claim.assignment.grant.ends_before(i64::MAX);
-        if is_before_first_copy && !has_end && !self.follow_source_start(next_offset, &fetched, cx) {
-            return;
+        let has_end_offset = self.claim.assignment.grant.ends_before(i64::MAX);
+        if is_before_first_copy && !has_end_offset {
+            let should_copy = self.follow_source_start(next_offset, &fetched, cx);
+            if !should_copy {
+                return;
+            }
         }
-        if fetched.batches.is_empty() && !(start..=end).contains(&next_offset) {
-            return self.on_offset_out_of_range(next_offset, &fetched);
+        if fetched.batches.is_empty() && !(log_start_offset..=last_stable_offset).contains(&next_offset) {
+            self.on_offset_out_of_range(next_offset, &fetched);
+            return;
         }
         let Stage::Copying(reader) = &mut self.stage else { return };
         if fetched.batches.is_empty() {
@@ -518,21 +552,25 @@ impl Partition {
         }
         let fills_gaps =
             !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.diverged.until <= next_offset);
-        if let Some(limit) = self.claim.limits().retention_bytes.filter(|_| fills_gaps) {
+        if fills_gaps && let Some(limit) = self.claim.limits().retention_bytes {
             // The target of a reverse route has the earlier records from the start.
             let has_copies =
                 self.writer.next_sequence().sequence > 0 || self.recovery.offset_syncs().first().target > 0;
             self.retention.is_compacted = self.claim.limits().compacted;
             if let Err(reason) = self.retention.admit(&fetched, next_offset, has_copies, limit) {
-                return self.claim.hold(reason, None, self.state(), now);
+                self.claim.hold(reason, None, self.state(), now);
+                return;
             }
         }
         let read = reader.read(fetched, self.writer.limits, self.provenance.as_ref(), cx.budget.detaches_batches);
         cx.fetched_bytes = Some(read.bytes);
-        if self.recovery.track_source_behind(next_offset >= end && reader.is_skipping(), now) {
+        let is_source_behind = next_offset >= last_stable_offset && reader.is_skipping();
+        let has_timed_out = self.recovery.track_source_behind(is_source_behind, now);
+        if has_timed_out {
             let resume =
                 self.recovery.copy_again("the source lacks records that the target has", &mut self.claim.report);
-            return self.resume(resume, now);
+            self.resume(resume, now);
+            return;
         }
         self.enqueue(read, NextOffset(next_offset), now);
     }
@@ -561,12 +599,8 @@ impl Partition {
     }
 
     /// Passes the batches that were read from the source offset `from` on to the writer.
-    fn enqueue(
-        &mut self,
-        ReadResult { skipped_to, pending_batches, error, .. }: ReadResult,
-        mut from: NextOffset,
-        now: Now,
-    ) {
+    fn enqueue(&mut self, result: ReadResult, mut from: NextOffset, now: Now) {
+        let ReadResult { skipped_to, pending_batches, error, .. } = result;
         if let Some(position) = skipped_to {
             from = position.next_offset;
             let before = self.recovery.offset_syncs().newest();
@@ -588,7 +622,8 @@ impl Partition {
             if let Some(record) = pending.single_record()
                 && let Some(reason) = self.claim.limits().refusal(&record, now.wall_ms)
             {
-                return self.stage = Stage::Draining(CopyError::Record(reason, record));
+                self.stage = Stage::Draining(CopyError::Record(reason, record));
+                return;
             }
             self.claim.report.on_read(pending.timestamp_ms(), self.writer.is_empty(), now);
             self.writer.push(pending);
@@ -614,11 +649,13 @@ impl Partition {
         if let Some(producer) = self.writer.switch_producer_if_retired() {
             self.recovery.on_producer_switched(producer);
         }
-        while self.gaps.as_ref().is_none_or(|gaps| self.writer.next_offset().is_some_and(|at| gaps.allows_write_at(at)))
-            && let sequence = self.writer.next_sequence().sequence
-            && let Some(batch) = self.writer.next_batch(cx.next_id(), cx.is_target_far, cx.now)
-        {
-            self.gaps.iter_mut().for_each(|gaps| gaps.on_batch_sent(self.writer.next_sequence().sequence - sequence));
+        while !self.awaits_filling() {
+            let base_sequence = self.writer.next_sequence().sequence;
+            let Some(batch) = self.writer.next_batch(cx.next_id(), cx.is_target_far, cx.now) else { break };
+            let records = self.writer.next_sequence().sequence - base_sequence;
+            if let Some(gaps) = &mut self.gaps {
+                gaps.on_batch_sent(records);
+            }
             if self.recovery.reads_back() {
                 self.writer.read_back.on_sent(cx.next_id(), &batch);
             }
@@ -634,8 +671,10 @@ impl Partition {
     }
 
     fn on_written(&mut self, id: RequestId, outcome: Result<Written, Error>, cx: &mut Context<'_>) {
-        if let Some(outcome) = self.gaps.as_mut().and_then(|gaps| gaps.after_response(id, &outcome, cx.now)) {
-            return self.on_fill_outcome(outcome, cx);
+        let fill_outcome = self.gaps.as_mut().and_then(|gaps| gaps.after_response(id, &outcome, cx.now));
+        if let Some(outcome) = fill_outcome {
+            self.on_fill_outcome(outcome, cx);
+            return;
         }
         if !self.writer.awaits(id) {
             return;
@@ -659,11 +698,20 @@ impl Partition {
     }
 
     fn on_read_back(&mut self, id: RequestId, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
-        // After an error the batches count as failed, and a search follows.
-        let fetched = outcome.map_err(|error| self.outage.record_wait(Some(error.text), cx.now));
-        match self.writer.read_back.on_fetched(id, fetched.unwrap_or_default()) {
-            Some(results) => results.into_iter().for_each(|(id, result)| self.on_write_result(id, result, cx)),
-            None => self.on_empty_target_response(cx.now),
+        let fetched = match outcome {
+            Ok(fetched) => fetched,
+            Err(error) => {
+                self.outage.record_wait(Some(error.text), cx.now);
+                // With an empty log, the batches count as failed, and a search follows.
+                Fetched::default()
+            }
+        };
+        let Some(results) = self.writer.read_back.on_fetched(id, fetched) else {
+            self.on_empty_target_response(cx.now);
+            return;
+        };
+        for BatchResult { id, result } in results {
+            self.on_write_result(id, result, cx);
         }
     }
 
@@ -678,11 +726,19 @@ impl Partition {
                 gaps.on_batch_acked(&acked, self.writer.records_in_flight(), cx.now);
             }
             self.claim.acknowledged(acked.records, acked.bytes, cx.now);
-            (self.outage, self.is_paused) = (Outage::default(), false);
+            self.outage = Outage::default();
+            self.is_paused = false;
         }
-        let Some(failure) = self.writer.take_failure() else { return };
+        if let Some(failure) = self.writer.take_failure() {
+            self.on_write_failed(failure, cx);
+        }
+    }
+
+    fn on_write_failed(&mut self, failure: Failure, cx: &mut Context<'_>) {
         self.stop(cx);
-        self.outage.failures += u32::from(!failure.is_record_error());
+        if !failure.is_record_error() {
+            self.outage.failures += 1;
+        }
         if failure.kind == ErrorKind::ProducerFatal {
             self.recovery.on_refused(failure.base_sequence);
         }
@@ -705,7 +761,8 @@ impl Partition {
         let Some(substitute) = self.writer.limits.refused_codecs.insert(codec) else {
             let text = "the target refuses batches with each codec, and without one; set message.format.version of \
                         the target topic to 0.11 or later; for details: `replisome cluster check NAME`";
-            return self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
+            self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
+            return;
         };
         let text = format!("the target refuses the codec {}; using {} instead", codec.name(), substitute.name());
         self.claim.report.log_shared(Level::INFO, text, None);
@@ -714,17 +771,26 @@ impl Partition {
 
 /// Identical offsets.
 impl Partition {
+    /// Whether the next unsent batch must wait until a gap before it is filled.
+    fn awaits_filling(&self) -> bool {
+        let Some(gaps) = &self.gaps else { return false };
+        self.writer.next_offset().is_some_and(|offset| !gaps.allows_write_at(offset))
+    }
+
     /// Fills the target up to the source offset of the next unsent batch, or up to the fetch position if there is none.
     fn fill_gap(&mut self, cx: &mut Context<'_>) {
         let Some(gaps) = &mut self.gaps else { return };
+        if self.writer.records_in_flight() > 0 && !bug::is(Bug::EarlyMarkers) {
+            return;
+        }
         let fill_until = match &self.stage {
-            _ if self.writer.records_in_flight() > 0 && !bug::is(Bug::EarlyMarkers) => None,
             Stage::Copying(reader) if !reader.is_skipping() || gaps.is_moving_log_start() => {
                 self.writer.next_offset().or(Some(reader.position.next_offset.0))
             }
             Stage::Draining(_) => self.writer.next_offset(),
             _ => None,
         };
+        let Some(fill_until) = fill_until else { return };
         let id = cx.next_id();
         let owner = Owner {
             assignment: &self.claim.assignment,
@@ -732,16 +798,17 @@ impl Partition {
             is_compacted: self.claim.limits().compacted,
             producer_expiry: self.claim.producer_expiry().unwrap_or(DEFAULT_PRODUCER_EXPIRY),
         };
-        match fill_until.and_then(|fill_until| gaps.before_write(fill_until, id, owner, cx.now)) {
+        match gaps.before_write(fill_until, id, owner, cx.now) {
             Some(Action::Write(fillers)) => cx.send(Request::Write(id, fillers)),
             Some(Action::LogOperation(operation)) => cx.send(Request::LogOperation(id, operation)),
             Some(Action::ChangeProducer) => {
                 let successor = self.writer.switch_producer();
                 self.recovery.on_producer_switched(successor);
-                if self.writer.next_offset().is_none() && fill_until >= self.source_end {
+                if self.writer.next_offset().is_none() && self.source_end.is_none_or(|end| fill_until >= end) {
                     self.warn_of_emptied_markers(cx.now);
                 }
-                return self.fill_gap(cx);
+                self.fill_gap(cx);
+                return;
             }
             Some(Action::Search(at)) => {
                 self.stop(cx);
@@ -755,8 +822,11 @@ impl Partition {
     fn on_fill_outcome(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
         match outcome {
             Outcome::Done(reached) => {
-                reached.into_iter().for_each(|offset| self.recovery.on_filled(offset));
-                (self.outage, self.claim.report.progressed_at) = (Outage::default(), cx.now.instant);
+                if let Some(offset) = reached {
+                    self.recovery.on_filled(offset);
+                }
+                self.outage = Outage::default();
+                self.claim.report.progressed_at = cx.now.instant;
             }
             Outcome::DeletionAllowed => {}
             Outcome::Failed(cause) => {
@@ -834,15 +904,19 @@ impl Partition {
 /// Queries for the lane.
 impl Partition {
     /// Returns `None` unless the partition is ready to fetch from the source.
-    pub(super) fn fetch_demand(&self, budget: MemoryBudget) -> Option<bool> {
-        if let Some(prefix) = self.comparison() {
-            let is_ready = self.fetch.is_none() && self.retry_at.is_none() && prefix.side() == Side::Source;
-            return is_ready.then_some(!prefix.is_target_ahead());
+    pub(super) fn fetch_demand(&self, budget: MemoryBudget) -> Option<FetchDemand> {
+        if self.fetch.is_some() || self.retry_at.is_some() {
+            return None;
         }
-        let Stage::Copying(reader) = &self.stage else { return None };
-        let is_ready = self.fetch.is_none() && self.retry_at.is_none() && !self.is_paused && self.may_fetch(budget);
-        let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0))?;
-        is_ready.then_some(end > reader.position.next_offset.0)
+        let has_lag = match (&self.stage, &self.prefix) {
+            (Stage::Comparing, Some(prefix)) if prefix.side() == Side::Source => !prefix.is_target_ahead(),
+            (Stage::Copying(reader), _) if !self.is_paused && self.may_fetch(budget) => {
+                let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0))?;
+                end > reader.position.next_offset.0
+            }
+            _ => return None,
+        };
+        Some(if has_lag { FetchDemand::Lagging } else { FetchDemand::CaughtUp })
     }
 
     pub(super) fn route(&self) -> &RouteName {
@@ -875,10 +949,12 @@ impl Partition {
     }
 
     /// The in-flight fetch for the next records to copy.
-    pub(super) fn awaited_records(&self) -> Option<(RequestId, NextOffset)> {
+    pub(super) fn awaited_records(&self) -> Option<InFlightFetch> {
         let Stage::Copying(reader) = &self.stage else { return None };
-        let fetch = self.fetch.filter(|_| self.source_start.position().is_none())?;
-        Some((fetch, reader.position.next_offset))
+        if self.source_start.position().is_some() {
+            return None;
+        }
+        Some(InFlightFetch { id: self.fetch?, offset: reader.position.next_offset.0 })
     }
 
     fn reads_target(&self) -> bool {
@@ -887,10 +963,14 @@ impl Partition {
     }
 
     /// Since when the target has accepted nothing, and why. `client_error` is the last error of the Kafka client.
-    pub(super) fn outage(&self, client_error: Option<&str>, now: Now) -> Option<(Instant, String)> {
+    pub(super) fn outage(&self, client_error: Option<&str>, now: Now) -> Option<Stall> {
         let is_searching = self.reads_target();
-        let (since, cause) = self.outage.current(is_searching || self.is_writing(), now)?;
-        Some((since, format!("{}{}", client_error.filter(|_| is_searching).unwrap_or(cause), self.recovery.remedy())))
+        let since = self.outage.since(is_searching || self.is_writing(), now)?;
+        let cause = match client_error {
+            Some(error) if is_searching => error,
+            _ => self.outage.cause(),
+        };
+        Some(Stall { since, cause: format!("{cause}{}", self.recovery.remedy()) })
     }
 
     /// Whether a batch is unsent, or a write to the target is in flight.
@@ -899,19 +979,18 @@ impl Partition {
     }
 
     fn state(&self) -> CopyState {
-        let read = match &self.stage {
+        let fetch_offset = match &self.stage {
             Stage::Copying(reader) if !reader.is_skipping() => Some(reader.position.next_offset),
             _ => None,
         };
-        let head = self.acked_offset.next_offset.max(read.unwrap_or(NextOffset::ZERO));
-        let floor = if bug::is(Bug::CommitsAhead) {
-            Position { next_offset: head, ..self.acked_offset }
-        } else {
-            self.acked_offset
-        };
+        let read_offset = self.acked_offset.next_offset.max(fetch_offset.unwrap_or(NextOffset::ZERO));
+        let mut acked_offset = self.acked_offset;
+        if bug::is(Bug::CommitsAhead) {
+            acked_offset.next_offset = read_offset;
+        }
         // A release also waits for the sequence check, because the next owner needs its result.
         let is_writing = self.is_writing() || self.claim.is_stopping() && self.sequence_check.is_awaited();
-        CopyState { acked_offset: floor, read_offset: head, is_writing, is_settled: true, is_counted: read.is_some() }
+        CopyState { acked_offset, read_offset, is_writing, is_settled: true, is_counted: fetch_offset.is_some() }
     }
 }
 
@@ -925,14 +1004,18 @@ impl crate::lane::Partition for Partition {
     }
 
     fn offset_syncs(&mut self) -> Option<OffsetSyncs> {
-        let offset_syncs = self.claim.is_claimed().then(|| self.recovery.keep_offset_syncs())?;
+        if !self.claim.is_claimed() {
+            return None;
+        }
+        let offset_syncs = self.recovery.keep_offset_syncs();
         Some(self.with_target_state(offset_syncs))
     }
 
     fn describe(&self, progress: &mut Progress) {
         progress.offset_syncs = self.claim.is_claimed().then(|| self.with_target_state(self.recovery.offset_syncs()));
         progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::offsets_to_fill);
-        let (Some(prefix), Some(offset_syncs)) = (&self.prefix, &mut progress.offset_syncs) else { return };
+        let Some(prefix) = &self.prefix else { return };
+        let Some(offset_syncs) = &mut progress.offset_syncs else { return };
         let unconfirmed_offsets = prefix.unconfirmed_offsets();
         if prefix.is_target_ahead() {
             // This is not committed, because the source can still get the same records.

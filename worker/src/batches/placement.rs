@@ -54,7 +54,8 @@ pub(super) struct PlacementResult {
 
 impl Placement {
     pub(super) fn new(offset_syncs: &OffsetSyncs, diverged: DivergedRange, is_compacted: bool) -> Self {
-        let (first, newest) = (offset_syncs.first(), offset_syncs.newest());
+        let first = offset_syncs.first();
+        let newest = offset_syncs.newest();
         let reads_fillers = newest.sequence == 0 && first.target < first.source;
         Self {
             is_compacted,
@@ -92,7 +93,10 @@ impl Placement {
                 Ok(header) if header.is_filler() && header.base_offset <= fillers.end => {
                     fillers.end = header.next_offset()
                 }
-                _ => return self.reads_fillers = false,
+                _ => {
+                    self.reads_fillers = false;
+                    return;
+                }
             }
         }
         self.reads_fillers = fillers.end < offsets.end;
@@ -100,7 +104,10 @@ impl Placement {
 
     /// Starts the check at an offset sync.
     pub(super) fn begin(&mut self, OffsetSync { source, target, .. }: OffsetSync) {
-        (self.verified_until, self.marker_count, self.markers_end, self.foreign_offsets) = (target, 0, target, None);
+        self.verified_until = target;
+        self.marker_count = 0;
+        self.markers_end = target;
+        self.foreign_offsets = None;
         self.is_displaced = target > source || self.diverged.until > source;
         self.needs_comparison = false;
         self.has_other_batches = false;
@@ -120,13 +127,15 @@ impl Placement {
             return;
         }
         if batch.is_marker_in_place() {
-            (self.marker_count, self.markers_end) = (self.marker_count + 1, header.next_offset());
+            self.marker_count += 1;
+            self.markers_end = header.next_offset();
             return;
         }
         self.has_other_batches |= !header.is_emptied_marker();
         if !header.is_control() && (self.foreign_offsets.is_some() || !header.is_filler()) {
             // Foreign records inside a gap displace none of ours, but they diverge because consumers read them.
-            self.foreign_offsets.get_or_insert(header.base_offset..0).end = header.next_offset();
+            let start = self.foreign_offsets.as_ref().map_or(header.base_offset, |offsets| offsets.start);
+            self.foreign_offsets = Some(start..header.next_offset());
         }
     }
 
@@ -140,7 +149,8 @@ impl Placement {
             self.is_displaced |= !may_be_cleaned;
         }
         if !self.is_displaced {
-            (self.verified_until, self.marker_count) = (offsets.end, 0);
+            self.verified_until = offsets.end;
+            self.marker_count = 0;
         }
     }
 

@@ -27,9 +27,23 @@ pub(super) struct ReadBack {
     /// The batches of one partition that are in flight, in order. The writer limits their number.
     checks: VecDeque<Check>,
     /// The in-flight fetch from the target.
-    request: Option<(RequestId, i64)>,
+    request: Option<InFlightFetch>,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub(super) struct InFlightFetch {
+    pub id: RequestId,
+    pub offset: i64,
+}
+
+/// The final result of the write with this id.
+#[derive(Debug)]
+pub(super) struct BatchResult {
+    pub id: RequestId,
+    pub result: WriteResult,
+}
+
+/// The comparison of one sent batch with the records at the target.
 #[derive(Debug)]
 struct Check {
     id: RequestId,
@@ -37,13 +51,21 @@ struct Check {
     sent_digest: Digest,
     fetched_digest: Digest,
     /// Set once the Produce response has arrived.
-    unread: Option<(Written, Range<i64>)>,
+    unread: Option<UnreadRecords>,
+}
+
+#[derive(Debug)]
+struct UnreadRecords {
+    response: Written,
+    /// The target offsets that are still to be fetched.
+    offsets: Range<i64>,
 }
 
 impl ReadBack {
     /// Remembers a batch that is sent.
     pub(super) fn on_sent(&mut self, id: RequestId, sequenced: &SequencedBatch) {
-        let (batch, mut sent_digest) = (sequenced.to_batch(), Digest::default());
+        let batch = sequenced.to_batch();
+        let mut sent_digest = Digest::default();
         let records = batch.header.records;
         sent_digest.add_any_batch(&batch, 0..records.into());
         self.checks.push_back(Check { id, records, sent_digest, fetched_digest: Digest::default(), unread: None });
@@ -54,7 +76,8 @@ impl ReadBack {
         let Some(index) = self.checks.iter().position(|check| check.id == id) else { return Some(response) };
         if let Ok(written @ Written { offset, is_repeated: true }) = response {
             let check = &mut self.checks[index];
-            check.unread = Some((written, offset..offset.saturating_add(check.records.into())));
+            let offsets = offset..offset.saturating_add(check.records.into());
+            check.unread = Some(UnreadRecords { response: written, offsets });
             return None;
         }
         self.checks.remove(index);
@@ -66,20 +89,23 @@ impl ReadBack {
         if self.request.is_some() {
             return None;
         }
-        let offset = self.checks.iter().find_map(|check| Some(check.unread.as_ref()?.1.start))?;
-        self.request = Some((id, offset));
+        let offset = self.checks.iter().find_map(|check| check.unread.as_ref())?.offsets.start;
+        self.request = Some(InFlightFetch { id, offset });
         Some(offset)
     }
 
     /// Forgets the batches that are in flight. Returns the request to cancel.
     pub(super) fn clear(&mut self) -> Option<RequestId> {
-        std::mem::take(self).request.map(|(id, _)| id)
+        let request = self.request;
+        *self = Self::default();
+        request.map(|fetch| fetch.id)
     }
 
     /// Handles a Fetch response, and returns the results of the batches that it decides. Returns `None` if the fetch
     /// must be retried, because the response has no batch although the offset is below the end offset.
-    pub(super) fn on_fetched(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, WriteResult)>> {
-        let Some((_, fetch_offset)) = self.request.take_if(|(open, _)| *open == id) else { return Some(Vec::new()) };
+    pub(super) fn on_fetched(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<BatchResult>> {
+        let Some(fetch) = self.request.take_if(|fetch| fetch.id == id) else { return Some(Vec::new()) };
+        let fetch_offset = fetch.offset;
         let Fetched { batches: mut bytes, log_start_offset: start, last_stable_offset: end, .. } = fetched;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut bytes)).peekable();
         if batches.peek().is_none() && (start..end).contains(&fetch_offset) {
@@ -89,9 +115,9 @@ impl ReadBack {
         let batches: Vec<Batch> = batches.map_while(Result::ok).collect();
         let mut results = Vec::new();
         self.checks.retain_mut(|check| {
-            let response = check.on_fetched(fetch_offset, &batches);
-            results.extend(response.map(|response| (check.id, response)));
-            response.is_none()
+            let Some(result) = check.on_fetched(fetch_offset, &batches) else { return true };
+            results.push(BatchResult { id: check.id, result });
+            false
         });
         Some(results)
     }
@@ -99,7 +125,7 @@ impl ReadBack {
 
 impl Check {
     fn on_fetched(&mut self, fetch_offset: i64, batches: &[Batch]) -> Option<WriteResult> {
-        let (written, unread) = self.unread.as_mut()?;
+        let UnreadRecords { response: written, offsets: unread } = self.unread.as_mut()?;
         for batch in batches {
             let offsets = batch.header.base_offset..batch.header.next_offset();
             if !unread.is_empty() && offsets.contains(&unread.start) {

@@ -40,7 +40,7 @@ fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<WriteResult> {
         let fetched = Fetched { batches: bytes.into(), last_stable_offset: 20, ..Fetched::default() };
         responses.extend(read_back.on_fetched(FETCH, fetched).unwrap_or_default());
     }
-    responses.pop().map(|(_, response)| response)
+    responses.pop().map(|batch| batch.result)
 }
 
 #[test]

@@ -86,12 +86,22 @@ impl Reader {
         if batches.len() < COPY_BELOW_BYTES && !detaches {
             batches = Bytes::copy_from_slice(&batches);
         }
-        let (mut result, mut transactions) = (ReadResult::default(), Transactions::new(aborted));
-        result.error = std::iter::from_fn(|| Batch::take(&mut batches))
-            .try_for_each(|batch| self.read_batch(batch?, &mut transactions, limits, provenance, &mut result))
-            .err();
+        let mut result = ReadResult::default();
+        let mut transactions = Transactions::new(aborted);
+        while let Some(batch) = Batch::take(&mut batches) {
+            let outcome = match batch {
+                Ok(batch) => self.read_batch(batch, &mut transactions, limits, provenance, &mut result),
+                Err(damaged) => Err(ReadError::Damaged(damaged)),
+            };
+            if let Err(error) = outcome {
+                result.error = Some(error);
+                break;
+            }
+        }
         if detaches {
-            result.pending_batches.iter_mut().for_each(|pending| pending.batch.detach());
+            for pending in &mut result.pending_batches {
+                pending.batch.detach();
+            }
         }
         result
     }
@@ -104,7 +114,8 @@ impl Reader {
         provenance: Option<&ProvenanceHeader>,
         result: &mut ReadResult,
     ) -> Result<(), ReadError> {
-        let (header, next_offset) = (batch.header, self.position.next_offset.0);
+        let header = batch.header;
+        let next_offset = self.position.next_offset.0;
         result.bytes += batch.size();
         let is_visible = transactions.shows(&batch);
         let is_filtered =
@@ -142,22 +153,25 @@ impl Reader {
         provenance: Option<&ProvenanceHeader>,
         result: &mut ReadResult,
     ) -> Result<(), ReadError> {
-        let (mut splitter, mut buffer) = (
-            Splitter::new(batch.header, limits, &mut result.pending_batches, &mut result.built_bytes),
-            BytesMut::new(),
-        );
+        let mut splitter = Splitter::new(batch.header, limits, &mut result.pending_batches, &mut result.built_bytes);
+        let mut buffer = BytesMut::new();
         batch.each_record(|record| {
+            if record.offset < self.position.next_offset.0 {
+                return Ok(());
+            }
             let record = match provenance {
-                _ if record.offset < self.position.next_offset.0 => None,
                 Some(provenance) => provenance.mark(&record, &mut buffer)?,
                 None => Some(record),
             };
             let Some(record) = record else { return Ok(()) };
-            match self.skip.as_mut().map(|skip| skip.skip_record(&record)) {
-                None => splitter.push(&record)?,
-                Some(Comparison::Incomplete) => {}
-                Some(Comparison::Different) => return Err(ReadError::RecordMismatch),
-                Some(Comparison::Same) => {
+            let Some(skip) = &mut self.skip else {
+                splitter.push(&record)?;
+                return Ok(());
+            };
+            match skip.skip_record(&record) {
+                Comparison::Incomplete => {}
+                Comparison::Different => return Err(ReadError::RecordMismatch),
+                Comparison::Same => {
                     let leader_epoch = batch.header.known_leader_epoch();
                     result.skipped_to = Some(Position { next_offset: NextOffset::after(record.offset), leader_epoch });
                     self.skip = None;

@@ -44,7 +44,7 @@ fn read(from: i64, batches: Vec<u8>) -> (ReadResult, i64) {
 /// How many batches are merged into one, and the number of its records.
 fn merged(pending_batches: &VecDeque<PendingBatch>) -> (usize, i32) {
     merge(pending_batches, BatchLimits::default())
-        .map_or((1, pending_batches[0].batch.header.records), |(batch, count)| (count, batch.header.records))
+        .map_or((1, pending_batches[0].batch.header.records), |merged| (merged.count, merged.batch.header.records))
 }
 
 #[test]
@@ -67,7 +67,8 @@ fn a_damaged_header_hides_no_records() {
 
 #[test]
 fn a_damaged_batch_is_merged_with_no_other() {
-    let (good, bad) = (bytes(0, &["a", "b"]), bytes(2, &["c", "d"]));
+    let good = bytes(0, &["a", "b"]);
+    let bad = bytes(2, &["c", "d"]);
     let end = bad.len() - 2;
     let pending_batches = |second| [good.clone(), second].map(pending).into_iter().collect::<VecDeque<_>>();
     assert_eq!(merged(&pending_batches(bad.clone())).0, 2);
@@ -89,7 +90,8 @@ fn merging_is_bounded_by_the_size_after_decompression() {
 
 #[test]
 fn a_batch_that_is_rebuilt_is_split_by_the_size_after_decompression() {
-    let (small, large) = ("0".repeat(400_000), "0".repeat(1_100_000));
+    let small = "0".repeat(400_000);
+    let large = "0".repeat(1_100_000);
     for codec in CODECS {
         let (found, _) = read(1, compressed(codec, 0, &["copied", &small, &small, &small, &large, "last"]));
         let pending_batches =

@@ -47,11 +47,18 @@ pub(super) struct Recovery {
     /// How often records were copied again since the last acknowledgement.
     recopies: u32,
     /// The rejections since the last acknowledgement. A new producer id continues the count.
-    refusals: Option<(u32, ProducerSequence)>,
+    refusals: Option<Refusals>,
     /// Whether a batch may be above the high watermark, and the target would not reject a duplicate of it.
     awaits_replicas: bool,
     /// The sequence at which the producer id has run out of sequences.
     exhausted_at: Option<ProducerSequence>,
+}
+
+/// How often the target has rejected a batch for its producer id or sequence.
+#[derive(Clone, Copy, Debug)]
+struct Refusals {
+    sequence: ProducerSequence,
+    count: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -96,13 +103,13 @@ impl Recovery {
     }
 
     /// Creates a search for a partition with translated offsets.
-    pub(super) fn search(&self) -> (Search, i64) {
+    pub(super) fn search(&self) -> Search {
         let awaits_replicas = self.awaits_replicas || self.refused_sequence().is_some();
         Search::new(self.offset_syncs, if awaits_replicas { UnreplicatedTail::Await } else { UnreplicatedTail::Ignore })
     }
 
     /// Creates a search for a partition with identical offsets.
-    pub(super) fn search_with_identical_offsets(&self, diverged: DivergedRange, is_compacted: bool) -> (Search, i64) {
+    pub(super) fn search_with_identical_offsets(&self, diverged: DivergedRange, is_compacted: bool) -> Search {
         Search::with_identical_offsets(self.offset_syncs, Placement::new(&self.offset_syncs, diverged, is_compacted))
     }
 
@@ -139,7 +146,8 @@ impl Recovery {
         if restarts_sequence && end < sync.target {
             report.foreign_writes.count_lost((sync.target - end).unsigned_abs(), now);
             let cause = format!(
-                "the target has lost its offsets {end} to {} (these are not copied again) and does not show which later records it has",
+                "the target has lost its offsets {end} to {} (these are not copied again) and does not show which \
+                 later records it has",
                 sync.target - 1
             );
             return self.copy_again(&cause, report);
@@ -157,9 +165,10 @@ impl Recovery {
             next_sequence.producer = self.offset_syncs.producer;
         }
         let refusals_max = if is_complete { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
-        let is_exhausted = self.exhausted_at.take() == Some(next_sequence);
+        let is_exhausted = self.exhausted_at == Some(next_sequence);
+        self.exhausted_at = None;
         let is_refused =
-            self.refusals.is_some_and(|(count, refused)| count >= refusals_max && refused == next_sequence)
+            self.refusals.is_some_and(|refusals| refusals.count >= refusals_max && refusals.sequence == next_sequence)
                 && !bug::is(Bug::KeepsRefusedId);
         if is_refused && !is_exhausted && next_sequence.sequence > 0 {
             report.log(Level::INFO, "the target refuses the producer id; taking a new one", None);
@@ -171,9 +180,10 @@ impl Recovery {
             acked_offset.leader_epoch.filter(|_| (newest.source..=acked_offset.next_offset.0).contains(&sync.source));
         // Markers can move an offset sync past the acked offset. Fetching then resumes at the acked offset, because its
         // leader epoch is needed to detect a truncated source.
-        let position = match sync.sequence == newest.sequence && sync.source > acked_offset.next_offset.0 {
-            true => acked_offset,
-            false => Position { next_offset: NextOffset(sync.source), leader_epoch },
+        let position = if sync.sequence == newest.sequence && sync.source > acked_offset.next_offset.0 {
+            acked_offset
+        } else {
+            Position { next_offset: NextOffset(sync.source), leader_epoch }
         };
         let skip = (records_after_sync > 0 && !bug::is(Bug::RepeatsKnown))
             .then(|| RecordsToSkip::new(records_after_sync, digest));
@@ -221,8 +231,9 @@ impl Recovery {
 
     fn restart_sequence(&mut self, recopy_reason: Option<String>) -> ResumePoint {
         let LastSearch { source, target_end, .. } = self.last_search;
-        (self.offset_syncs, self.recopy_reason, self.source_behind_since) =
-            (self.offset_syncs.begin_again(source, target_end), recopy_reason, None);
+        self.offset_syncs = self.offset_syncs.begin_again(source, target_end);
+        self.recopy_reason = recopy_reason;
+        self.source_behind_since = None;
         let reader = Reader::new(Position::at(NextOffset(source)), None);
         ResumePoint {
             next_sequence: ProducerSequence { producer: self.offset_syncs.producer, sequence: 0 },
@@ -264,7 +275,8 @@ impl Recovery {
         let LastSearch { acked_offset, lost_records, .. } = self.last_search;
         let unrecoverable_records = lost_records.saturating_sub((acked_offset - offsets.end).unsigned_abs());
         report.foreign_writes.count_lost(unrecoverable_records, now);
-        (self.last_search.source, self.last_search.lost_records) = (offsets.end, lost_records - unrecoverable_records);
+        self.last_search.source = offsets.end;
+        self.last_search.lost_records = lost_records - unrecoverable_records;
         self.recopy_reason = (lost_records > 0)
             .then(|| format!("both clusters have lost the records from source offset {} on", offsets.start));
     }
@@ -304,13 +316,16 @@ impl Recovery {
     /// acknowledged records, which means that the target has lost them.
     pub(super) fn needs_search(&self, written: Written) -> bool {
         let newest = self.offset_syncs.newest();
-        written.is_repeated && self.on_duplicate == OnDuplicate::Search
-            || newest.sequence > 0 && written.offset < newest.target
+        let is_unexpected_duplicate = written.is_repeated && self.on_duplicate == OnDuplicate::Search;
+        let is_below_acked_records = newest.sequence > 0 && written.offset < newest.target;
+        is_unexpected_duplicate || is_below_acked_records
     }
 
     pub(super) fn on_acked(&mut self, sync: OffsetSync, producer: i64) {
         self.advance_to(sync, producer);
-        (self.recopies, self.refusals, self.awaits_replicas) = (0, None, false);
+        self.recopies = 0;
+        self.refusals = None;
+        self.awaits_replicas = false;
     }
 
     /// Moves the newest offset sync past filled offsets. Otherwise each search would fetch their markers again.
@@ -319,9 +334,13 @@ impl Recovery {
         self.on_acked(OffsetSync { source: sync.source.max(target), target, ..sync }, self.offset_syncs.producer);
     }
 
-    pub(super) fn on_refused(&mut self, next_sequence: ProducerSequence) {
-        let earlier = self.refusals.filter(|(_, refused)| *refused == next_sequence || next_sequence.sequence == 0);
-        self.refusals = Some((earlier.map_or(1, |(count, _)| count.saturating_add(1)), next_sequence));
+    pub(super) fn on_refused(&mut self, sequence: ProducerSequence) {
+        let is_new_producer = sequence.sequence == 0;
+        let count = match self.refusals {
+            Some(refusals) if refusals.sequence == sequence || is_new_producer => refusals.count.saturating_add(1),
+            _ => 1,
+        };
+        self.refusals = Some(Refusals { sequence, count });
     }
 
     pub(super) fn await_replicas(&mut self) {
@@ -362,14 +381,15 @@ impl Recovery {
 
     /// Sets the newest offset sync. If `producer` is a new producer id, the offset syncs of the old one are discarded.
     fn advance_to(&mut self, sync: OffsetSync, producer: i64) {
-        match self.offset_syncs.producer == producer {
-            true => self.offset_syncs.reach(sync),
-            false => self.offset_syncs = OffsetSyncs::at(producer, sync),
+        if self.offset_syncs.producer == producer {
+            self.offset_syncs.reach(sync);
+        } else {
+            self.offset_syncs = OffsetSyncs::at(producer, sync);
         }
     }
 
     /// The sequence that the target rejects repeatedly, if there is one.
     fn refused_sequence(&self) -> Option<ProducerSequence> {
-        self.refusals.filter(|(count, _)| *count >= REFUSALS_MAX).map(|(_, next_sequence)| next_sequence)
+        self.refusals.filter(|refusals| refusals.count >= REFUSALS_MAX).map(|refusals| refusals.sequence)
     }
 }

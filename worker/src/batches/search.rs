@@ -102,7 +102,7 @@ pub(super) struct SearchResult {
 }
 
 impl Search {
-    pub(super) fn new(offset_syncs: OffsetSyncs, tail: UnreplicatedTail) -> (Self, i64) {
+    pub(super) fn new(offset_syncs: OffsetSyncs, tail: UnreplicatedTail) -> Self {
         let mut search = Self {
             offset_syncs,
             sync: offset_syncs.newest(),
@@ -121,18 +121,25 @@ impl Search {
             has_seen_sequence: false,
         };
         search.start_from(offset_syncs.newest());
-        let next_offset = search.next_offset;
-        (search, next_offset)
+        search
     }
 
     /// A search for a partition with identical offsets. It always fetches past the high watermark, because a marker
     /// that is not replicated yet would otherwise be written twice.
-    pub(super) fn with_identical_offsets(offset_syncs: OffsetSyncs, placement: Placement) -> (Self, i64) {
-        let (search, next_offset) = Self::new(offset_syncs, UnreplicatedTail::Await);
-        let next_offset = if placement.reads_fillers { placement.fillers_end() } else { next_offset };
-        let mut search = Self { placement: Some(placement), tail_fetches_left: TAIL_FETCHES_MAX, ..search };
+    pub(super) fn with_identical_offsets(offset_syncs: OffsetSyncs, placement: Placement) -> Self {
+        let mut search = Self::new(offset_syncs, UnreplicatedTail::Await);
+        search.placement = Some(placement);
+        search.tail_fetches_left = TAIL_FETCHES_MAX;
         search.start_from(offset_syncs.newest());
-        (search, next_offset)
+        search
+    }
+
+    /// The target offset that a new search fetches first.
+    pub(super) fn first_fetch_offset(&self) -> i64 {
+        match &self.placement {
+            Some(placement) if placement.reads_fillers => placement.fillers_end(),
+            _ => self.next_offset,
+        }
     }
 
     /// See `OffsetSyncs::hides_sequences`.
@@ -148,9 +155,13 @@ impl Search {
         self.next_sequence = ProducerSequence { producer: self.offset_syncs.producer, sequence };
         self.is_sync_confirmed = sequence == 0 || target == 0;
         self.next_offset = if self.is_sync_confirmed { target } else { target - 1 };
-        (self.records_after_sync, self.digest, self.own_end_offset, self.has_compacted_records) =
-            (0, Digest::default(), target, false);
-        self.placement.iter_mut().for_each(|placement| placement.begin(sync));
+        self.records_after_sync = 0;
+        self.digest = Digest::default();
+        self.own_end_offset = target;
+        self.has_compacted_records = false;
+        if let Some(placement) = &mut self.placement {
+            placement.begin(sync);
+        }
     }
 
     /// Handles the response to the last fetch.
@@ -165,19 +176,26 @@ impl Search {
         let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next_offset) } else { end };
         if self.tail == UnreplicatedTail::Awaiting {
             // If the high watermark has moved, there can be further batches above it.
-            let later = if self.tail_fetches_left > 0 { UnreplicatedTail::Await } else { UnreplicatedTail::Ignore };
-            self.tail = if end <= self.next_offset { UnreplicatedTail::Empty } else { later };
+            self.tail = if end <= self.next_offset {
+                UnreplicatedTail::Empty
+            } else if self.tail_fetches_left > 0 {
+                UnreplicatedTail::Await
+            } else {
+                UnreplicatedTail::Ignore
+            };
             self.tail_fetches_left = self.tail_fetches_left.saturating_sub(1);
             self.stop_offset = None;
             // Further fillers may have arrived.
-            if let Some(placement) =
-                self.placement.as_mut().filter(|it| end > self.next_offset && it.has_fillers_until(self.next_offset))
+            if let Some(placement) = &mut self.placement
+                && end > self.next_offset
+                && placement.has_fillers_until(self.next_offset)
             {
                 placement.reads_fillers = true;
             }
             return Step::Fetch(self.next_offset);
         }
-        let stop_offset = *self.stop_offset.insert(self.stop_offset.map_or(end, |stop_offset| stop_offset.min(end)));
+        let stop_offset = self.stop_offset.unwrap_or(end).min(end);
+        self.stop_offset = Some(stop_offset);
         let target = self.sync.target;
         if self.next_offset.max(target) > end {
             return self.try_older_sync(stop_offset);
@@ -189,7 +207,8 @@ impl Search {
         }
         if self.next_offset < start {
             // Only the batch before the offset sync is deleted.
-            (self.is_sync_confirmed, self.next_offset) = (true, start);
+            self.is_sync_confirmed = true;
+            self.next_offset = start;
             return Step::Fetch(start);
         }
         let previous_offset = self.next_offset;
@@ -250,16 +269,19 @@ impl Search {
             let first = header.base_offset.max(target);
             let first_sequence = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
             // Only a batch that begins before the offset sync can confirm it. Compaction may have removed that batch.
-            let confirms = || {
-                is_ours && first_sequence == wire_sequence(sequence)
-                    || batch.is_marker_in_place()
-                    || header.is_emptied_marker()
-            };
-            if !std::mem::replace(&mut self.is_sync_confirmed, true) && header.base_offset < target && !confirms() {
-                return Verdict::Truncated;
+            let must_confirm_sync = !self.is_sync_confirmed && header.base_offset < target;
+            self.is_sync_confirmed = true;
+            if must_confirm_sync {
+                let has_expected_sequence = is_ours && first_sequence == wire_sequence(sequence);
+                let confirms_sync = has_expected_sequence || batch.is_marker_in_place() || header.is_emptied_marker();
+                if !confirms_sync {
+                    return Verdict::Truncated;
+                }
             }
             if !is_ours || header.next_offset() <= target {
-                self.placement.iter_mut().for_each(|placement| placement.on_other_batch(&batch));
+                if let Some(placement) = &mut self.placement {
+                    placement.on_other_batch(&batch);
+                }
                 continue;
             }
             let missing_records = first_sequence.wrapping_sub(self.next_sequence.wire_sequence()) & i32::MAX;
@@ -267,10 +289,12 @@ impl Search {
             if missing_records > 1 << 30 {
                 continue;
             }
-            if missing_records > 0
-                || !header.is_gapless()
-                || self.digest.add_batch(&batch, first..self.next_offset).is_err()
-            {
+            let mut is_comparable = missing_records == 0 && header.is_gapless();
+            if is_comparable {
+                let decoding = self.digest.add_batch(&batch, first..self.next_offset);
+                is_comparable = decoding.is_ok();
+            }
+            if !is_comparable {
                 if !self.placement.as_ref().is_some_and(|placement| placement.is_compacted) {
                     return Verdict::SequenceGap;
                 }
@@ -280,9 +304,9 @@ impl Search {
             self.records_after_sync += records;
             self.next_sequence.sequence += records;
             self.own_end_offset = self.next_offset;
-            self.placement
-                .iter_mut()
-                .for_each(|placement| placement.on_own_records(first..self.next_offset, missing_records.into()));
+            if let Some(placement) = &mut self.placement {
+                placement.on_own_records(first..self.next_offset, missing_records.into());
+            }
         }
         Verdict::Consistent
     }
@@ -303,7 +327,8 @@ impl Search {
 
     fn try_older_sync(&mut self, end: i64) -> Step {
         let syncs = self.offset_syncs.entries();
-        let (first, current) = (syncs.len() - 1, self.sync);
+        let first = syncs.len() - 1;
+        let current = self.sync;
         let Some(older) = (self.sync_index + 1..=first).find(|older| syncs[*older] != current) else {
             return self.finish(end, true);
         };
@@ -329,8 +354,8 @@ impl Search {
             && !offset_syncs.hides_sequences
             && next_sequence.producer == offset_syncs.producer;
         if offsets_show_position && records_after_sync > 0 {
-            (sync, records_after_sync) =
-                (OffsetSync { source: own_end_offset, sequence: next_sequence.sequence, target: own_end_offset }, 0);
+            sync = OffsetSync { source: own_end_offset, sequence: next_sequence.sequence, target: own_end_offset };
+            records_after_sync = 0;
         }
         Step::Done(SearchResult {
             sync,

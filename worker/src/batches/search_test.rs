@@ -37,12 +37,15 @@ fn log(offset_syncs: &OffsetSyncs, batches: &[(bool, u64, u32)]) -> Vec<Batch> {
 /// Searches a partition that starts at `start`. A response has two batches.
 fn search_from(offset_syncs: &OffsetSyncs, log: &[Batch], start: i64) -> SearchResult {
     let end = log.last().map_or(0, |last| last.header.next_offset());
-    let (mut search, mut next) = Search::new(*offset_syncs, UnreplicatedTail::Ignore);
+    let mut search = Search::new(*offset_syncs, UnreplicatedTail::Ignore);
+    let mut next = search.first_fetch_offset();
     for _ in 0..1_000 {
         let mut batches = BytesMut::new();
         let found = log.iter().filter(|batch| batch.header.next_offset() > next.max(start));
         if (start..=end).contains(&next) {
-            found.take(2).for_each(|batch| batches.extend_from_slice(batch.bytes()));
+            for batch in found.take(2) {
+                batches.extend_from_slice(batch.bytes());
+            }
         }
         match search.on_fetched(Fetched {
             batches: batches.freeze(),
@@ -131,7 +134,7 @@ fn response(batches: &[Batch], end: i64) -> Fetched {
 fn a_response_without_a_whole_batch_below_the_end_is_no_result() {
     let offset_syncs = offset_syncs(50);
     let log = log(&offset_syncs, &[(true, 0, 40), (true, 40, 10), (true, 50, 5)]);
-    let (mut search, _) = Search::new(offset_syncs, UnreplicatedTail::Ignore);
+    let mut search = Search::new(offset_syncs, UnreplicatedTail::Ignore);
     assert_eq!(search.on_fetched(response(&[], 55)), Step::Retry);
     assert_eq!(search.on_fetched(response(&log[1..2], 55)), Step::Fetch(50));
     assert_eq!(search.on_fetched(Fetched { batches: log[2].bytes().slice(..70), ..response(&[], 55) }), Step::Retry);
@@ -145,7 +148,7 @@ fn a_response_without_a_whole_batch_below_the_end_is_no_result() {
 fn after_refusals_a_batch_that_waits_for_its_replicas_is_counted() {
     let offset_syncs = offset_syncs(50);
     let log = log(&offset_syncs, &[(true, 0, 40), (true, 40, 10), (true, 50, 1)]);
-    let (mut search, _) = Search::new(offset_syncs, UnreplicatedTail::Await);
+    let mut search = Search::new(offset_syncs, UnreplicatedTail::Await);
     assert_eq!(search.on_fetched(response(&log[1..2], 50)), Step::Fetch(51));
     assert_eq!(search.on_fetched(response(&[], 51)), Step::Fetch(50));
     assert!(matches!(
@@ -153,7 +156,7 @@ fn after_refusals_a_batch_that_waits_for_its_replicas_is_counted() {
         Step::Done(SearchResult { records_after_sync: 1, is_complete: false, .. })
     ));
 
-    let (mut search, _) = Search::new(offset_syncs, UnreplicatedTail::Await);
+    let mut search = Search::new(offset_syncs, UnreplicatedTail::Await);
     assert_eq!(search.on_fetched(response(&log[1..2], 50)), Step::Fetch(51));
     assert_eq!(search.on_fetched(response(&[], 50)), Step::Fetch(50));
     assert!(matches!(

@@ -123,7 +123,9 @@ impl SequenceCheck {
 
     /// Ends the wait at its deadline. A later response still counts.
     pub(super) fn advance(&mut self, now: Instant) {
-        self.deadline.take_if(|deadline| *deadline <= now);
+        if self.deadline.is_some_and(|deadline| deadline <= now) {
+            self.deadline = None;
+        }
     }
 
     /// Abandons the in-flight fetches, and returns their ids.

@@ -19,7 +19,14 @@ const FIRST_BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct SourceStart {
     /// Set while the batch at a new log start offset is fetched.
-    new_start: Option<(i64, Instant)>,
+    new_start: Option<LogStart>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LogStart {
+    offset: i64,
+    /// When a response first had this log start offset.
+    since: Instant,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,15 +46,16 @@ pub(super) enum Verdict {
 impl SourceStart {
     /// The position to fetch instead of the next offset to copy.
     pub(super) fn position(&self) -> Option<FetchPosition> {
-        self.new_start.map(|(offset, _)| FetchPosition { offset, leader_epoch: None, returns_at_end: true })
+        self.new_start.map(|start| FetchPosition { offset: start.offset, leader_epoch: None, returns_at_end: true })
     }
 
     /// `next_offset` is the next offset to copy.
     pub(super) fn on_fetched(&mut self, next_offset: i64, fetched: &Fetched, now: Now) -> Verdict {
-        let (fetch_offset, since) = self.new_start.take().unwrap_or((next_offset, now.instant));
+        let LogStart { offset: fetch_offset, since } =
+            self.new_start.take().unwrap_or(LogStart { offset: next_offset, since: now.instant });
         let has_moved = next_offset < fetched.log_start_offset;
         if fetch_offset != next_offset.max(fetched.log_start_offset) {
-            self.new_start = has_moved.then_some((fetched.log_start_offset, now.instant));
+            self.new_start = has_moved.then_some(LogStart { offset: fetched.log_start_offset, since: now.instant });
             return Verdict::Retry;
         }
         let mut bytes = fetched.batches.clone();
@@ -68,7 +76,7 @@ impl SourceStart {
             Some(_) => Verdict::Deleted,
             None if now.instant - since >= FIRST_BATCH_TIMEOUT => Verdict::Empty,
             None => {
-                self.new_start = Some((fetch_offset, since));
+                self.new_start = Some(LogStart { offset: fetch_offset, since });
                 Verdict::Retry
             }
         }

@@ -42,7 +42,8 @@ impl<'a> Splitter<'a> {
     }
 
     pub(super) fn push(&mut self, record: &RawRecord<'_>) -> Result<(), Damaged> {
-        let (count, bytes) = (self.builder.count(), self.builder.size());
+        let count = self.builder.count();
+        let bytes = self.builder.size();
         let is_large = bytes + record.body.len() > UNCOMPRESSED_BYTES_MAX;
         let follows_gap = self.limits.splits_at_gaps && record.offset != self.last_offset + 1;
         if count > 0 && (count >= self.limits.records || bytes >= self.limits.bytes || is_large || follows_gap) {

@@ -122,6 +122,12 @@ impl BatchLimits {
     }
 }
 
+/// The batch for one write, which consists of the first `count` pending batches.
+pub(super) struct MergedBatch {
+    pub batch: Batch,
+    pub count: usize,
+}
+
 #[derive(Debug)]
 struct InFlightBatch {
     id: RequestId,
@@ -194,9 +200,11 @@ impl Writer {
     /// # Panics
     /// If a batch is unsent or in flight.
     pub(super) fn start(&mut self, base_sequence: ProducerSequence, needs_new_producer: bool) {
-        assert!(self.is_empty(), "numbers change while batches are outstanding");
-        (self.next_sequence, self.needs_new_producer, self.last_acked_timestamp_ms, self.window) =
-            (base_sequence, needs_new_producer, None, Window::default());
+        assert!(self.is_empty(), "the sequence changes while batches are outstanding");
+        self.next_sequence = base_sequence;
+        self.needs_new_producer = needs_new_producer;
+        self.last_acked_timestamp_ms = None;
+        self.window = Window::default();
     }
 
     pub(super) fn push(&mut self, pending: PendingBatch) {
@@ -221,7 +229,10 @@ impl Writer {
 
     /// Switches to the successor of a retired producer id once there is a batch to send. Returns the new id.
     pub(super) fn switch_producer_if_retired(&mut self) -> Option<i64> {
-        (self.needs_new_producer && !self.unsent.is_empty()).then(|| self.switch_producer())
+        if !self.needs_new_producer || self.unsent.is_empty() {
+            return None;
+        }
+        Some(self.switch_producer())
     }
 
     /// Switches to the successor of the producer id, and returns it. No batch may be in flight.
@@ -237,30 +248,35 @@ impl Writer {
 
     /// The next batch to send with this id, if one may be sent.
     pub(super) fn next_batch(&mut self, id: RequestId, is_target_far: bool, now: Now) -> Option<SequencedBatch> {
-        let first = self
-            .unsent
-            .front()
-            .filter(|_| self.first_error().is_none() && !EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence))?;
+        let first = self.unsent.front()?;
+        if self.first_error().is_some() || EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence) {
+            return None;
+        }
         let is_recent = |timestamp_ms| is_recent(timestamp_ms, self.producer_expiry, now);
         let has_producer_state = self.last_acked_timestamp_ms.is_some_and(is_recent)
             && self.in_flight.iter().all(|sent| is_recent(sent.header.max_timestamp))
             && is_recent(first.batch.header.max_timestamp);
         let in_flight_max = if has_producer_state || bug::is(Bug::ForgottenFlight) { self.window.batches() } else { 1 };
-        let window_space = in_flight_max.checked_sub(self.in_flight.len()).filter(|window_space| *window_space > 0)?;
-        let (small_bytes, merged_bytes_max) = match is_target_far && !has_producer_state {
-            // A round trip carries only this batch.
-            true => (UNCOMPRESSED_BYTES_MAX / 2, UNCOMPRESSED_BYTES_MAX),
-            false => (SMALL_BATCH_BYTES, MERGED_BYTES_MAX),
-        };
-        let merges = self.unsent.len() > window_space && first.batch.size() < small_bytes;
-        let merged = merges.then(|| {
+        let window_space = in_flight_max.saturating_sub(self.in_flight.len());
+        if window_space == 0 {
+            return None;
+        }
+        // If a long round trip carries only this batch, the batch should be as large as possible.
+        let prefers_large_batch = is_target_far && !has_producer_state;
+        let small_batch_bytes = if prefers_large_batch { UNCOMPRESSED_BYTES_MAX / 2 } else { SMALL_BATCH_BYTES };
+        let merged_bytes_max = if prefers_large_batch { UNCOMPRESSED_BYTES_MAX } else { MERGED_BYTES_MAX };
+        let merged = if self.unsent.len() > window_space && first.batch.size() < small_batch_bytes {
             merge(&self.unsent, BatchLimits { bytes: self.limits.bytes.min(merged_bytes_max), ..self.limits })
-        });
-        let (batch, count) = merged.flatten().unwrap_or_else(|| (first.batch.clone(), 1));
+        } else {
+            None
+        };
+        let MergedBatch { batch, count } =
+            merged.unwrap_or_else(|| MergedBatch { batch: first.batch.clone(), count: 1 });
         let last_offset = self.unsent[count - 1].last_offset;
         let source_bytes: usize = self.unsent.drain(..count).map(|pending| pending.batch.size()).sum();
         self.unsent_bytes -= source_bytes + count * PENDING_OVERHEAD_BYTES;
-        let (base_sequence, header) = (self.next_sequence, batch.header);
+        let base_sequence = self.next_sequence;
+        let header = batch.header;
         self.next_sequence.sequence += u64::from(header.records.unsigned_abs());
         self.in_flight.push_back(InFlightBatch {
             id,
@@ -295,7 +311,8 @@ impl Writer {
         let records = header.records.unsigned_abs();
         self.last_acked_timestamp_ms = Some(header.max_timestamp);
         self.limits.records = self.limits.records.saturating_mul(2);
-        let (sequence, target) = (base_sequence.sequence + u64::from(records), written.offset + i64::from(records));
+        let sequence = base_sequence.sequence + u64::from(records);
+        let target = written.offset + i64::from(records);
         let offset_sync = OffsetSync { source: last_offset + 1, sequence, target };
         Some(AckedBatch {
             offset_sync,
@@ -308,7 +325,10 @@ impl Writer {
 
     /// If the oldest batch has failed and all in-flight batches have a response, drops all and returns that failure.
     pub(super) fn take_failure(&mut self) -> Option<Failure> {
-        let kind = self.first_error().filter(|_| self.in_flight.iter().all(|sent| sent.result.is_some()))?;
+        let kind = self.first_error()?;
+        if self.in_flight.iter().any(|sent| sent.result.is_none()) {
+            return None;
+        }
         let InFlightBatch { base_sequence, header, bytes, last_offset, .. } = self.in_flight.pop_front()?;
         let failure = Failure {
             kind,
@@ -329,7 +349,8 @@ impl Writer {
     }
 
     pub(super) fn drop_unsent(&mut self) {
-        (self.unsent, self.unsent_bytes) = Default::default();
+        self.unsent = VecDeque::new();
+        self.unsent_bytes = 0;
     }
 
     /// Drops all batches. Later responses to them are ignored.
@@ -375,11 +396,13 @@ fn is_recent(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> 
 
 /// Merges as many of the first batches as fit into `limits` and `UNCOMPRESSED_BYTES_MAX`. Returns `None` if fewer than
 /// two fit.
-pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimits) -> Option<(Batch, usize)> {
+pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimits) -> Option<MergedBatch> {
     let first = &pending_batches.front()?.batch.header;
     let mut builder = limits.builder_like(first);
-    let (mut count, mut bytes) = (0, 0);
-    for pending @ PendingBatch { batch, .. } in pending_batches {
+    let mut count = 0;
+    let mut bytes = 0;
+    for pending in pending_batches {
+        let batch = &pending.batch;
         if limits.splits_at_gaps && count > 0 && pending.first_offset() != pending_batches[count - 1].last_offset + 1 {
             break;
         }
@@ -396,8 +419,12 @@ pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimit
         }
         count += 1;
     }
-    let last = (count > 1).then(|| &pending_batches[count - 1].batch.header)?;
-    Some((builder.finish(first.base_offset, last.leader_epoch).ok()?, count))
+    if count < 2 {
+        return None;
+    }
+    let last = &pending_batches[count - 1].batch.header;
+    let batch = builder.finish(first.base_offset, last.leader_epoch).ok()?;
+    Some(MergedBatch { batch, count })
 }
 
 fn codec_of(header: &Header) -> Codec {

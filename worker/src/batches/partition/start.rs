@@ -69,7 +69,8 @@ impl Partition {
     }
 
     fn end_comparison(&mut self, cx: &mut Context<'_>) {
-        let (Some(prefix), Some(gaps)) = (self.prefix.take(), &mut self.gaps) else { return };
+        let Some(prefix) = self.prefix.take() else { return };
+        let Some(gaps) = &mut self.gaps else { return };
         let unconfirmed_offsets = prefix.unconfirmed_offsets();
         let next_offset = unconfirmed_offsets.start;
         let report = &mut self.claim.report;
@@ -82,8 +83,8 @@ impl Partition {
             report.log(Level::INFO, format!("the target already has the records before offset {next_offset}"), None);
         } else {
             let text = format!(
-                "offsets {next_offset} to {} of the target differ from the source or cannot be compared; the records from \
-                 source offset {next_offset} on are copied behind them, and can be there twice",
+                "offsets {next_offset} to {} of the target differ from the source or cannot be compared; the records \
+                 from source offset {next_offset} on are copied behind them, and can be there twice",
                 unconfirmed_offsets.end - 1
             );
             report.log_offsets_event(text, cx.now);
