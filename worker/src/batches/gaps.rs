@@ -11,6 +11,9 @@
 //! A filled offset cannot be taken back. So only one request is in flight at a time, and only while no batch is. After
 //! an error or an unexpected offset, a search fetches the target to find its end. If offsets diverge nevertheless,
 //! their range is recorded and copying continues. `docs/design/offsets.md` has the reasons.
+//!
+//! The partition drives filling with `after_search`, `before_write` and `after_response`. It reports its own progress
+//! with `observe`, and reads `status`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -25,7 +28,6 @@ use tokio::time::Instant;
 use super::codecs::RefusedCodecs;
 use super::marker_producer::{MarkerProducer, Owner};
 use super::placement::PlacementResult;
-use super::returned_fillers::ReturnedFillers;
 use super::search::SearchResult;
 use super::writer::AckedBatch;
 use crate::clock::Now;
@@ -40,10 +42,9 @@ const MARKER_ACL_HINT: &str = "grant Alter on the target cluster (ClusterAction 
 
 #[derive(Debug)]
 pub(super) struct Gaps {
-    pub diverged: DivergedRange,
+    diverged: DivergedRange,
     /// Offsets are identical from here on, except for `diverged`. A change of the producer id does not reset this.
     identical_from: i64,
-    pub returned_fillers: ReturnedFillers,
     /// The end offset that the target has once all in-flight batches are written.
     target_end: i64,
     /// The end offset that the target must have before the next record is written.
@@ -66,8 +67,6 @@ pub(super) struct Gaps {
     /// The most fillers in one batch. It is halved when the target rejects a batch as too large.
     fillers_max: u32,
     refused_codecs: RefusedCodecs,
-    /// Whether this owner has moved the start of the target, and has not read the source since.
-    pub has_moved_log_start: bool,
 }
 
 /// The progress of moving the log start offset of a target without records to `Gaps::fill_until`.
@@ -107,8 +106,12 @@ pub(super) enum Action {
 /// The result of a request that `before_write` has returned.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// A search can begin at this target offset from now on, if there is one.
-    Done(Option<i64>),
+    /// Fillers were written or deleted, and the log start offset must move further.
+    Progress,
+    /// The target is filled up to this offset, so later searches can begin there.
+    FilledUntil(i64),
+    /// The last fillers are deleted, so later searches can begin at `offset`.
+    LogStartMoved { offset: i64, is_target_empty: bool },
     /// The trial DeleteRecords request has succeeded. No offset was filled.
     DeletionAllowed,
     /// The partition must search the target again.
@@ -119,6 +122,57 @@ pub(super) enum Outcome {
     GivenUp(String),
 }
 
+/// Something that the partition has done or found, and that affects the offsets at the target.
+#[derive(Debug)]
+pub(super) enum Observation<'a> {
+    /// A batch with this many records was sent.
+    BatchSent { records: u64 },
+    /// The target has acknowledged a batch, and further records were sent after it.
+    BatchAcked { batch: &'a AckedBatch, records_in_flight: u64 },
+    /// The reader has skipped the records between these offset syncs, because the target already has them.
+    RecordsSkipped { from: OffsetSync, to: OffsetSync },
+    /// A comparison could not confirm that both clusters have the same records at these offsets.
+    Mismatch(Range<i64>),
+    /// The first record of the target is at this offset, which is higher than the claim has expected.
+    StartMoved(i64),
+    /// The target denies Read. It is assumed to end at this offset sync, and no gaps are filled.
+    SearchDenied(OffsetSync),
+    /// The partition no longer waits for in-flight requests. Later responses are ignored.
+    RequestsAbandoned,
+}
+
+/// A snapshot of `Gaps`. The default is that of a partition with translated offsets, which never waits for filling.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct GapStatus {
+    pub diverged: DivergedRange,
+    pub has_request_in_flight: bool,
+    /// Whether the log start offset of the target is being moved. The source is not fetched meanwhile.
+    pub is_moving_log_start: bool,
+    pub offsets_to_fill: u64,
+    /// The highest source offset at which a batch may begin, if gaps are filled.
+    write_offset_max: Option<i64>,
+    identical_from: i64,
+}
+
+impl GapStatus {
+    /// Whether a batch that begins at this source offset may be sent now.
+    pub(super) fn allows_write_at(self, offset: i64) -> bool {
+        !self.has_request_in_flight
+            && !self.is_moving_log_start
+            && self.write_offset_max.is_none_or(|max| offset <= max)
+    }
+
+    /// The range to commit with offset syncs whose oldest entry is `first`. A reversed range records that offsets
+    /// before that entry are identical too.
+    pub(super) fn diverged_range_to_commit(self, first: OffsetSync) -> DivergedRange {
+        if self.diverged.is_empty() && self.identical_from < first.source {
+            DivergedRange { from: first.source, until: self.identical_from }
+        } else {
+            self.diverged
+        }
+    }
+}
+
 impl Gaps {
     /// Returns `None` if the route does not keep offsets identical.
     pub(super) fn new(offset_syncs: &OffsetSyncs, now: Now) -> Option<Self> {
@@ -127,7 +181,6 @@ impl Gaps {
         Some(Self {
             diverged: if diverged.is_empty() { DivergedRange::default() } else { diverged },
             identical_from: offset_syncs.identical_from(),
-            returned_fillers: ReturnedFillers::new(offset_syncs.identical_from(), now),
             target_end: target,
             fill_until: source,
             first_record_offset: if sequence == 0 { source } else { 0 },
@@ -141,24 +194,7 @@ impl Gaps {
             refuses_deletion: false,
             fillers_max: FILLERS_MAX,
             refused_codecs: RefusedCodecs::default(),
-            has_moved_log_start: false,
         })
-    }
-
-    /// Called when the first record of the target is at a later offset than the claim has expected.
-    pub(super) fn start_at(&mut self, offset: i64, now: Now) {
-        self.first_record_offset = offset;
-        self.identical_from = offset;
-        self.returned_fillers = ReturnedFillers::new(offset, now);
-    }
-
-    /// The range for a trail with this first mark.
-    pub(super) fn diverged_range_to_commit(&self, first: OffsetSync) -> DivergedRange {
-        if self.diverged.is_empty() && self.identical_from < first.source {
-            DivergedRange { from: first.source, until: self.identical_from }
-        } else {
-            self.diverged
-        }
     }
 
     /// Continues at the end offset that a search has found. `earlier_records_diverge` is true if records that the
@@ -185,35 +221,6 @@ impl Gaps {
         // A deletion before a negative offset would remove everything.
         let fillers = fillers.filter(|fillers| has_work(fillers) && !self.refuses_deletion && fillers.start >= 0);
         self.log_start_move = fillers.map(|fillers| LogStartMove { fillers, is_deletion_allowed: false });
-    }
-
-    /// Called instead if the target denies reading. Returns whether copying may go on: not while only its start is
-    /// missing.
-    pub(super) fn after_denied_search(&mut self, sync: OffsetSync) -> bool {
-        self.target_end = sync.target;
-        self.fill_until = sync.source;
-        self.is_filling_enabled = false;
-        self.log_start_move = None;
-        sync.sequence > 0 || sync.target >= sync.source
-    }
-
-    /// Whether a batch that begins at this source offset may be sent now.
-    pub(super) fn allows_write_at(&self, offset: i64) -> bool {
-        !self.is_busy() && (offset <= self.target_end || !self.is_filling_enabled)
-    }
-
-    pub(super) fn on_batch_sent(&mut self, records: u64) {
-        self.target_end += records.cast_signed();
-    }
-
-    /// Checks the offset of an acknowledged batch. `in_flight` is the number of records that were sent after it.
-    pub(super) fn on_batch_acked(&mut self, batch: &AckedBatch, in_flight: u64, now: Now) {
-        let OffsetSync { source, target, .. } = batch.offset_sync;
-        self.marker_producer.on_written(batch.timestamp_ms, now);
-        self.target_end = target + in_flight.cast_signed();
-        if source != target && !bug::is(Bug::UncheckedOffsets) {
-            self.mark_diverged(source.min(target) - i64::from(batch.records)..target.max(source + 1));
-        }
     }
 
     /// Returns what must happen before a record can be written at the offset `fill_until`. A returned request must be
@@ -295,10 +302,51 @@ impl Gaps {
             return Some(Outcome::DeletionAllowed);
         }
         self.denied_since = None;
-        Some(Outcome::Done(self.on_step_succeeded(step, now)))
+        Some(self.on_step_succeeded(step, now))
     }
 
-    fn on_step_succeeded(&mut self, step: Step, now: Now) -> Option<i64> {
+    pub(super) fn observe(&mut self, observation: Observation<'_>, now: Now) {
+        match observation {
+            Observation::BatchSent { records } => self.target_end += records.cast_signed(),
+            Observation::BatchAcked { batch, records_in_flight } => self.on_batch_acked(batch, records_in_flight, now),
+            Observation::RecordsSkipped { from, to } => self.on_skipped(from, to.source, to.target),
+            Observation::Mismatch(offsets) => self.mark_diverged(offsets),
+            Observation::StartMoved(offset) => {
+                self.first_record_offset = offset;
+                self.identical_from = offset;
+            }
+            Observation::SearchDenied(sync) => {
+                self.target_end = sync.target;
+                self.fill_until = sync.source;
+                self.is_filling_enabled = false;
+                self.log_start_move = None;
+            }
+            Observation::RequestsAbandoned => self.in_flight = None,
+        }
+    }
+
+    #[inline]
+    pub(super) fn status(&self) -> GapStatus {
+        GapStatus {
+            diverged: self.diverged,
+            has_request_in_flight: self.in_flight.is_some(),
+            is_moving_log_start: self.log_start_move.is_some(),
+            offsets_to_fill: self.offsets_to_fill(),
+            write_offset_max: self.is_filling_enabled.then_some(self.target_end),
+            identical_from: self.identical_from,
+        }
+    }
+
+    fn on_batch_acked(&mut self, batch: &AckedBatch, records_in_flight: u64, now: Now) {
+        let OffsetSync { source, target, .. } = batch.offset_sync;
+        self.marker_producer.on_written(batch.timestamp_ms, now);
+        self.target_end = target + records_in_flight.cast_signed();
+        if source != target && !bug::is(Bug::UncheckedOffsets) {
+            self.mark_diverged(source.min(target) - i64::from(batch.records)..target.max(source + 1));
+        }
+    }
+
+    fn on_step_succeeded(&mut self, step: Step, now: Now) -> Outcome {
         match (step, &mut self.log_start_move) {
             (Step::Fillers(offsets), Some(log_start_move)) => {
                 log_start_move.fillers.end = offsets.end;
@@ -308,19 +356,20 @@ impl Gaps {
                 *log_start_move = LogStartMove { fillers: before..before, is_deletion_allowed: true };
                 if before != self.target_end || before >= self.fill_until {
                     self.log_start_move = None;
-                    self.has_moved_log_start = before == self.target_end;
-                    return Some(before.min(self.fill_until));
+                    let offset = before.min(self.fill_until);
+                    let is_target_empty = before == self.target_end;
+                    return Outcome::LogStartMoved { offset, is_target_empty };
                 }
             }
             (Step::Markers(offsets), _) => {
                 self.target_end = offsets.end;
                 self.has_fenced = true;
                 self.marker_producer.on_written(now.wall_ms, now);
-                return Some(offsets.end);
+                return Outcome::FilledUntil(offsets.end);
             }
             (_, None) => {}
         }
-        None
+        Outcome::Progress
     }
 
     fn on_step_failed(&mut self, step: &Step, error: &Error, now: Now) -> Outcome {
@@ -379,7 +428,7 @@ impl Gaps {
     }
 
     /// Checks the offsets of skipped records. They begin at `from`, and end at the offsets `source` and `target`.
-    pub(super) fn on_skipped(&mut self, from: OffsetSync, source: i64, target: i64) {
+    fn on_skipped(&mut self, from: OffsetSync, source: i64, target: i64) {
         if source == target {
             return;
         }
@@ -389,30 +438,12 @@ impl Gaps {
         self.mark_diverged(source.min(target)..target.max(source + 1));
     }
 
-    pub(super) fn mark_diverged(&mut self, offsets: Range<i64>) {
+    fn mark_diverged(&mut self, offsets: Range<i64>) {
         self.diverged = self.diverged.with(offsets);
     }
 
-    /// Gives up the open step. A later answer is ignored.
-    pub(super) fn abandon_request(&mut self) {
-        self.in_flight = None;
-    }
-
-    pub(super) fn has_request_in_flight(&self) -> bool {
-        self.in_flight.is_some()
-    }
-
-    /// Whether the source is not read yet, because the start of the target is being moved.
-    pub(super) fn is_moving_log_start(&self) -> bool {
-        self.log_start_move.is_some()
-    }
-
-    fn is_busy(&self) -> bool {
-        self.has_request_in_flight() || self.is_moving_log_start()
-    }
-
     /// The number of unfilled offsets to report. A gap between records that one request can fill counts as 0.
-    pub(super) fn offsets_to_fill(&self) -> u64 {
+    fn offsets_to_fill(&self) -> u64 {
         let missing = u64::try_from(self.fill_until - self.target_end).unwrap_or(0);
         let is_before_first_record = self.target_end < self.first_record_offset && self.diverged.is_empty();
         if self.log_start_move.is_some() || is_before_first_record {

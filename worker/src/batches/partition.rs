@@ -50,7 +50,7 @@ use tracing::Level;
 
 use super::fetch_scheduler::{FetchDemand, Permit};
 use super::foreign_markers::ForeignMarkers;
-use super::gaps::{Action, Gaps, Outcome};
+use super::gaps::{Action, GapStatus, Gaps, Observation, Outcome};
 use super::marker_producer::Owner;
 use super::memory::{MemoryBudget, Usage};
 use super::outage::Outage;
@@ -59,6 +59,7 @@ use super::read_back::{BatchResult, InFlightFetch, WriteResult};
 use super::reader::{ReadError, ReadResult, Reader};
 use super::recovery::{Recovery, ResumePoint};
 use super::retention::RetentionGuard;
+use super::returned_fillers::ReturnedFillers;
 use super::search::{Search, SearchResult, Step};
 use super::sequence_check::{SequenceCheck, SequenceVisibility};
 use super::source_start::SourceStart;
@@ -89,6 +90,10 @@ pub struct Partition {
     sequence_check: SequenceCheck,
     /// Set if offsets are kept identical.
     gaps: Option<Gaps>,
+    /// Set together with `gaps`.
+    returned_fillers: Option<ReturnedFillers>,
+    /// Whether this owner has moved the log start offset of the target, and has not fetched from the source since.
+    has_moved_log_start: bool,
     /// Set until the records that the target already has are compared.
     prefix: Option<Box<PrefixComparison>>,
     source_start: SourceStart,
@@ -221,6 +226,8 @@ impl Partition {
             recovery: Recovery::default(),
             sequence_check: SequenceCheck::default(),
             gaps: None,
+            returned_fillers: None,
+            has_moved_log_start: false,
             prefix: None,
             source_start: SourceStart::default(),
             awaits_commit: false,
@@ -285,7 +292,10 @@ impl Partition {
         self.acked_offset = start.position;
         self.recovery = Recovery::new(offset_syncs);
         self.gaps = Gaps::new(&offset_syncs, now);
-        self.writer.limits.splits_at_gaps = self.gaps.is_some();
+        if self.gaps.is_some() {
+            self.writer.limits.splits_at_gaps = true;
+            self.returned_fillers = Some(ReturnedFillers::new(offset_syncs.identical_from(), now));
+        }
         self.begin_comparison(false);
         if offset_syncs.hides_sequences {
             self.set_sequence_visibility(SequenceVisibility::Hidden, now);
@@ -300,9 +310,7 @@ impl Partition {
         if self.claim.is_overdue(cx.now) {
             // The deadline for releasing the partition has passed. The next owner finds out what has arrived.
             self.writer.clear();
-            if let Some(gaps) = &mut self.gaps {
-                gaps.abandon_request();
-            }
+            self.notify_gaps(Observation::RequestsAbandoned, cx.now);
         }
         self.advance_sequence_check(cx);
         self.send_batches(cx);
@@ -335,7 +343,7 @@ impl Partition {
         cx.cancel(self.writer.read_back.clear());
         if let Stage::Copying(reader) = &self.stage
             && !reader.is_skipping()
-            && self.gaps.as_ref().is_none_or(|gaps| gaps.allows_write_at(reader.position.next_offset.0))
+            && self.gap_status().allows_write_at(reader.position.next_offset.0)
         {
             // Offsets without records need no acknowledgement.
             let position = reader.position;
@@ -405,7 +413,7 @@ impl Partition {
     fn may_fetch(&self, budget: MemoryBudget) -> bool {
         !self.claim.assignment.grant.ends_before(self.acked_offset.next_offset.0)
             && self.writer.unsent_bytes() <= budget.free_bytes
-            && !self.gaps.as_ref().is_some_and(Gaps::is_moving_log_start)
+            && !self.gap_status().is_moving_log_start
     }
 }
 
@@ -417,7 +425,9 @@ fn target_position(offset: i64) -> FetchPosition {
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
         let search = match &self.gaps {
-            Some(gaps) => self.recovery.search_with_identical_offsets(gaps.diverged, self.claim.limits().compacted),
+            Some(gaps) => {
+                self.recovery.search_with_identical_offsets(gaps.status().diverged, self.claim.limits().compacted)
+            }
             None => self.recovery.search(),
         };
         let search = search.with_hidden_sequences(self.hides_sequences());
@@ -449,7 +459,9 @@ impl Partition {
 
     fn on_search_denied(&mut self, now: Now) {
         let newest = self.recovery.offset_syncs().newest();
-        if self.gaps.as_mut().is_some_and(|gaps| !gaps.after_denied_search(newest)) {
+        self.notify_gaps(Observation::SearchDenied(newest), now);
+        let must_fill_before_first_record = newest.sequence == 0 && newest.target < newest.source;
+        if self.gaps.is_some() && must_fill_before_first_record {
             let text = "identical offsets need Read on the target topic; grant it, or set --offsets translated";
             self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
             return;
@@ -551,7 +563,7 @@ impl Partition {
             self.retry_at = Some(now.instant + BACKOFF.first);
         }
         let fills_gaps =
-            !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.diverged.until <= next_offset);
+            !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.status().diverged.until <= next_offset);
         if fills_gaps && let Some(limit) = self.claim.limits().retention_bytes {
             // The target of a reverse route has the earlier records from the start.
             let has_copies =
@@ -605,9 +617,8 @@ impl Partition {
             from = position.next_offset;
             let before = self.recovery.offset_syncs().newest();
             self.recovery.on_skipped(from.0, self.writer.next_sequence());
-            if let Some(gaps) = &mut self.gaps {
-                gaps.on_skipped(before, from.0, self.recovery.offset_syncs().newest().target);
-            }
+            let after = self.recovery.offset_syncs().newest();
+            self.notify_gaps(Observation::RecordsSkipped { from: before, to: after }, now);
             self.continue_at(position, now);
         }
         for pending in pending_batches {
@@ -653,9 +664,7 @@ impl Partition {
             let base_sequence = self.writer.next_sequence().sequence;
             let Some(batch) = self.writer.next_batch(cx.next_id(), cx.is_target_far, cx.now) else { break };
             let records = self.writer.next_sequence().sequence - base_sequence;
-            if let Some(gaps) = &mut self.gaps {
-                gaps.on_batch_sent(records);
-            }
+            self.notify_gaps(Observation::BatchSent { records }, cx.now);
             if self.recovery.reads_back() {
                 self.writer.read_back.on_sent(cx.next_id(), &batch);
             }
@@ -722,9 +731,8 @@ impl Partition {
             let leader_epoch = acked.leader_epoch.or(self.acked_offset.leader_epoch);
             self.acked_offset = Position { next_offset: NextOffset(acked.offset_sync.source), leader_epoch };
             self.recovery.on_acked(acked.offset_sync, self.writer.next_sequence().producer);
-            if let Some(gaps) = &mut self.gaps {
-                gaps.on_batch_acked(&acked, self.writer.records_in_flight(), cx.now);
-            }
+            let records_in_flight = self.writer.records_in_flight();
+            self.notify_gaps(Observation::BatchAcked { batch: &acked, records_in_flight }, cx.now);
             self.claim.acknowledged(acked.records, acked.bytes, cx.now);
             self.outage = Outage::default();
             self.is_paused = false;
@@ -771,10 +779,19 @@ impl Partition {
 
 /// Identical offsets.
 impl Partition {
+    fn gap_status(&self) -> GapStatus {
+        self.gaps.as_ref().map(Gaps::status).unwrap_or_default()
+    }
+
+    fn notify_gaps(&mut self, observation: Observation<'_>, now: Now) {
+        if let Some(gaps) = &mut self.gaps {
+            gaps.observe(observation, now);
+        }
+    }
+
     /// Whether the next unsent batch must wait until a gap before it is filled.
     fn awaits_filling(&self) -> bool {
-        let Some(gaps) = &self.gaps else { return false };
-        self.writer.next_offset().is_some_and(|offset| !gaps.allows_write_at(offset))
+        self.writer.next_offset().is_some_and(|offset| !self.gap_status().allows_write_at(offset))
     }
 
     /// Fills the target up to the source offset of the next unsent batch, or up to the fetch position if there is none.
@@ -784,7 +801,7 @@ impl Partition {
             return;
         }
         let fill_until = match &self.stage {
-            Stage::Copying(reader) if !reader.is_skipping() || gaps.is_moving_log_start() => {
+            Stage::Copying(reader) if !reader.is_skipping() || gaps.status().is_moving_log_start => {
                 self.writer.next_offset().or(Some(reader.position.next_offset.0))
             }
             Stage::Draining(_) => self.writer.next_offset(),
@@ -821,12 +838,15 @@ impl Partition {
 
     fn on_fill_outcome(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
         match outcome {
-            Outcome::Done(reached) => {
-                if let Some(offset) = reached {
-                    self.recovery.on_filled(offset);
-                }
-                self.outage = Outage::default();
-                self.claim.report.progressed_at = cx.now.instant;
+            Outcome::Progress => self.on_fill_progress(cx.now),
+            Outcome::FilledUntil(offset) => {
+                self.recovery.on_filled(offset);
+                self.on_fill_progress(cx.now);
+            }
+            Outcome::LogStartMoved { offset, is_target_empty } => {
+                self.has_moved_log_start = is_target_empty;
+                self.recovery.on_filled(offset);
+                self.on_fill_progress(cx.now);
             }
             Outcome::DeletionAllowed => {}
             Outcome::Failed(cause) => {
@@ -844,6 +864,11 @@ impl Partition {
         }
     }
 
+    fn on_fill_progress(&mut self, now: Now) {
+        self.outage = Outage::default();
+        self.claim.report.progressed_at = now.instant;
+    }
+
     /// Called when no record follows the first markers of a producer id, so the log cleaner keeps them.
     fn warn_of_emptied_markers(&mut self, now: Now) {
         let retention_ms = self.claim.limits().delete_retention_ms;
@@ -859,12 +884,14 @@ impl Partition {
     }
 
     fn diverged_from(&self) -> Option<i64> {
-        self.gaps.as_ref().filter(|gaps| !gaps.diverged.is_empty()).map(|gaps| gaps.diverged.from)
+        let diverged = self.gap_status().diverged;
+        (!diverged.is_empty()).then_some(diverged.from)
     }
 
     /// Adds what this owner has found out about the target, for the commit or the progress report.
     fn with_target_state(&self, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
-        offset_syncs.diverged = self.gaps.as_ref().map(|gaps| gaps.diverged_range_to_commit(offset_syncs.first()));
+        offset_syncs.diverged =
+            self.gaps.as_ref().map(|gaps| gaps.status().diverged_range_to_commit(offset_syncs.first()));
         offset_syncs.hides_sequences = self.hides_sequences();
         offset_syncs
     }
@@ -929,7 +956,7 @@ impl Partition {
 
     /// When the partition needs its next `Event::Timer`.
     pub(super) fn timer(&self, now: Now) -> Option<Instant> {
-        let fillers = self.gaps.as_ref().and_then(|gaps| gaps.returned_fillers.timer(now));
+        let fillers = self.returned_fillers.as_ref().and_then(|fillers| fillers.timer(now));
         [self.retry_at, self.claim.deadline(now), self.sequence_check.deadline(), fillers].into_iter().flatten().min()
     }
 
@@ -975,7 +1002,7 @@ impl Partition {
 
     /// Whether a batch is unsent, or a write to the target is in flight.
     fn is_writing(&self) -> bool {
-        !self.writer.is_empty() || self.gaps.as_ref().is_some_and(Gaps::has_request_in_flight)
+        !self.writer.is_empty() || self.gap_status().has_request_in_flight
     }
 
     fn state(&self) -> CopyState {
@@ -1013,7 +1040,7 @@ impl crate::lane::Partition for Partition {
 
     fn describe(&self, progress: &mut Progress) {
         progress.offset_syncs = self.claim.is_claimed().then(|| self.with_target_state(self.recovery.offset_syncs()));
-        progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::offsets_to_fill);
+        progress.offsets_to_fill = self.gap_status().offsets_to_fill;
         let Some(prefix) = &self.prefix else { return };
         let Some(offset_syncs) = &mut progress.offset_syncs else { return };
         let unconfirmed_offsets = prefix.unconfirmed_offsets();

@@ -10,9 +10,12 @@ use kafka::error::{Error, ErrorKind};
 use tracing::Level;
 
 use super::{BACKOFF, Context, CopyError, Partition, Stage};
+use crate::batches::gaps::Observation;
 use crate::batches::outage::Outage;
 use crate::batches::prefix::{PrefixComparison, Step};
+use crate::batches::returned_fillers::ReturnedFillers;
 use crate::batches::source_start::Verdict;
+use crate::clock::Now;
 
 /// The backoff between fetches while the source does not yet have the record that a decision needs.
 const SOURCE_BACKOFF: Duration = Duration::from_millis(250);
@@ -70,27 +73,37 @@ impl Partition {
 
     fn end_comparison(&mut self, cx: &mut Context<'_>) {
         let Some(prefix) = self.prefix.take() else { return };
-        let Some(gaps) = &mut self.gaps else { return };
         let unconfirmed_offsets = prefix.unconfirmed_offsets();
         let next_offset = unconfirmed_offsets.start;
-        let report = &mut self.claim.report;
         if let Some(start) = prefix.deleted_until().filter(|start| *start <= next_offset) {
-            gaps.start_at(start, cx.now);
+            self.move_first_record(start, cx.now);
             let text = format!("the target has deleted its records before offset {start}; they are not copied again");
-            report.log_offsets_event(text, cx.now);
+            self.claim.report.log_offsets_event(text, cx.now);
         }
         if unconfirmed_offsets.is_empty() {
-            report.log(Level::INFO, format!("the target already has the records before offset {next_offset}"), None);
+            self.claim.report.log(
+                Level::INFO,
+                format!("the target already has the records before offset {next_offset}"),
+                None,
+            );
         } else {
             let text = format!(
                 "offsets {next_offset} to {} of the target differ from the source or cannot be compared; the records \
                  from source offset {next_offset} on are copied behind them, and can be there twice",
                 unconfirmed_offsets.end - 1
             );
-            report.log_offsets_event(text, cx.now);
-            gaps.mark_diverged(unconfirmed_offsets.clone());
+            self.claim.report.log_offsets_event(text, cx.now);
+            self.notify_gaps(Observation::Mismatch(unconfirmed_offsets.clone()), cx.now);
         }
         self.start_at(next_offset, unconfirmed_offsets.end, cx);
+    }
+
+    /// With identical offsets, records that the first record of the target is at a higher offset than expected.
+    fn move_first_record(&mut self, offset: i64, now: Now) {
+        self.notify_gaps(Observation::StartMoved(offset), now);
+        if let Some(fillers) = &mut self.returned_fillers {
+            *fillers = ReturnedFillers::new(offset, now);
+        }
     }
 
     /// Restarts the offset syncs at these offsets, with a new producer id. Nothing is written until they are committed,
@@ -111,15 +124,12 @@ impl Partition {
         let verdict = self.source_start.on_fetched(next_offset, fetched, cx.now);
         let first = self.recovery.offset_syncs().first();
         let grant = &self.claim.assignment.grant;
+        let is_empty_from_start = verdict == Verdict::Empty && next_offset == 0;
         let may_follow = grant.start == StartPosition::Earliest
-            && self
-                .gaps
-                .as_ref()
-                .is_some_and(|gaps| gaps.has_moved_log_start || verdict == Verdict::Empty && next_offset == 0);
-        if verdict != Verdict::Retry
-            && let Some(gaps) = &mut self.gaps
-        {
-            gaps.has_moved_log_start = false;
+            && self.gaps.is_some()
+            && (self.has_moved_log_start || is_empty_from_start);
+        if verdict != Verdict::Retry {
+            self.has_moved_log_start = false;
         }
         cx.fetched_bytes = Some(fetched.batches.len());
         let start = match verdict {
@@ -154,9 +164,7 @@ impl Partition {
                 return false;
             }
         };
-        if let Some(gaps) = &mut self.gaps {
-            gaps.start_at(start, cx.now);
-        }
+        self.move_first_record(start, cx.now);
         self.start_at(start, first.target, cx);
         false
     }

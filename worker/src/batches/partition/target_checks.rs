@@ -19,9 +19,12 @@ impl Partition {
         if let Some(offset) = self.foreign_markers.as_mut().and_then(|markers| markers.next_fetch(cx.next_id())) {
             cx.send(Request::Fetch(cx.next_id(), Side::Target, target_position(offset)));
         }
-        let Some(gaps) = self.gaps.as_mut().filter(|gaps| !gaps.is_moving_log_start()) else { return };
+        if self.gap_status().is_moving_log_start {
+            return;
+        }
+        let Some(fillers) = &mut self.returned_fillers else { return };
         let id = cx.next_id();
-        match gaps.returned_fillers.next_request(id, self.recovery.offset_syncs().newest().target, cx.now) {
+        match fillers.next_request(id, self.recovery.offset_syncs().newest().target, cx.now) {
             Some(Check::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, target_position(offset))),
             Some(Check::Delete { before }) => cx.send(Request::LogOperation(id, LogOperation::Delete { before })),
             None => {}
@@ -30,17 +33,17 @@ impl Partition {
 
     pub(super) fn cancel_target_checks(&mut self, cx: &mut Context<'_>) {
         cx.cancel(self.foreign_markers.as_mut().and_then(|markers| markers.request.take()));
-        cx.cancel(self.gaps.as_mut().and_then(|gaps| gaps.returned_fillers.cancel()));
+        cx.cancel(self.returned_fillers.as_mut().and_then(|fillers| fillers.cancel()));
     }
 
     pub(super) fn is_target_check(&self, id: RequestId) -> bool {
         self.foreign_markers.as_ref().is_some_and(|markers| markers.request == Some(id))
-            || self.gaps.as_ref().is_some_and(|gaps| gaps.returned_fillers.awaits(id))
+            || self.returned_fillers.as_ref().is_some_and(|fillers| fillers.awaits(id))
     }
 
     pub(super) fn on_target_check_response(&mut self, response: Event, now: Now) {
-        let fillers = self.gaps.as_mut().map(|gaps| &mut gaps.returned_fillers);
-        match (fillers.filter(|fillers| fillers.awaits(response.request_id())), response) {
+        let fillers = self.returned_fillers.as_mut().filter(|fillers| fillers.awaits(response.request_id()));
+        match (fillers, response) {
             (Some(fillers), Event::Fetched { outcome, .. }) => fillers.on_fetched(outcome.ok(), now),
             (Some(fillers), Event::Written { outcome, .. }) => {
                 let end = fillers.on_deleted(outcome.is_ok());
