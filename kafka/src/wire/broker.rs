@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use common::ids::TopicPartition;
-use common::reason::Side;
 use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest};
 
 use super::connection::{Connection, ConnectionContext, IN_FLIGHT_MAX, Readiness};
@@ -17,7 +16,7 @@ use super::fetch_response::DecodedFetch;
 use super::flow::{self, FetchNeeds, Flow, Priority, ResponseStats};
 use super::link::unreachable;
 use super::log_operations::{self, LogOperations};
-use super::messages::{self, EARLIEST, FETCH_WITH_TOPIC_IDS, FetchOptions, LATEST, Versions};
+use super::messages::{self, EARLIEST, FETCH_WITH_TOPIC_IDS, FetchOptions, IsolationLevel, LATEST, Versions};
 use super::quiet::QuietFetches;
 use super::quota::Quota;
 use super::reads::{self, FinishedRead, Outcome, Read, ResponseInfo};
@@ -344,7 +343,8 @@ impl BrokerChannel {
             context,
         )?;
         self.in_flight.insert(correlation_id, InFlightRequest::WriteTxnMarkers);
-        self.connection.send(&messages::list_offsets(selected.keys(), LATEST, false), NO_WAIT, context)
+        let request = messages::list_offsets(selected.keys(), LATEST, IsolationLevel::ReadUncommitted);
+        self.connection.send(&request, NO_WAIT, context)
     }
 
     fn send_lookups(&mut self, context: &ConnectionContext, events: &mut VecDeque<Event>) {
@@ -354,7 +354,7 @@ impl BrokerChannel {
             && let Some((&request_id, lookup)) = self.lookups.iter_mut().find(|(_, lookup)| !lookup.is_sent)
         {
             let list_offsets =
-                |timestamp| messages::list_offsets([&lookup.read.partition], timestamp, context.side == Side::Source);
+                |timestamp| messages::list_offsets([&lookup.read.partition], timestamp, context.isolation_level);
             let result = match lookup.kind {
                 LookupKind::LogStartOffset => self.connection.send(&list_offsets(EARLIEST), NO_WAIT, context),
                 LookupKind::EndOffset { .. } => self.connection.send(&list_offsets(LATEST), NO_WAIT, context),
@@ -419,7 +419,7 @@ impl BrokerChannel {
         };
         let wait = self.flow.wait(context.settings.fetch_wait, needs);
         let options = FetchOptions {
-            is_committed: context.side == Side::Source,
+            isolation_level: context.isolation_level,
             // Only the leader knows the current end offset.
             rack: rack.filter(|_| !stops_at_end),
             wait,
@@ -452,7 +452,7 @@ impl BrokerChannel {
         &mut self,
         fetch: &InFlightFetch,
         bytes: Bytes,
-        side: Side,
+        isolation_level: IsolationLevel,
         first_byte_at: Instant,
         now: Instant,
     ) -> Result<Vec<FinishedRead>, String> {
@@ -481,7 +481,8 @@ impl BrokerChannel {
         let broker_time = first_byte_at
             .saturating_duration_since(processing_from)
             .saturating_sub(self.round_trip + fetch.long_poll_max);
-        let mut info = ResponseInfo { side, fetch_index: self.fetch_count, broker_time, has_records: false, now };
+        let mut info =
+            ResponseInfo { isolation_level, fetch_index: self.fetch_count, broker_time, has_records: false, now };
         // Each partition of the response takes its id out of this list.
         let mut omitted: Vec<_> = fetch.reads.iter().map(|(_, request_id)| Some(*request_id)).collect();
         let mut finished = Vec::new();
@@ -567,8 +568,8 @@ impl BrokerChannel {
         let version = if has_topic_ids { FETCH_WITH_TOPIC_IDS } else { version };
         let wait = context.settings.fetch_wait.at_least(quiet.wait());
         let size = budget.size(Demand { quota: self.quota.bytes_per_second(now), ..Demand::default() });
-        let is_committed = context.side == Side::Source;
-        let options = FetchOptions { is_committed, rack, wait, size, session: key, forgotten: &forgotten };
+        let isolation_level = context.isolation_level;
+        let options = FetchOptions { isolation_level, rack, wait, size, session: key, forgotten: &forgotten };
         let request = messages::fetch(listed, options, version);
         let frame = |correlation_id| messages::request(&request, version, correlation_id, &context.settings.client_id);
         let correlation_id = match self.connection.send_frame(wait.time_max, frame) {
@@ -594,7 +595,7 @@ impl BrokerChannel {
         requested_at: Instant,
         version: i16,
         bytes: Bytes,
-        side: Side,
+        isolation_level: IsolationLevel,
         now: Instant,
     ) -> Result<Vec<FinishedRead>, String> {
         let quiet = self.quiet.as_mut().expect("it is the connection for quiet partitions");
@@ -604,7 +605,8 @@ impl BrokerChannel {
         if let Some(pause) = pause {
             self.quota.on_throttled(pause, now);
         }
-        let info = ResponseInfo { side, fetch_index: 0, broker_time: Duration::ZERO, has_records: false, now };
+        let info =
+            ResponseInfo { isolation_level, fetch_index: 0, broker_time: Duration::ZERO, has_records: false, now };
         quiet.on_response(response, &mut self.reads, requested_at, info)
     }
 

@@ -14,6 +14,7 @@ use super::broker::WriteContent;
 use super::cluster::Cluster;
 use super::connection::{ConnectionContext, TaggedEvent};
 use super::link::runtime;
+use super::messages::IsolationLevel;
 use super::reads::Read;
 use super::settings::Settings;
 use crate::batch::SequencedBatch;
@@ -47,18 +48,21 @@ impl WireBatchClient {
     pub(crate) fn new(source: impl Into<ClientSettings>, target: impl Into<ClientSettings>) -> Result<Self, Error> {
         let runtime = runtime()?;
         let (sender, connection_events) = channel(CONNECTION_EVENTS_MAX);
-        let cluster = |side, settings| {
+        let cluster = |side, isolation_level, settings| {
             let settings = Arc::new(Settings::of(settings)?);
             Ok::<_, Error>(Cluster::new(ConnectionContext {
                 side,
+                isolation_level,
                 runtime: runtime.handle().clone(),
                 event_sender: sender.clone(),
                 settings,
                 seed: RandomState::new().hash_one(side == Side::Source),
             }))
         };
-        let source = cluster(Side::Source, source.into())?;
-        let target = cluster(Side::Target, target.into())?;
+        // Only committed records are replicated.
+        let source = cluster(Side::Source, IsolationLevel::ReadCommitted, source.into())?;
+        // The target is read to find out what was written. Another producer's open transaction must not hide that.
+        let target = cluster(Side::Target, IsolationLevel::ReadUncommitted, target.into())?;
         Ok(Self {
             source,
             target,

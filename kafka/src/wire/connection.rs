@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant as TaskInstant, timeout};
 
 use super::link::{Link, Stream, unreachable};
-use super::messages::{self, Frame, Versioned, Versions};
+use super::messages::{self, Frame, IsolationLevel, Versioned, Versions};
 use super::settings::{Address, Settings};
 use crate::error::Error;
 use crate::throttle;
@@ -64,6 +64,7 @@ pub(super) struct TaggedEvent {
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionContext {
     pub side: Side,
+    pub isolation_level: IsolationLevel,
     pub runtime: tokio::runtime::Handle,
     pub event_sender: Sender<TaggedEvent>,
     pub settings: Arc<Settings>,

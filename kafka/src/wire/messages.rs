@@ -114,11 +114,16 @@ pub(super) const REPLICATION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Most requests fit into this without their records, so their buffer need not grow.
 const BUFFER_BYTES: usize = 1 << 10;
 const ACKS_ALL: i16 = -1;
-const READ_COMMITTED: i8 = 1;
-const READ_UNCOMMITTED: i8 = 0;
 /// The special ListOffsets timestamps for the log start offset and the end offset.
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
+
+/// Whether Fetch and ListOffsets stop at the last stable offset or at the high watermark. The values are Kafka's.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(super) enum IsolationLevel {
+    ReadUncommitted = 0,
+    ReadCommitted = 1,
+}
 
 /// An encoded request. It consists of several buffers, so that the records of batches need not be copied.
 #[derive(Clone, Debug, Default)]
@@ -212,7 +217,7 @@ pub(super) fn wire_name(topic: &TopicName) -> kafka_protocol::messages::TopicNam
 /// The fields of a Fetch request besides its partitions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FetchOptions<'a> {
-    pub is_committed: bool,
+    pub isolation_level: IsolationLevel,
     /// With a rack, leaders may return a preferred read replica.
     pub rack: Option<&'a str>,
     pub wait: FetchWait,
@@ -227,7 +232,7 @@ pub(super) fn fetch<'a>(
     options: FetchOptions,
     version: i16,
 ) -> FetchRequest {
-    let FetchOptions { is_committed, rack, wait, size, session, forgotten } = options;
+    let FetchOptions { isolation_level, rack, wait, size, session, forgotten } = options;
     let session = if version >= FETCH_WITH_SESSION { session } else { SessionKey::NONE };
     let forgotten = forgotten.chunk_by(|a, b| a.0 == b.0 && a.1.topic == b.1.topic).map(|same| {
         ForgottenTopic::default()
@@ -258,7 +263,7 @@ pub(super) fn fetch<'a>(
         .with_max_wait_ms(wait.time_max.as_millis() as i32)
         .with_min_bytes(wait.bytes_min as i32)
         .with_max_bytes(size.bytes_max as i32)
-        .with_isolation_level(if is_committed { READ_COMMITTED } else { READ_UNCOMMITTED })
+        .with_isolation_level(isolation_level as i8)
         .with_session_id(session.id)
         .with_session_epoch(session.epoch)
         .with_forgotten_topics_data(forgotten.collect())
@@ -282,7 +287,7 @@ pub(super) fn offset_for_leader_epoch(read: &Read, epoch: i32) -> OffsetForLeade
 pub(super) fn list_offsets<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
     timestamp: i64,
-    is_committed: bool,
+    isolation_level: IsolationLevel,
 ) -> ListOffsetsRequest {
     let query = |(index, ())| {
         ListOffsetsPartition::default()
@@ -297,7 +302,7 @@ pub(super) fn list_offsets<'a>(
     });
     ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
-        .with_isolation_level(if is_committed { READ_COMMITTED } else { READ_UNCOMMITTED })
+        .with_isolation_level(isolation_level as i8)
         .with_topics(topics.collect())
 }
 

@@ -1,8 +1,8 @@
 use bytes::Bytes;
 use common::ids::{Partition, TopicName, TopicPartition};
-use common::reason::Side;
 
 use super::super::fetch_response::PartitionResponse;
+use super::super::messages::IsolationLevel;
 use super::*;
 use crate::client::batches::FetchPosition;
 
@@ -17,7 +17,13 @@ struct Scene {
 }
 
 fn info(now: Instant) -> ResponseInfo {
-    ResponseInfo { side: Side::Source, fetch_index: 1, broker_time: Duration::ZERO, has_records: false, now }
+    ResponseInfo {
+        isolation_level: IsolationLevel::ReadCommitted,
+        fetch_index: 1,
+        broker_time: Duration::ZERO,
+        has_records: false,
+        now,
+    }
 }
 
 fn empty(partition: i32, end: i64) -> PartitionResponse {

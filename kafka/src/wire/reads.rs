@@ -16,10 +16,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common::ids::{TopicId, TopicPartition};
-use common::reason::Side;
 use kafka_protocol::ResponseError;
 
 use super::fetch_response::PartitionResponse;
+use super::messages::IsolationLevel;
 use crate::batch::HEADER_BYTES;
 use crate::client::batches::{FetchPosition, Fetched, RequestId, only_empty_responses};
 use crate::code::Code;
@@ -106,7 +106,7 @@ pub(super) struct ReadDelay {
 /// What a read needs to know about a Fetch response besides the data of its own partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ResponseInfo {
-    pub side: Side,
+    pub isolation_level: IsolationLevel,
     /// The index of the request among the Fetch requests of its channel.
     pub fetch_index: u64,
     pub broker_time: Duration,
@@ -297,8 +297,8 @@ impl Read {
             return Outcome::PreferredReplica(replica);
         }
         // A broker that does not support transactions may return no last stable offset.
-        let is_committed = info.side == Side::Source && data.last_stable_offset >= 0;
-        let end = if is_committed { data.last_stable_offset } else { data.high_watermark };
+        let ends_at_last_stable = info.isolation_level == IsolationLevel::ReadCommitted && data.last_stable_offset >= 0;
+        let end = if ends_at_last_stable { data.last_stable_offset } else { data.high_watermark };
         self.partition_state.end_offset = Some(end);
         self.partition_state.updated_at = Some(info.now);
         self.partition_state.broker_time = info.broker_time;
@@ -311,7 +311,7 @@ impl Read {
         if self.lag() > 0 || end < 0 {
             self.batch_bytes = self.batch_bytes.max(batch_bytes);
             self.on_empty_response(info);
-        } else if info.side == Side::Target && self.lag() < 0 {
+        } else if info.isolation_level == IsolationLevel::ReadUncommitted && self.lag() < 0 {
             // The offset is above the high watermark. The leader has it, or it would have returned OFFSET_OUT_OF_RANGE.
             let reason = format!("{}: not all in-sync replicas have the records from offset {end} on", self.partition);
             self.note_delay(reason.into(), info.now);

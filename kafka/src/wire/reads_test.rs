@@ -9,7 +9,13 @@ fn read(partition: u32, offset: i64, returns_at_end: bool) -> Read {
 }
 
 fn info(fetch_index: u64, has_records: bool, now: Instant) -> ResponseInfo {
-    ResponseInfo { side: Side::Source, fetch_index, broker_time: Duration::ZERO, has_records, now }
+    ResponseInfo {
+        isolation_level: IsolationLevel::ReadCommitted,
+        fetch_index,
+        broker_time: Duration::ZERO,
+        has_records,
+        now,
+    }
 }
 
 /// The first bytes of a batch with 100 bytes, from a partition that ends at this offset.
@@ -36,7 +42,7 @@ fn only_a_whole_batch_or_the_end_is_a_result() {
 
 #[test]
 fn the_target_does_not_end_before_records_that_only_its_leader_has() {
-    let info = ResponseInfo { side: Side::Target, ..info(1, false, Instant::now()) };
+    let info = ResponseInfo { isolation_level: IsolationLevel::ReadUncommitted, ..info(1, false, Instant::now()) };
     assert!(matches!(read(0, 6, true).outcome(partition_response(0, 5), info), Outcome::Pending));
 }
 

@@ -18,6 +18,7 @@ use crate::client::admin::OffsetQuery;
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 use crate::wire::link::unreachable;
+use crate::wire::messages::IsolationLevel::{self, ReadCommitted, ReadUncommitted};
 use crate::wire::messages::{EARLIEST, LATEST, by_topic, wire_name};
 
 /// The timeout of one attempt. It leaves part of `READ_TIMEOUT` for a second attempt.
@@ -114,9 +115,9 @@ fn with_context(error: Error, partition: &TopicPartition) -> Error {
 #[derive(Default)]
 struct LeaderRequests<'a> {
     /// One request for each isolation level and round index.
-    rounds: BTreeMap<(bool, usize), Round<'a>>,
+    rounds: BTreeMap<(IsolationLevel, usize), Round<'a>>,
     /// The next round of each partition.
-    next_round: HashMap<(bool, &'a TopicPartition), usize>,
+    next_round: HashMap<(IsolationLevel, &'a TopicPartition), usize>,
 }
 
 /// The partitions of one request.
@@ -130,18 +131,18 @@ struct Lookup {
 
 impl<'a> LeaderRequests<'a> {
     fn add(&mut self, index: usize, partition: &'a TopicPartition, query: OffsetQuery) {
-        let (is_committed, timestamps): (bool, &[i64]) = match query {
-            OffsetQuery::Earliest => (true, &[EARLIEST]),
-            OffsetQuery::LastStable => (true, &[LATEST]),
-            OffsetQuery::HighWatermark => (false, &[LATEST]),
+        let (isolation_level, timestamps): (IsolationLevel, &[i64]) = match query {
+            OffsetQuery::Earliest => (ReadCommitted, &[EARLIEST]),
+            OffsetQuery::LastStable => (ReadCommitted, &[LATEST]),
+            OffsetQuery::HighWatermark => (ReadUncommitted, &[LATEST]),
             // The end offset is the result if no record is recent enough. It is requested first, because a later
             // request could skip a record that arrived in between. Negative timestamps have special meanings.
-            OffsetQuery::Time(time) => (true, &[LATEST, time.max(0)]),
+            OffsetQuery::Time(time) => (ReadCommitted, &[LATEST, time.max(0)]),
         };
-        let next_round = self.next_round.entry((is_committed, partition)).or_default();
+        let next_round = self.next_round.entry((isolation_level, partition)).or_default();
         for timestamp in timestamps {
             self.rounds
-                .entry((is_committed, *next_round))
+                .entry((isolation_level, *next_round))
                 .or_default()
                 .insert(partition, Lookup { index, timestamp: *timestamp });
             *next_round += 1;
@@ -153,14 +154,14 @@ impl<'a> LeaderRequests<'a> {
             let partition = ListOffsetsPartition::default().with_partition_index(index);
             partition.with_current_leader_epoch(-1).with_timestamp(timestamp)
         };
-        let requests = self.rounds.iter().map(|((is_committed, _), round)| {
+        let requests = self.rounds.iter().map(|((isolation_level, _), round)| {
             let topics = by_topic(round.iter().map(|(partition, lookup)| (*partition, lookup.timestamp)));
             let topics = topics.map(|(topic, partitions)| {
                 let partitions = partitions.into_iter().map(partition).collect();
                 ListOffsetsTopic::default().with_name(wire_name(topic)).with_partitions(partitions)
             });
             let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1));
-            request.with_isolation_level((*is_committed).into()).with_topics(topics.collect())
+            request.with_isolation_level(*isolation_level as i8).with_topics(topics.collect())
         });
         requests.collect()
     }
@@ -238,10 +239,10 @@ mod tests {
             .iter()
             .map(|(key, round)| (key.0, Vec::from_iter(round.values().map(|lookup| (lookup.index, lookup.timestamp)))));
         let expected = [
-            (false, vec![(2, LATEST)]),
-            (true, vec![(0, EARLIEST), (3, LATEST)]),
-            (true, vec![(1, LATEST), (3, 0)]),
-            (true, vec![(4, LATEST)]),
+            (ReadUncommitted, vec![(2, LATEST)]),
+            (ReadCommitted, vec![(0, EARLIEST), (3, LATEST)]),
+            (ReadCommitted, vec![(1, LATEST), (3, 0)]),
+            (ReadCommitted, vec![(4, LATEST)]),
         ];
         assert_eq!(Vec::from_iter(rounds), expected);
     }

@@ -57,17 +57,17 @@ impl Cluster {
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let side = self.context.side;
+        let isolation_level = self.context.isolation_level;
         let channel = self.channels.get_mut(&channel_id).expect("channels are never removed");
         let Some(request) = channel.in_flight.remove(&correlation_id) else { return Ok(()) };
         match request {
             InFlightRequest::Fetch(fetch) => {
-                let finished = channel.on_fetch_response(&fetch, response, side, first_byte_at, now)?;
+                let finished = channel.on_fetch_response(&fetch, response, isolation_level, first_byte_at, now)?;
                 self.on_finished_reads(channel_id, finished, now, events);
                 Ok(())
             }
             InFlightRequest::QuietFetch { sent_at, version } => {
-                let finished = channel.on_quiet_fetch_response(sent_at, version, response, side, now)?;
+                let finished = channel.on_quiet_fetch_response(sent_at, version, response, isolation_level, now)?;
                 self.on_finished_reads(channel_id, finished, now, events);
                 Ok(())
             }
