@@ -105,7 +105,10 @@ fn truncation_is_detected_with_offset_for_leader_epoch_before_fetch_version_12()
         OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut response, 3).unwrap();
         let event = ConnectionEvent::Response { correlation_id: 1, response: response.into(), first_byte_at: now };
         client.source.on_event(client.source.last_connection_id, event, now, &mut events);
-        let is_reported = matches!(events.front(), Some(Event::Fetched { outcome: Err(error), .. }) if error.kind == ErrorKind::Truncated);
+        let is_reported = match events.front() {
+            Some(Event::Fetched { outcome: Err(error), .. }) => error.kind == ErrorKind::Truncated,
+            _ => false,
+        };
         assert_eq!(
             (is_reported, client.source.channels[&ChannelId::main(1)].reads.is_empty()),
             (is_truncated, is_truncated),
@@ -131,12 +134,22 @@ fn a_connection_without_open_requests_is_closed_after_the_idle_time() {
 }
 
 #[test]
+fn the_append_time_of_the_mock_cluster_marks_a_duplicate_at_a_real_broker() {
+    let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
+    for (append_time_ms, is_mock, is_repeated) in [(-1, false, false), (1234, false, true), (1234, true, false)] {
+        let data = PartitionProduceResponse::default().with_log_append_time_ms(append_time_ms);
+        let written = produce_outcome(&data, &partition, is_mock).unwrap();
+        assert_eq!(written.is_repeated, is_repeated, "append time {append_time_ms}, mock {is_mock}");
+    }
+}
+
+#[test]
 fn no_error_code_of_a_write_counts_as_written() {
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
     // All error codes of Kafka, and some that later releases may add.
     for code in (1..200).chain([-1]) {
         let error =
-            produce_outcome(&PartitionProduceResponse::default().with_error_code(code), &partition).unwrap_err();
+            produce_outcome(&PartitionProduceResponse::default().with_error_code(code), &partition, false).unwrap_err();
         let expected = match code {
             3 | 5..=7 => ErrorKind::Unreachable,
             2 => ErrorKind::Corrupt,

@@ -23,6 +23,8 @@ use crate::wire::settings::Address;
 
 /// A read fails once its topic has been unknown for this long. A new topic needs time to reach every broker.
 const UNKNOWN_TOPIC_TIMEOUT: Duration = Duration::from_secs(2);
+/// How the id of librdkafka's mock cluster starts (`rd_kafka_mock_cluster_new`).
+const MOCK_CLUSTER_ID_PREFIX: &str = "mockCluster";
 
 /// For each partition without a leader, the error code that says why.
 type LeaderErrors = BTreeMap<TopicPartition, Code>;
@@ -115,6 +117,7 @@ impl Cluster {
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> bool {
+        self.is_mock = response.cluster_id.as_deref().is_some_and(|id| id.starts_with(MOCK_CLUSTER_ID_PREFIX));
         self.update_brokers(response, now, events);
         let errors = self.update_leaders(response);
         self.unroute_moved_reads();

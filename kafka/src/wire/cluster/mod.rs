@@ -64,6 +64,8 @@ pub(super) struct Cluster {
     pub free_bytes: Option<usize>,
     rack_paused_until: Option<Instant>,
     has_warned_of_missing_epochs: bool,
+    /// Whether this is librdkafka's mock cluster, which the demo uses.
+    is_mock: bool,
     last_error: Option<Arc<str>>,
 }
 
@@ -110,6 +112,7 @@ impl Cluster {
             free_bytes: None,
             rack_paused_until: None,
             has_warned_of_missing_epochs: false,
+            is_mock: false,
             last_error: None,
         }
     }

@@ -39,7 +39,7 @@ impl Cluster {
                 for data in &topic.partition_responses {
                     let Some(partition) = messages::topic_partition(&topic.name, data.index) else { continue };
                     let Some(request_id) = request_ids.remove(&partition) else { continue };
-                    let outcome = produce_outcome(data, &partition);
+                    let outcome = produce_outcome(data, &partition, self.is_mock);
                     self.finish_write(request_id, partition, outcome, events);
                 }
             }
@@ -151,7 +151,11 @@ fn fail_omitted_writes(request_ids: RequestIds, events: &mut VecDeque<Event>) {
     }
 }
 
-pub(super) fn produce_outcome(data: &PartitionProduceResponse, partition: &TopicPartition) -> Result<Written, Error> {
+pub(super) fn produce_outcome(
+    data: &PartitionProduceResponse,
+    partition: &TopicPartition,
+    is_mock: bool,
+) -> Result<Written, Error> {
     let code = Code(data.error_code.into());
     if code != Code::NONE {
         let mut error = write_error(code, partition);
@@ -163,8 +167,9 @@ pub(super) fn produce_outcome(data: &PartitionProduceResponse, partition: &Topic
         }
         return Err(error);
     }
+    let is_placeholder = is_mock && data.log_append_time_ms == MOCK_APPEND_TIME_MS;
     // A broker returns an append time only for a duplicate batch, or if the topic uses `LogAppendTime`.
-    let is_repeated = data.log_append_time_ms >= 0 && data.log_append_time_ms != MOCK_APPEND_TIME_MS;
+    let is_repeated = data.log_append_time_ms >= 0 && !is_placeholder;
     Ok(Written { offset: data.base_offset, is_repeated })
 }
 
