@@ -1,5 +1,5 @@
-//! The clocks of a worker. `Instant` stops while the machine is suspended, so after a wake-up, outdated information would look
-//! recent. `Moment` goes on.
+//! The clocks of a worker. `Instant` stops while the machine is suspended, so after a wake-up, outdated information
+//! would look recent. `Moment` goes on.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn a_suspended_machine_grows_older() {
-        let (instant, second) = (Instant::now(), Duration::from_secs(1));
+        let instant = Instant::now();
+        let second = Duration::from_secs(1);
         let moment = |after, suspended| Moment { instant: instant + after * second, suspended: suspended * second };
         let earlier = moment(1, 5);
         assert_eq!(moment(3, 5).since(earlier), 2 * second);

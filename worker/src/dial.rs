@@ -7,7 +7,7 @@
 //! in addition to the configured ones, so it finds the fleet even after all controllers have been replaced.
 //!
 //! A deposed leader has no quorum and closes its streams within a second. Its snapshots have a lower controller epoch,
-//! so they are ignored. The session detects a frozen leader by missing answers to its heartbeats.
+//! so they are ignored. The session detects a frozen leader by missing responses to its heartbeats.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -28,11 +28,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Status, Streaming};
 
-/// The timeout for the answer of one controller. A running one needs four round trips with TLS.
+/// The timeout for the response of one controller. A running one needs four round trips with TLS.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub trait Dial: Send {
-    /// Makes one attempt.
+    /// Makes one attempt to connect to the leader.
     fn dial(&mut self) -> impl Future<Output = Result<LeaderLink, Closed>> + Send;
 
     /// Receives the current addresses of the fleet's controllers.
@@ -71,7 +71,7 @@ impl Controllers {
         self.configured_addresses.iter().chain(&self.discovered_addresses).cloned().collect()
     }
 
-    async fn find_leader(&mut self) -> Option<(LeaderLink, String)> {
+    async fn find_leader(&mut self) -> Option<Connection> {
         let mut attempts = JoinSet::new();
         let mut contacted_addresses = self.all_addresses();
         for address in &contacted_addresses {
@@ -86,7 +86,10 @@ impl Controllers {
                 }
                 Err(AttachError { address, why, leader }) => {
                     refusals.insert(format!("{address}: {why}"));
-                    if let Some(leader) = leader.filter(|leader| contacted_addresses.insert(leader.clone())) {
+                    if let Some(leader) = leader
+                        && !contacted_addresses.contains(&leader)
+                    {
+                        contacted_addresses.insert(leader.clone());
                         // The controller that named the leader may have stopped by the next attempt.
                         self.discovered_addresses.push(leader.clone());
                         attempts.spawn(attach_to(self.wire.clone(), leader));
@@ -105,7 +108,7 @@ impl Controllers {
 
 impl Dial for Controllers {
     async fn dial(&mut self) -> Result<LeaderLink, Closed> {
-        let (link, address) = self.find_leader().await.ok_or(Closed)?;
+        let Connection { link, address } = self.find_leader().await.ok_or(Closed)?;
         tracing::debug!(controller = %address, "connected");
         Ok(link)
     }
@@ -118,6 +121,12 @@ impl Dial for Controllers {
     }
 }
 
+/// A connection that the leader has accepted.
+struct Connection {
+    link: LeaderLink,
+    address: String,
+}
+
 struct AttachError {
     address: String,
     why: String,
@@ -125,8 +134,8 @@ struct AttachError {
     leader: Option<String>,
 }
 
-/// Asks one controller to serve this worker.
-async fn attach_to(wire: Arc<dyn Wire>, address: String) -> Result<(LeaderLink, String), AttachError> {
+/// Sends an `Attach` request to one controller.
+async fn attach_to(wire: Arc<dyn Wire>, address: String) -> Result<Connection, AttachError> {
     let attach_error = |why: String, leader| AttachError { address: address.clone(), why, leader };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|_| attach_error("not an address of the form host:port".to_owned(), None))?
@@ -145,10 +154,10 @@ async fn attach_to(wire: Arc<dyn Wire>, address: String) -> Result<(LeaderLink, 
     match timeout(ATTACH_TIMEOUT, attach).await {
         Ok(Ok(response)) => {
             tokio::spawn(forward_messages(response.into_inner(), down, wire.renewed()));
-            Ok((link, address))
+            Ok(Connection { link, address })
         }
         Ok(Err(refusal)) => Err(refusal),
-        Err(_) => Err(attach_error("no answer".to_owned(), None)),
+        Err(_) => Err(attach_error("no response".to_owned(), None)),
     }
 }
 
@@ -166,7 +175,9 @@ async fn forward_messages(mut incoming: Streaming<LeaderMessage>, link: ToWorker
         };
         match message {
             Ok(Some(part)) => match snapshot.join(part).and_then(|message| message.map(Down::try_from).transpose()) {
-                Ok(message) => message.into_iter().for_each(|message| link.send(message)),
+                Ok(Some(message)) => link.send(message),
+                // Further parts of the snapshot follow.
+                Ok(None) => {}
                 Err(error) => {
                     tracing::error!(%error, "the controller sent a message that cannot be decoded");
                     return;

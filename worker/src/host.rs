@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 
-/// A loop that runs one turn at a time. It never sleeps by itself; its host controls the time.
+/// A loop that runs one iteration (a *turn*) at a time. It never sleeps by itself; its host controls the time.
 pub trait Work: Send + 'static {
     /// Does everything that is possible now. `timeout` is the maximum time to wait for an event: the time that the
     /// previous turn requested, or less.
@@ -24,7 +24,7 @@ pub enum Turn {
     End,
 }
 
-/// The next message within a turn's patience. `recv_timeout` alone spins for a while even with a timeout of zero.
+/// The next message within a turn's timeout. `recv_timeout` alone spins for a while even with a timeout of zero.
 pub(crate) fn receive<T>(channel: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
     match channel.try_recv() {
         Ok(message) => Ok(message),
@@ -51,14 +51,17 @@ impl Host for ThisHost {
         let turns = move || {
             let mut timeout = Duration::ZERO;
             loop {
-                match work.turn(std::mem::take(&mut timeout)) {
+                match work.turn(timeout) {
                     Turn::Next(next_timeout) => timeout = next_timeout,
-                    Turn::Pause(time) => std::thread::sleep(time),
+                    Turn::Pause(time) => {
+                        std::thread::sleep(time);
+                        timeout = Duration::ZERO;
+                    }
                     Turn::End => return,
                 }
             }
         };
-        Some(std::thread::Builder::new().name(name).spawn(turns).expect("the system has room for a thread"))
+        Some(std::thread::Builder::new().name(name).spawn(turns).expect("the system can create a thread"))
     }
 
     /// Read from Linux's `/proc/self/status`.

@@ -19,7 +19,9 @@ fn copied<K: Tested>(mut world: WorldOf<K>) -> WorldOf<K> {
 }
 
 fn write_as_another_producer<K: Tested>(world: &WorldOf<K>, records: usize) {
-    (0..records).for_each(|_| _ = world.target.append_text("t", 0, "other", "record", 900_000));
+    for _ in 0..records {
+        world.target.append_text("t", 0, "other", "record", 900_000);
+    }
 }
 
 fn foreign_records_are_counted<K: Tested>(world: WorldOf<K>) {
@@ -61,7 +63,7 @@ fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) -> u64 {
     let mut world = copied(world);
     let mut other = world.process.take();
     world.start(1);
-    // Both copy until the earlier one reads the stored offset.
+    // Both copy until the earlier one reads the committed offset.
     for number in 50..200 {
         fill(&world, 0, number..number + 1);
         world.run_for(Duration::from_millis(50));
@@ -71,7 +73,8 @@ fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) -> u64 {
     world.run_for(11 * MINUTE);
     assert_eq!(world.incidents(), (0, 0));
     // What the earlier owner wrote before the first copy of this one cannot be told from older records.
-    let (repeated, twice) = (world.repeated(), world.target.records("t", 0).len() as u64 - 200);
+    let repeated = world.repeated();
+    let twice = world.target.records("t", 0).len() as u64 - 200;
     assert!(repeated <= twice, "{repeated} of {twice}");
     write_as_another_producer(&world, 1);
     world.run_for(NOTICED_WITHIN);
@@ -108,11 +111,11 @@ fn single_records_that_the_target_loses_are_reported_with_the_next_one() {
 #[test]
 fn own_batches_that_a_slow_search_has_not_found_yet_are_not_foreign() {
     let mut world = copied(BatchWorld::new(1));
-    let mut stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let mut committed = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
     copy(&mut world, 50..60);
-    // A claim of the leader can store a later offset with the same trail.
-    stored.next_offset = NextOffset(60);
-    world.source.set_group_offset(GROUP, "t", 0, stored);
+    // A claim of the leader can commit a later offset with the same offset syncs.
+    committed.next_offset = NextOffset(60);
+    world.source.set_group_offset(GROUP, "t", 0, committed);
     world.target.set_faults(Faults { empty_answer: 1_000, ..Faults::none() });
     world.start(1);
     world.run_for(MINUTE);

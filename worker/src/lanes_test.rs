@@ -157,7 +157,7 @@ fn a_suspended_lane_writes_nothing_after_another_owner_has_taken_over<L: Tested>
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
-    world.run_until("it is stored", |world| world.committed_offset(0) == Some(10));
+    world.run_until("it is committed", |world| world.committed_offset(0) == Some(10));
     let stopped = world.process.take();
     world.start(1);
     fill(&world, 0, 10..400);
@@ -173,7 +173,7 @@ fn a_paused_lane_continues_if_it_is_still_the_owner<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
-    world.run_until("it is stored", |world| world.committed_offset(0) == Some(10));
+    world.run_until("it is committed", |world| world.committed_offset(0) == Some(10));
     world.now += MINUTE;
     fill(&world, 0, 10..400);
     world.run_until("it is copied", |world| world.is_copied(0));
@@ -185,7 +185,7 @@ fn a_lane_that_is_suspended_during_each_check_says_so<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
-    world.run_until("it is stored", |world| world.committed_offset(0) == Some(10));
+    world.run_until("it is committed", |world| world.committed_offset(0) == Some(10));
     for _ in 0..10 {
         world.now += Duration::from_secs(5);
         world.step();
@@ -216,7 +216,7 @@ fn a_response_for_an_older_acked_offset_completes_no_release<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     world.start(1);
     fill(&world, 0, 0..100);
-    world.run_until("all is stored", |world| world.committed_offset(0) == Some(100));
+    world.run_until("all is committed", |world| world.committed_offset(0) == Some(100));
     world.process().is_committer_slow = true;
     world.run_for(Duration::from_secs(2));
     fill(&world, 0, 100..300);
@@ -272,7 +272,7 @@ fn a_release_commits_records_acknowledged_after_the_last_request<L: Tested>() {
     assert_eq!(world.committed_offset(0), Some(i64::try_from(arrived).expect("few")));
 }
 
-/// Offset 50 is stored, the source has the offsets 80 to 100, and a new process has just started.
+/// Offset 50 is committed, the source has the offsets 80 to 100, and a new process has just started.
 fn with_a_lost_range<L: Tested>() -> WorldOf<L> {
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..50);
@@ -321,7 +321,9 @@ fn an_unresponsive_target_is_reported<L: Tested>() {
 /// A world that has copied ten records of each partition, and has nothing to do.
 fn idle(partitions: u32) -> BatchWorld {
     let mut world = BatchWorld::new(partitions);
-    (0..partitions).for_each(|partition| fill(&world, partition, 0..10));
+    for partition in 0..partitions {
+        fill(&world, partition, 0..10);
+    }
     world.start(partitions);
     world.run_until("all are copied", |world| (0..partitions).all(|partition| world.is_copied(partition)));
     world
@@ -346,8 +348,8 @@ fn a_record_makes_one_of_many_idle_partitions_part_of_each_check() {
     for number in 10..14 {
         fill(&world, 7, number..number + 1);
         let written = world.now;
-        world.run_until("it is stored", |world| world.is_copied(7));
-        assert!(world.now - written < Duration::from_millis(1_100), "stored after {:?}", world.now - written);
+        world.run_until("it is committed", |world| world.is_copied(7));
+        assert!(world.now - written < Duration::from_millis(1_100), "committed after {:?}", world.now - written);
     }
     world.target.delete_topic("t");
     world.target.create_topic("t", 1_000);
@@ -404,7 +406,7 @@ fn a_release_times_out_without_a_response_of_the_committer<L: Tested>() {
         fill(&world, 0, 0..10);
         world.start(1);
         if claimed {
-            world.run_until("it is copied and stored", |world| world.committed_offset(0) == Some(10));
+            world.run_until("it is copied and committed", |world| world.committed_offset(0) == Some(10));
             world.run_for(Duration::from_secs(2));
         }
         world.process().is_committer_slow = true;
@@ -413,6 +415,6 @@ fn a_release_times_out_without_a_response_of_the_committer<L: Tested>() {
         world.stop_all(1, Duration::from_secs(10));
         let clean = world.await_release();
         assert!(world.now - stopped < Duration::from_secs(16), "claimed {claimed}: {:?}", world.now - stopped);
-        assert_eq!(clean, [claimed], "the claim of an unclaimed partition may still be stored");
+        assert_eq!(clean, [claimed], "the claim of an unclaimed partition may still be committed");
     }
 }

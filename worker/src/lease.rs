@@ -41,7 +41,7 @@ impl Lease {
         *self.0.lock()
     }
 
-    /// Records a renewal. `sent_at` is the time when the answered heartbeat was sent.
+    /// Records a renewal. `sent_at` is the time when the acknowledged heartbeat was sent.
     pub fn renew(&self, renewal: &Renewal, sent_at: Moment) {
         let mut state = self.0.lock();
         let renewed_at = state.renewed_at.max(sent_at);

@@ -7,9 +7,10 @@
 //!                                            offsets: claims, checks, commits <───> Kafka
 //! ```
 //!
-//! A worker runs one session at a time. It never joins a consumer group, never chooses partitions, and stores nothing on disk.
+//! A worker runs one session at a time. It never joins a consumer group, never chooses partitions, and stores nothing
+//! on disk.
 //!
-//! On shutdown the session announces that it drains. Each partition finishes its in-flight records and stores its
+//! On shutdown the session announces that it drains. Each partition finishes its in-flight records and commits its
 //! offset. Then the threads end and `run` returns.
 
 mod batches;
@@ -70,7 +71,7 @@ pub struct WorkerConfig {
     pub pool: PoolName,
 }
 
-/// Runs a worker until `shutdown`, then releases all partitions: finishes their in-flight records and stores their
+/// Runs a worker until `shutdown`, then releases all partitions: finishes their in-flight records and commits their
 /// offsets. `readiness` is `None` while a leader renews the lease, otherwise the reason.
 ///
 /// # Errors

@@ -19,7 +19,7 @@ common::families! {
     INFO = gauge("replisome_worker_info");
     /// First source offset that is not yet at the target
     NEXT_OFFSET = gauge("replisome_partition_next_offset");
-    /// First source offset that is not yet at the target, as stored in the consumer group
+    /// First source offset that is not yet at the target, as committed in the consumer group
     COMMITTED_OFFSET = gauge("replisome_partition_stored_offset");
     /// Source records that are not yet at the target; NaN while unknown
     LAG_RECORDS = gauge("replisome_partition_lag_records");
@@ -62,9 +62,11 @@ const INCIDENT_RETENTION: Duration = Duration::from_secs(300);
 
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
 pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine) -> Infallible {
-    let (id, pool) = (id.clone(), pool.clone());
+    let id = id.clone();
+    let pool = pool.clone();
     let _info = Collector::new(move |scrape| scrape.add(INFO, &[("worker", &id), ("pool", &pool)], 1));
-    let (collector, mut metrics) = (Collector::default(), Arc::new(Metrics::default()));
+    let collector = Collector::default();
+    let mut metrics = Arc::new(Metrics::default());
     loop {
         tokio::time::sleep(PUBLISH_INTERVAL.max(display_interval(metrics.partitions.len()))).await;
         metrics = Arc::new(metrics.next(engine.statuses(), Instant::now()));
@@ -73,16 +75,27 @@ pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine
     }
 }
 
-/// What the worker runs at one time.
+/// The values of all metrics at one time.
 #[derive(Default)]
 struct Metrics {
-    partitions: BTreeMap<RoutePartition, (Status, Counters)>,
+    partitions: BTreeMap<RoutePartition, RunningPartition>,
     repeated: BTreeMap<RouteName, u64>,
-    /// The partitions with incidents, and when they last ran here.
-    incidents: BTreeMap<RoutePartition, (Counters, Instant)>,
+    /// The partitions with foreign or lost records, including those that have recently left this worker.
+    incidents: BTreeMap<RoutePartition, RetainedCounters>,
 }
 
-/// Progress starts at 0 with each grant, but these go on for as long as the partition runs here.
+struct RunningPartition {
+    status: Status,
+    counters: Counters,
+}
+
+#[derive(Clone, Copy)]
+struct RetainedCounters {
+    counters: Counters,
+    last_ran_at: Instant,
+}
+
+/// The counts in `Progress` restart at 0 with each grant. These keep growing as long as the partition runs here.
 #[derive(Clone, Copy, Default)]
 struct Counters {
     records: Counter,
@@ -96,34 +109,36 @@ struct Counters {
 struct Counter {
     total: u64,
     /// The last value in the progress, and its epoch.
-    last: (Epoch, u64),
+    last_value: u64,
+    last_epoch: Epoch,
 }
 
 impl Metrics {
     fn next(&self, statuses: Vec<Status>, now: Instant) -> Self {
         let mut next = Self { incidents: self.incidents.clone(), ..Self::default() };
-        next.incidents.retain(|_, (_, ran)| now < *ran + INCIDENT_RETENTION);
+        next.incidents.retain(|_, retained| now < retained.last_ran_at + INCIDENT_RETENTION);
         for status in statuses {
             let id = status.running.partition.clone();
-            let before = self.partitions.get(&id).map(|(_, counters)| *counters);
-            let before = before.or_else(|| Some(next.incidents.get(&id)?.0)).unwrap_or_default();
+            let before = self.partitions.get(&id).map(|partition| partition.counters);
+            let before = before.or_else(|| Some(next.incidents.get(&id)?.counters)).unwrap_or_default();
             let counters = status.progress.as_ref().map_or(before, |progress| before.after(progress));
             let previous_total = self.repeated.get(&id.route).copied().unwrap_or_default();
             *next.repeated.entry(id.route.clone()).or_insert(previous_total) +=
                 counters.repeated.total - before.repeated.total;
             if counters.foreign.total > 0 || counters.lost.total > 0 {
-                next.incidents.insert(id.clone(), (counters, now));
+                next.incidents.insert(id.clone(), RetainedCounters { counters, last_ran_at: now });
             }
-            next.partitions.insert(id, (status, counters));
+            next.partitions.insert(id, RunningPartition { status, counters });
         }
         next
     }
 
     fn write(&self, scrape: &mut Scrape) {
-        for (status, counters) in self.partitions.values() {
+        for RunningPartition { status, counters } in self.partitions.values() {
             write_partition(scrape, status, counters);
         }
-        for (id, (Counters { foreign, lost, .. }, _)) in &self.incidents {
+        for (id, retained) in &self.incidents {
+            let Counters { foreign, lost, .. } = retained.counters;
             for (family, counter) in [(FOREIGN_RECORDS_TOTAL, foreign), (LOST_RECORDS_TOTAL, lost)] {
                 if counter.total > 0 {
                     scrape.add(family, &labels(id), counter.total as f64);
@@ -152,8 +167,8 @@ impl Counters {
 impl Counter {
     /// A value that has fallen shows that the partition has restarted under the same epoch.
     fn after(self, epoch: Epoch, value: u64) -> Self {
-        let added = value.checked_sub(self.last.1).filter(|_| epoch == self.last.0).unwrap_or(value);
-        Self { total: self.total.saturating_add(added), last: (epoch, value) }
+        let added = value.checked_sub(self.last_value).filter(|_| epoch == self.last_epoch).unwrap_or(value);
+        Self { total: self.total.saturating_add(added), last_value: value, last_epoch: epoch }
     }
 }
 
@@ -180,7 +195,8 @@ fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Statu
     for side in progress.throttled() {
         scrape.add(THROTTLED, &[route, topic, partition, ("side", &side)], 1);
     }
-    let (lag, behind_transaction) = (progress.lag(), progress.source_end.zip(progress.source_high_watermark));
+    let lag = progress.lag();
+    let behind_transaction = progress.source_end.zip(progress.source_high_watermark);
     let diverged = progress.offset_syncs.and_then(|offset_syncs| offset_syncs.diverged);
     let values = [
         (OFFSETS_IDENTICAL, diverged.map(|diverged| f64::from(diverged.is_empty()))),
@@ -209,8 +225,10 @@ mod tests {
     use super::*;
 
     fn status(partition: u32, epoch: u64, records: u64, repeated: u64) -> Status {
-        let (route, topic) = (RouteName::new("r").unwrap(), TopicName::new("t").unwrap());
-        let (partition, epoch) = (RoutePartition { route, topic, partition: Partition(partition) }, Epoch(epoch));
+        let route = RouteName::new("r").unwrap();
+        let topic = TopicName::new("t").unwrap();
+        let partition = RoutePartition { route, topic, partition: Partition(partition) };
+        let epoch = Epoch(epoch);
         let progress = Some(Progress { records, repeated, ..Progress::unknown(partition.clone(), epoch) });
         Status { running: Running { partition, epoch, phase: Phase::Copying }, stopping: false, progress }
     }
@@ -235,7 +253,8 @@ mod tests {
 
     #[test]
     fn a_loss_is_shown_for_a_while_after_its_partition_has_left() {
-        let (mut status, now) = (status(0, 1, 10, 0), Instant::now());
+        let mut status = status(0, 1, 10, 0);
+        let now = Instant::now();
         status.progress.as_mut().unwrap().lost = Some(Incident { records: 3, at_ms: 0 });
         let left = Metrics::default().next(vec![status], now).next(Vec::new(), now + INCIDENT_RETENTION / 2);
         assert!(text(&left).contains("lost_records_total{route=\"r\",topic=\"t\",partition=\"0\"} 3\n"));

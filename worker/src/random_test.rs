@@ -36,7 +36,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     /// D1, D2, D3, D6: with refused records, late writes, delayed acknowledgements, lost and unknown commits, crashes
-    /// and releases, each record arrives first in the source's order, no stored offset is ahead of the target, and
+    /// and releases, each record arrives first in the source's order, no committed offset is ahead of the target, and
     /// finally all records arrive.
     #[test]
     fn nothing_is_lost_reordered_or_committed_too_early(seed in any::<u64>(), events in prop::collection::vec(event(), 1..40)) {

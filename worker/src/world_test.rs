@@ -92,7 +92,8 @@ pub(super) struct Clusters {
 impl Clusters {
     /// Both clusters have topic `t` with this many partitions.
     pub(super) fn new(partitions: u32) -> Self {
-        let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
+        let source = FakeCluster::new("source");
+        let target = FakeCluster::new("target");
         source.create_topic("t", partitions);
         target.create_topic("t", partitions);
         let clients =
@@ -184,8 +185,10 @@ pub(super) fn committer(clients: &FakeClients, session: u128, lease: Lease) -> C
 impl<K: Tested> WorldOf<K> {
     /// Both clusters have topic `t` with this many partitions.
     pub(super) fn new(partitions: u32) -> Self {
-        let (Clusters { source, target, clients }, now) = (Clusters::new(partitions), Instant::now());
-        let (memory_bytes, commit_interval) = (256 << 10, Duration::from_secs(1));
+        let Clusters { source, target, clients } = Clusters::new(partitions);
+        let now = Instant::now();
+        let memory_bytes = 256 << 10;
+        let commit_interval = Duration::from_secs(1);
         Self {
             source,
             target,
@@ -215,14 +218,17 @@ impl<K: Tested> WorldOf<K> {
     pub(super) fn start(&mut self, partitions: u32) {
         self.session += 1;
         self.epoch += 1;
-        let (lease, for_ever) = (Lease::new(Moment::at(self.now)), Duration::from_secs(1 << 30));
+        let lease = Lease::new(Moment::at(self.now));
+        let for_ever = Duration::from_secs(1 << 30);
         lease.renew(&Renewal { every: for_ever, lease: for_ever, ..Renewal::default() }, Moment::at(self.now));
         let committer = committer(&self.clients, self.session, lease);
         let lane = K::create(&self.clients, self.memory_bytes, &self.rates, self.clock());
         self.process = Some(Process { lane, committer, responses: Vec::new(), is_committer_slow: false, requests: 0 });
         let route = RouteConfig { commit_interval: self.commit_interval, options: self.options.clone(), ..route() };
         self.rates.set_routes([&route].into_iter(), self.now);
-        (0..partitions).for_each(|partition| self.assign(&route, partition, "t"));
+        for partition in 0..partitions {
+            self.assign(&route, partition, "t");
+        }
     }
 
     /// Gives the process a partition of a route that copies topic `t` to this topic.
@@ -235,7 +241,8 @@ impl<K: Tested> WorldOf<K> {
             start: self.start_position,
             ..grant(partition, self.epoch)
         };
-        let (route, now) = (Arc::new(RouteConfig { engine: K::ENGINE, ..route.clone() }), self.clock());
+        let route = Arc::new(RouteConfig { engine: K::ENGINE, ..route.clone() });
+        let now = self.clock();
         self.process().lane.start(Arc::new(Assignment { route, grant }), now);
     }
 
@@ -270,7 +277,8 @@ impl<K: Tested> WorldOf<K> {
 
     /// Requests the end offsets, as the engine does once a second.
     fn read_ends(&mut self) {
-        let (clients, now) = (&self.clients, self.now);
+        let clients = &self.clients;
+        let now = self.now;
         let ends_of = |name| {
             move |partition: &TopicPartition| {
                 let queries =
@@ -304,8 +312,9 @@ impl<K: Tested> WorldOf<K> {
 
     pub(super) fn stop_all(&mut self, partitions: u32, within: Duration) {
         let now = self.clock();
-        (0..partitions)
-            .for_each(|partition| self.process().lane.stop(&route_partition(partition), now.instant + within, now));
+        for partition in 0..partitions {
+            self.process().lane.stop(&route_partition(partition), now.instant + within, now);
+        }
     }
 
     /// Runs until the lane has no partitions. Returns whether each one was released cleanly.
@@ -315,7 +324,8 @@ impl<K: Tested> WorldOf<K> {
     }
 
     pub(super) fn statuses(&mut self) -> Vec<PartitionStatus> {
-        let (now, lane) = (self.clock(), &mut self.process().lane);
+        let now = self.clock();
+        let lane = &mut self.process().lane;
         let indexes = lane.partitions().indexes();
         lane.statuses(indexes, now)
     }
@@ -351,7 +361,8 @@ impl<K: Tested> WorldOf<K> {
         self.committed_offset(partition) == Some(self.source.end("t", partition).0)
     }
 
-    /// D1, D2, D3: the records at the target, in order of first arrival, are a prefix of the source. Returns their number.
+    /// D1, D2, D3: the records at the target, in order of first arrival, are a prefix of the source. Returns their
+    /// number.
     pub(super) fn check_order(&self, partition: u32) -> usize {
         let mut first = Vec::new();
         for record in self.target.records("t", partition) {
@@ -369,7 +380,8 @@ impl<K: Tested> WorldOf<K> {
 
     /// Each record of the source arrived at most once, in order.
     pub(super) fn check_once(&self, partition: u32) {
-        let (source, target) = (self.source.records("t", partition), self.target.records("t", partition));
+        let source = self.source.records("t", partition);
+        let target = self.target.records("t", partition);
         assert!(
             target.len() <= source.len(),
             "partition {partition}: {} records became {}",
@@ -381,13 +393,17 @@ impl<K: Tested> WorldOf<K> {
         }
     }
 
-    /// D6: all records below the stored offset are at the target.
+    /// D6: all records below the committed offset are at the target.
     pub(super) fn check_stored(&self, partition: u32) {
-        let Some(stored) = self.committed_offset(partition) else { return };
+        let Some(committed) = self.committed_offset(partition) else { return };
         let target = self.target.records("t", partition);
-        for record in self.source.records("t", partition).iter().filter(|record| record.offset < stored) {
+        for record in self.source.records("t", partition).iter().filter(|record| record.offset < committed) {
             let arrived = target.iter().any(|other| other.same_content(record));
-            assert!(arrived, "partition {partition}: stored {stored}, but {} is not at the target", record.offset);
+            assert!(
+                arrived,
+                "partition {partition}: committed {committed}, but {} is not at the target",
+                record.offset
+            );
         }
     }
 }

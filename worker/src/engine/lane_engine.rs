@@ -40,10 +40,11 @@ impl<C> LaneEngine<C> {
 
     /// The state, without the partitions that were released.
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic here ends the worker.
         let mut state = self.state.lock();
         for partition in self.status_map.take_released() {
-            state.sets.iter_mut().for_each(|set| set.forget(&partition));
+            for set in &mut state.sets {
+                set.forget(&partition);
+            }
         }
         state
     }
@@ -65,13 +66,16 @@ impl<C: Clients> Engine for LaneEngine<C> {
         let State { layouts: needed, sets, closing_threads } = &mut *self.state();
         self.env.rates.set_routes(wanted.iter().map(|(route, _)| *route), Instant::now());
         *needed = layouts(wanted, self.bounds);
-        for set in
-            sets.iter().filter(|set| set.is_retired() || !needed.iter().any(|layout| set.layout.satisfies(layout)))
-        {
-            set.retire(deadline);
+        for set in sets.iter() {
+            let is_needed = needed.iter().any(|layout| set.layout.satisfies(layout));
+            if set.is_retired() || !is_needed {
+                set.retire(deadline);
+            }
         }
         closing_threads.retain(|thread| !thread.is_finished());
-        closing_threads.extend(sets.extract_if(.., |set| set.is_retired() && set.is_empty()).flat_map(LaneSet::close));
+        for set in sets.extract_if(.., |set| set.is_retired() && set.is_empty()) {
+            closing_threads.extend(set.close());
+        }
     }
 
     fn start(&self, route: &Arc<RouteConfig>, grant: Grant) -> Result<(), Error> {
@@ -88,7 +92,9 @@ impl<C: Clients> Engine for LaneEngine<C> {
     }
 
     fn stop(&self, partition: &RoutePartition, deadline: Instant) {
-        self.state().sets.iter().for_each(|set| set.stop(partition, deadline));
+        for set in &self.state().sets {
+            set.stop(partition, deadline);
+        }
     }
 
     fn statuses(&self) -> Vec<Status> {

@@ -1,4 +1,5 @@
-//! The threads and clients that all routes of one layout share, and which lane has which partition.
+//! Owns the threads and clients that all routes with the same clusters and engine share, and distributes their
+//! partitions over the lanes (the copy threads).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,20 +47,22 @@ pub(super) struct LaneSet {
     is_retired: Arc<AtomicBool>,
     status_map: Arc<StatusMap>,
     commits: CommitQueue,
-    ends: [Arc<EndOffsetCache>; 2],
+    source_ends: Arc<EndOffsetCache>,
+    target_ends: Arc<EndOffsetCache>,
     lanes: Vec<LaneLoad>,
     /// The lane of each partition.
     lane_of: BTreeMap<RoutePartition, usize>,
     threads: Vec<JoinHandle<()>>,
+    /// Dropping this ends the thread that watches the secrets.
     _secrets: Option<Sender<()>>,
 }
 
-/// A running lane, and what it has.
+/// A running lane, and how many partitions it has.
 struct LaneLoad {
     commands: Sender<Command>,
     partitions: usize,
     by_route: BTreeMap<RouteName, usize>,
-    /// Only for the engine `records`.
+    /// The source partitions of a lane of the engine `records`, whose consumer can be assigned each only once.
     sources: BTreeSet<TopicPartition>,
 }
 
@@ -70,11 +73,14 @@ impl LaneSet {
         env: &Environment<C>,
         status_map: Arc<StatusMap>,
     ) -> Result<Self, Error> {
-        let (clients, is_retired) = (&env.clients, Arc::default());
+        let clients = &env.clients;
+        let is_retired = Arc::default();
         let (_secrets, secrets_watch) = SecretsWatch::new(clients, &layout, &is_retired, &status_map).unzip();
-        let (source, target) = (clients.admin(&layout.source)?, clients.admin(&layout.target)?);
+        let source = clients.admin(&layout.source)?;
+        let target = clients.admin(&layout.target)?;
         let committer = || -> Result<Committer, Error> {
-            let (offsets, lease) = (clients.offset_store(&layout.source)?, env.lease.clone());
+            let offsets = clients.offset_store(&layout.source)?;
+            let lease = env.lease.clone();
             Ok(Committer {
                 session: env.session,
                 lease,
@@ -85,31 +91,34 @@ impl LaneSet {
             })
         };
         let (commits, [regular, slow]) = CommitQueue::new(committer()?, committer()?);
-        let ((source_ends, source_poll), (target_ends, target_poll)) =
-            (EndOffsetCache::new(source, Side::Source), EndOffsetCache::new(target, Side::Target));
-        let (lanes, lane_of, threads) = Default::default();
+        let (source_ends, source_poll) = EndOffsetCache::new(source, Side::Source);
+        let (target_ends, target_poll) = EndOffsetCache::new(target, Side::Target);
         let mut set = Self {
             layout,
             is_retired,
             status_map,
             commits,
-            ends: [source_ends, target_ends],
-            lanes,
-            lane_of,
-            threads,
+            source_ends,
+            target_ends,
+            lanes: Vec::new(),
+            lane_of: BTreeMap::new(),
+            threads: Vec::new(),
             _secrets,
         };
         set.spawn("source-ends", source_poll, env);
         set.spawn("target-ends", target_poll, env);
         set.spawn("commit", regular, env);
         set.spawn("commit-slow", slow, env);
-        secrets_watch.into_iter().for_each(|watch| set.spawn("secrets", watch, env));
+        if let Some(watch) = secrets_watch {
+            set.spawn("secrets", watch, env);
+        }
         Ok(set)
     }
 
     /// Gives a partition to the lane that has the fewest of its route, and then the fewest of all.
     pub(super) fn start<C: Clients>(&mut self, assignment: Assignment, env: &Environment<C>) -> Result<(), Error> {
-        let (id, source) = (assignment.grant.partition.clone(), assignment.grant.partition.source());
+        let id = assignment.grant.partition.clone();
+        let source = assignment.grant.partition.source();
         if self.lanes.len() < self.layout.lanes && self.lanes.iter().all(|lane| lane.partitions > 0) {
             self.open_lane(&assignment, env)?;
         }
@@ -125,7 +134,9 @@ impl LaneSet {
         };
         lane.partitions += 1;
         *lane.by_route.entry(id.route.clone()).or_default() += 1;
-        lane.sources.extend((self.layout.engine == Engine::Records).then_some(source));
+        if self.layout.engine == Engine::Records {
+            lane.sources.insert(source);
+        }
         self.lane_of.insert(id, index);
         self.status_map.insert(&assignment.grant);
         lane.send(Command::Start(Arc::new(assignment)));
@@ -134,17 +145,21 @@ impl LaneSet {
 
     /// Releases a partition, if it is here.
     pub(super) fn stop(&self, partition: &RoutePartition, deadline: Instant) {
-        if let Some(index) = self.lane_of.get(partition).filter(|_| self.status_map.mark_stopping(partition)) {
+        let Some(index) = self.lane_of.get(partition) else { return };
+        let was_running = self.status_map.mark_stopping(partition);
+        if was_running {
             self.lanes[*index].send(Command::Stop(partition.clone(), deadline));
         }
     }
 
     /// Forgets a released partition, if it was here.
     pub(super) fn forget(&mut self, partition: &RoutePartition) {
-        let Some(lane) = self.lane_of.remove(partition).map(|index| &mut self.lanes[index]) else { return };
+        let Some(index) = self.lane_of.remove(partition) else { return };
+        let lane = &mut self.lanes[index];
         lane.partitions -= 1;
         lane.sources.remove(&partition.source());
-        if let Some(count) = lane.by_route.remove(&partition.route).filter(|count| *count > 1) {
+        let count = lane.by_route.remove(&partition.route).unwrap_or(0);
+        if count > 1 {
             lane.by_route.insert(partition.route.clone(), count - 1);
         }
     }
@@ -152,7 +167,9 @@ impl LaneSet {
     /// Stops all partitions, and takes no further one.
     pub(super) fn retire(&self, deadline: Instant) {
         self.is_retired.store(true, Ordering::Relaxed);
-        self.lane_of.keys().for_each(|partition| self.stop(partition, deadline));
+        for partition in self.lane_of.keys() {
+            self.stop(partition, deadline);
+        }
     }
 
     pub(super) fn is_retired(&self) -> bool {
@@ -175,9 +192,17 @@ impl LaneSet {
     ) -> Result<(), Error> {
         // The queue needs no limit: it gets one start and one stop for each partition.
         let (commands, receiver) = unbounded();
-        let (commits, ends, status_map) = (self.commits.sibling(), self.ends.clone(), self.status_map.clone());
-        let links = LaneLinks { commands: receiver, commits, ends, status_map, lease: env.lease.clone() };
-        let (name, bytes, now) = (format!("lane-{}", self.lanes.len()), self.layout.lane_bytes(), Now::read());
+        let links = LaneLinks {
+            commands: receiver,
+            commits: self.commits.sibling(),
+            source_ends: self.source_ends.clone(),
+            target_ends: self.target_ends.clone(),
+            status_map: self.status_map.clone(),
+            lease: env.lease.clone(),
+        };
+        let name = format!("lane-{}", self.lanes.len());
+        let bytes = self.layout.lane_bytes();
+        let now = Now::read();
         match self.layout.engine {
             Engine::Batches => {
                 let client =
@@ -199,7 +224,9 @@ impl LaneSet {
 
     fn spawn<C>(&mut self, job: &str, work: impl Work, env: &Environment<C>) {
         let name = format!("{job}-{}-{}", self.layout.source.name, self.layout.target.name);
-        self.threads.extend(env.host.start(name.clone(), Box::new(self.status_map.guard(name, work))));
+        let work = self.status_map.guard(name.clone(), work);
+        let thread = env.host.start(name, Box::new(work));
+        self.threads.extend(thread);
     }
 }
 

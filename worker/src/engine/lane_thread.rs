@@ -1,4 +1,4 @@
-//! Runs a lane: reads the clock, and connects the lane with its commands, the committer and the board.
+//! Runs a lane: reads the clock, and connects the lane with its commands, the committer and the status map.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,13 +26,13 @@ pub(super) enum Command {
 pub(super) struct LaneLinks {
     pub commands: Receiver<Command>,
     pub commits: CommitQueue,
-    /// Of the source and of the target.
-    pub ends: [Arc<EndOffsetCache>; 2],
+    pub source_ends: Arc<EndOffsetCache>,
+    pub target_ends: Arc<EndOffsetCache>,
     pub status_map: Arc<StatusMap>,
     pub lease: Arc<Lease>,
 }
 
-/// It ends when it has no partition, and no further command can come.
+/// The loop of one lane. It ends when the lane has no partition and its command channel is closed.
 pub(super) struct LaneThread<L> {
     lane: L,
     links: LaneLinks,
@@ -47,13 +47,14 @@ impl<L: Lane> LaneThread<L> {
     /// Reports changes at once, and the progress of all partitions regularly.
     fn report(&mut self, now: Now) {
         let partitions = self.lane.partitions();
-        let (mut indexes, released) = (partitions.take_changed(), partitions.take_released());
+        let mut indexes = partitions.take_changed();
+        let released = partitions.take_released();
         if now.instant - self.reported_at >= report_interval(partitions.len()) {
-            let [source, target] = &self.links.ends;
-            (indexes, self.reported_at) = (partitions.indexes(), now.instant);
+            indexes = partitions.indexes();
+            self.reported_at = now.instant;
             self.lane.update_end_offsets(
-                |partition, fetched| source.lookup(partition, fetched),
-                |partition| target.lookup(partition, None),
+                |partition, fetched| self.links.source_ends.lookup(partition, fetched),
+                |partition| self.links.target_ends.lookup(partition, None),
                 now,
             );
         }

@@ -14,7 +14,7 @@ const LANE_BYTES_MIN: usize = 2 << 20;
 /// What a worker may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Bounds {
-    /// The lanes of all routes that share them.
+    /// The number of lanes (copy threads) for each layout.
     pub lanes: usize,
     /// The memory of those lanes together, and of all lanes of the worker, in bytes.
     pub memory_bytes: usize,
@@ -41,7 +41,8 @@ impl Layout {
         self.engine == route.engine && self.source == route.source && self.target == route.target
     }
 
-    /// Whether running lanes with this layout can stay where that one is needed. They keep a smaller share, to avoid a restart.
+    /// Whether running lanes with this layout can stay although `needed` was computed for them. To avoid a restart,
+    /// they may keep less memory than `needed` allows.
     pub(super) fn satisfies(&self, needed: &Self) -> bool {
         (self.engine, &self.source, &self.target) == (needed.engine, &needed.source, &needed.target)
             && self.lanes >= needed.lanes
@@ -51,7 +52,8 @@ impl Layout {
 
 /// The layouts for these partitions.
 ///
-/// A layout cannot change while its lanes run. So shares are halved and lanes are doubled, and most new routes change nothing.
+/// A layout cannot change while its lanes run. So its memory and its number of lanes change only by factors of two, and
+/// most new routes cause no restart.
 pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<Layout> {
     let mut layouts: Vec<Layout> = Vec::new();
     let mut layout_by_route: BTreeMap<&RouteName, usize> = BTreeMap::new();
@@ -59,12 +61,13 @@ pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<
     for (route, grant) in wanted {
         let index = *layout_by_route.entry(&route.name).or_insert_with(|| {
             layouts.iter().position(|layout| layout.serves(route)).unwrap_or_else(|| {
-                let (source, target) = (route.source.clone(), route.target.clone());
+                let source = route.source.clone();
+                let target = route.target.clone();
                 layouts.push(Layout { source, target, engine: route.engine, lanes: 1, bytes: 0 });
                 layouts.len() - 1
             })
         });
-        // One consumer reads a partition only once.
+        // A consumer can be assigned a partition only once, so each route that reads it needs another lane.
         if route.engine == Engine::Records {
             let count =
                 reader_counts.entry((index, grant.partition.source())).and_modify(|count| *count += 1).or_insert(1);
@@ -94,7 +97,8 @@ mod tests {
             let name = RouteName::new(format!("r{number}")).unwrap();
             RouteConfig { name, engine, target: cluster(target), ..route() }
         };
-        let (routes, grant) = (Vec::from_iter(targets.iter().enumerate().map(route)), grant(0, 1));
+        let routes = Vec::from_iter(targets.iter().enumerate().map(route));
+        let grant = grant(0, 1);
         let bounds = Bounds { lanes: 2, memory_bytes: 96 << 20, total_memory_bytes: total_mib << 20 };
         let layouts = layouts(&Vec::from_iter(routes.iter().map(|route| (route, &grant))), bounds);
         layouts.iter().map(|layout| (layout.lanes, layout.lane_bytes() >> 20)).collect()

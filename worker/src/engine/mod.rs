@@ -3,7 +3,7 @@
 //! ```text
 //!   supervisor ── start, stop ──> sets  ── commands ──> lane threads <──> Kafka
 //!        ^                                                │
-//!        └──────────────── board: statuses <──────────────┘
+//!        └────────────────── status map <─────────────────┘
 //! ```
 
 mod lane_engine;
@@ -28,10 +28,10 @@ pub use status_map::Status;
 
 /// Copies partitions. Calls return immediately; `statuses` shows the results.
 pub trait Engine: Send + Sync + 'static {
-    /// Tells all partitions that should run. Call it before each round of starts and stops.
+    /// Declares all partitions that should run. Call it before each round of starts and stops.
     ///
-    /// Closes clients that are no longer needed. Stops partitions whose clients must be replaced, with this deadline: their secrets
-    /// have changed, or their share of the memory has shrunk.
+    /// Closes clients that are no longer needed. Stops partitions whose clients must be replaced, with this deadline:
+    /// their secrets have changed, or their share of the memory has shrunk.
     fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], deadline: Instant);
 
     /// Claims a wanted partition, then copies it. The partition must not be running.
@@ -40,8 +40,8 @@ pub trait Engine: Send + Sync + 'static {
     /// If the route's clients cannot be created from its properties.
     fn start(&self, route: &Arc<RouteConfig>, grant: Grant) -> Result<(), Error>;
 
-    /// Releases a partition, by the deadline at the latest. The partition is released when `statuses` no longer contains it. This
-    /// process can then neither write it nor store its offset.
+    /// Releases a partition, by the deadline at the latest. The partition is released when `statuses` no longer
+    /// contains it. This process can then neither write it nor commit its offset.
     fn stop(&self, partition: &RoutePartition, deadline: Instant);
 
     /// All partitions that this process may still write.
@@ -58,6 +58,7 @@ pub trait Engine: Send + Sync + 'static {
     /// Waits until a partition has started, was released, or has changed its phase. Cancel-safe.
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
-    /// Waits until a thread has panicked, and returns its name. The state of its partitions is then unknown. Cancel-safe.
+    /// Waits until a thread has panicked, and returns its name. The state of its partitions is then unknown.
+    /// Cancel-safe.
     fn panicked_thread(&self) -> impl Future<Output = String> + Send;
 }

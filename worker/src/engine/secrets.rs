@@ -1,5 +1,5 @@
-//! Notices when a secret or a certificate was replaced, so that routes get new clients without a restart. A separate thread reads
-//! the files, because a file system may block.
+//! Notices when a secret or a certificate was replaced, so that routes get new clients without a restart. A separate
+//! thread reads the files, because a file system may block.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,35 +19,41 @@ const READ_INTERVAL: Duration = Duration::from_secs(5);
 /// Compares the secrets of two clusters with those that their clients use.
 pub(super) struct SecretsWatch<C> {
     clients: Arc<C>,
-    /// Each cluster with the fingerprint of its secrets.
-    known: [(ClusterConfig, Option<u64>); 2],
+    clusters: [WatchedCluster; 2],
     is_replaced: Arc<AtomicBool>,
     status_map: Arc<StatusMap>,
     stop: Receiver<()>,
 }
 
+struct WatchedCluster {
+    cluster: ClusterConfig,
+    /// The fingerprint of the secrets that the running clients use.
+    fingerprint: Option<u64>,
+}
+
 impl<C: Clients> SecretsWatch<C> {
-    /// A watch that ends when the sender is dropped; `None` if the clusters have no secrets. Call this before clients are created.
+    /// A watch that ends when the sender is dropped; `None` if the clusters have no secrets. Call this before clients
+    /// are created.
     pub(super) fn new(
         clients: &Arc<C>,
         layout: &Layout,
         is_replaced: &Arc<AtomicBool>,
         status_map: &Arc<StatusMap>,
     ) -> Option<(Sender<()>, Self)> {
-        let known = [&layout.source, &layout.target].map(|cluster| (cluster.clone(), clients.secrets(cluster)));
-        known.iter().any(|(_, secrets)| secrets.is_some()).then(|| {
-            let (sender, stop) = bounded(0);
-            (
-                sender,
-                Self {
-                    clients: clients.clone(),
-                    known,
-                    is_replaced: is_replaced.clone(),
-                    status_map: status_map.clone(),
-                    stop,
-                },
-            )
-        })
+        let clusters = [&layout.source, &layout.target]
+            .map(|cluster| WatchedCluster { cluster: cluster.clone(), fingerprint: clients.secrets(cluster) });
+        if clusters.iter().all(|cluster| cluster.fingerprint.is_none()) {
+            return None;
+        }
+        let (sender, stop) = bounded(0);
+        let watch = Self {
+            clients: clients.clone(),
+            clusters,
+            is_replaced: is_replaced.clone(),
+            status_map: status_map.clone(),
+            stop,
+        };
+        Some((sender, watch))
     }
 }
 
@@ -56,10 +62,14 @@ impl<C: Clients> Work for SecretsWatch<C> {
         if receive(&self.stop, timeout) == Err(RecvTimeoutError::Disconnected) {
             return Turn::End;
         }
-        for (cluster, known) in &self.known {
-            // A file that cannot be read may just be replaced.
-            let has_changed = self.clients.secrets(cluster).is_some_and(|found| Some(found) != *known);
-            if has_changed && !self.is_replaced.swap(true, Ordering::Relaxed) {
+        for WatchedCluster { cluster, fingerprint } in &self.clusters {
+            // An unreadable file is ignored, because somebody may be replacing it right now.
+            let has_changed = self.clients.secrets(cluster).is_some_and(|found| Some(found) != *fingerprint);
+            if !has_changed {
+                continue;
+            }
+            let was_replaced = self.is_replaced.swap(true, Ordering::Relaxed);
+            if !was_replaced {
                 tracing::info!(cluster = %cluster.name, "secrets or certificates were replaced: its partitions restart");
                 self.status_map.notify();
             }
@@ -76,7 +86,9 @@ mod tests {
     #[test]
     fn replaced_secrets_are_noticed_once_and_unreadable_ones_are_ignored() {
         let Clusters { source, clients, .. } = Clusters::new(1);
-        let (engine, status_map, is_replaced) = Default::default();
+        let engine = common::config::Engine::default();
+        let status_map = Arc::default();
+        let is_replaced = Arc::default();
         let layout = Layout { source: cluster("source"), target: cluster("target"), engine, lanes: 1, bytes: 1 };
         assert!(SecretsWatch::new(&clients, &layout, &is_replaced, &status_map).is_none(), "there are no secrets");
         source.set_secrets(Some(1));

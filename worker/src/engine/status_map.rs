@@ -37,15 +37,15 @@ pub struct StatusMap {
 struct Releases {
     /// Partitions that were released since the last `take_released`.
     latest: Vec<RoutePartition>,
-    /// Unclean releases, the oldest first.
+    /// Releases that left records unacknowledged or an offset uncommitted, the oldest first.
     unclean: VecDeque<UncleanRelease>,
 }
 
 /// The maximum number of reported unclean releases: about the number of partitions that a route's lanes hold when a
-/// cluster stops answering. The leader treats a forgotten one as clean.
+/// cluster stops responding. The leader treats a forgotten one as clean.
 const UNCLEAN_MAX: usize = 1_000;
 
-/// A loop that reports its panic to the board. Its partitions would otherwise seem to run forever.
+/// A loop that reports its panic to the status map. Its partitions would otherwise seem to run forever.
 pub struct PanicGuard<W> {
     work: W,
     status_map: Arc<StatusMap>,
@@ -79,12 +79,12 @@ impl StatusMap {
 
     /// Marks a partition as stopping. Returns whether it was not stopping before.
     pub fn mark_stopping(&self, partition: &RoutePartition) -> bool {
-        let is_new =
-            self.entries().get_mut(partition).is_some_and(|status| !std::mem::replace(&mut status.stopping, true));
-        if is_new {
-            self.changed.notify_one();
+        match self.entries().get_mut(partition) {
+            Some(status) if !status.stopping => status.stopping = true,
+            _ => return false,
         }
-        is_new
+        self.changed.notify_one();
+        true
     }
 
     /// Applies the report of a lane. Partitions that it does not know yet stay unchanged.
@@ -109,7 +109,8 @@ impl StatusMap {
         }
         let excess = releases.unclean.len().saturating_sub(UNCLEAN_MAX);
         releases.unclean.drain(..excess);
-        drop((releases, entries));
+        drop(releases);
+        drop(entries);
         self.has_new_progress.store(true, Ordering::Release);
         if changed {
             self.changed.notify_one();
@@ -143,7 +144,7 @@ impl StatusMap {
     pub async fn panicked_thread(&self) -> String {
         let mut panicked_thread = self.panicked_thread.subscribe();
         let name = panicked_thread.wait_for(Option::is_some).await.map(|name| name.clone());
-        // The sender belongs to this board, so it cannot be closed.
+        // The sender belongs to this status map, so it cannot be closed.
         name.ok().flatten().unwrap_or_default()
     }
 
@@ -162,7 +163,6 @@ impl StatusMap {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<RoutePartition, Status>> {
-        // Each write leaves the map consistent, so it is valid even after a panic.
         self.entries.lock()
     }
 }

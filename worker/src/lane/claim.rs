@@ -1,21 +1,25 @@
-//! Whether a lane may copy a partition, and what it asks the committer. Pure.
+//! Tracks whether a lane owns a partition and may copy it, and schedules its requests to the committer thread. Pure.
+//!
+//! A worker joins no consumer group. It *claims* a partition by committing the start offset with its own epoch in the
+//! commit metadata. A periodic *check* reads that commit and the metadata of both topics, to detect a newer owner or a
+//! re-created topic. A partition is *held* while an error prevents copying.
 //!
 //! ```text
 //!               claimed             suspended, or the source
-//!   Claiming ───────────> Owned ─── doubts the position ───> Checking
-//!      │                  ^ │ ^───────── all is well ────────── │
+//!   Claiming ───────────> Owned ─── rejects the offset ────> Checking
+//!      │                  ^ │ ^──────── check succeeds ──────── │
 //!      │      cause fixed │ │ refused, denied, missing …        │ the source lacks the position
 //!      │                  │ v                                   │
-//!      └── for good ────> Held <────────────────────────────────┘
+//!      └─ fatal error ──> Held <────────────────────────────────┘
 //!
-//!   stop, in any state: nothing more is read; when nothing is in flight, the floor is stored ──> Released
+//!   stop, in any state: nothing more is read; when nothing is in flight, the acked offset is committed ──> Released
 //! ```
 //!
 //! Invariants:
 //!
 //! - A partition is copied only while it is `Owned`. A suspended process may have lost it, so it checks first.
-//! - A partition has at most one open request, and sends the floor with it. So the committer stores a floor only after checks that
-//!   began when the floor was reached.
+//! - A partition has at most one open request, which carries the acked offset. So the committer commits an offset
+//!   only after a check that began after the target had acknowledged the records below it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,16 +36,17 @@ use tracing::Level;
 use crate::clock::Now;
 use crate::crash_point;
 use crate::lane::hold::Hold;
-use crate::lane::report::{CopyState, Delays, PartitionStatus, Released, Report};
+use crate::lane::report::{CheckFailure, CopyState, Delays, PartitionStatus, Released, Report};
 use crate::offsets::limits::{Limits, RecordShape};
 use crate::offsets::request::{Assignment, History, Outcome, Request, RequestKind, Response, SourceRange};
 
-/// How often an active partition is checked, even if its offset is stored less often. This limits how long re-created topics, other
-/// owners and fixed causes stay undetected.
+/// How often an active partition is checked, even if its offset is committed less often. This limits how long
+/// re-created topics, other owners and fixed causes stay undetected.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before an urgent request is repeated.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
-/// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives even later.
+/// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives
+/// even later.
 const FINAL_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const REPEATED_SUSPENSIONS: &str =
     "its process is stopped again and again, for longer than it may copy without a check; give it more CPU time";
@@ -53,23 +58,22 @@ pub struct Claim {
     state: State,
     /// Whether the state has changed since `take_change`.
     has_changed: bool,
-    /// The stored offset; `None` until the claim has succeeded.
+    /// The committed offset; `None` until the claim has succeeded.
     committed_offset: Option<NextOffset>,
     history: History,
-    /// The deadline of the release. Then, what is in flight is given up.
+    /// Set once the partition is being released. At this time, the engine abandons its in-flight records.
     release_deadline: Option<Instant>,
     has_open_request: bool,
-    /// Whether the next check may find something to store, although the floor has not moved.
+    /// Whether the next check may find something to commit, although the acked offset has not moved.
     needs_check: bool,
     /// When the next regular check, the next commit and the next urgent request are due.
     next_check_at: Instant,
     next_commit_at: Instant,
     retry_at: Instant,
-    /// Since when checks have had no result, and why.
-    check_failure: Option<(Instant, Reason)>,
+    check_failure: Option<CheckFailure>,
     /// The end of the last suspension. Responses to earlier requests are outdated.
     suspension_ended_at: Option<Instant>,
-    /// Only a request from after this time completes a release.
+    /// A release completes only with a request that was sent after this time, and so carries the new offset syncs.
     offset_syncs_changed_at: Option<Instant>,
     /// How often the partition was held since the last acknowledgement, and the last reason.
     hold_count: u32,
@@ -78,7 +82,7 @@ pub struct Claim {
 
 #[derive(Debug)]
 enum State {
-    /// The reason explains a delay.
+    /// Contains the reason why the last attempt failed, if there was one.
     Claiming(Option<Reason>),
     Owned,
     Checking(CheckCause),
@@ -97,7 +101,8 @@ pub enum CheckCause {
     Truncated,
     /// The process was suspended, and another owner may have taken over.
     Suspended,
-    /// The next record fits into the target only if it is compressed. It is unknown whether the source stored it compressed.
+    /// The next record fits into the target topic only if it is compressed. The check reads `max.message.bytes` of the
+    /// source topic, which shows whether the source stored it compressed too.
     SourceLimitUnknown,
 }
 
@@ -105,7 +110,9 @@ pub enum CheckCause {
 pub enum ClaimEvent {
     /// Release the partition, at this time at the latest.
     Stop(Instant),
+    /// The process has not run for a while, for example because of SIGSTOP or a paused virtual machine.
     Suspended,
+    /// The committer has responded to a claim or a check.
     Checked(Box<Response>),
 }
 
@@ -116,7 +123,7 @@ pub struct Start {
     pub offset_syncs: Option<OffsetSyncs>,
 }
 
-/// What an engine asks and tells.
+/// The interface for the engines.
 impl Claim {
     /// Regular checks are at whole intervals from `lane_started`.
     pub fn new(assignment: Arc<Assignment>, lane_started: Instant, now: Now) -> Self {
@@ -166,10 +173,10 @@ impl Claim {
 
     /// The limits of the target topic, as far as they are known.
     pub fn limits(&self) -> &Limits {
-        self.history.limits.as_ref().map_or(&Limits::NONE, |(_, limits)| limits)
+        self.history.limits.as_ref().map_or(&Limits::NONE, |cached| &cached.limits)
     }
 
-    /// How long the target remembers a producer, if that is known.
+    /// How long the target brokers keep the state of an idle producer id, if that is known.
     pub fn producer_expiry(&self) -> Option<Duration> {
         self.history.producer_expiry
     }
@@ -192,16 +199,18 @@ impl Claim {
     /// Called when the target has acknowledged records.
     #[inline]
     pub fn acknowledged(&mut self, records: u32, bytes: usize, now: Now) {
-        (self.hold_count, self.last_hold_reason) = (0, None);
+        self.hold_count = 0;
+        self.last_hold_reason = None;
         self.report.acknowledged(records, bytes, now);
     }
 
-    /// Called when the trail has news for the next owner, although the floor may be committed already.
+    /// Makes a release wait until the current offset syncs are committed, even if the acked offset is committed
+    /// already.
     pub fn offset_syncs_changed(&mut self, now: Now) {
         self.offset_syncs_changed_at = Some(now.instant);
     }
 
-    /// Called when the trail may have changed. The partition then counts as idle only after another check.
+    /// Called when the offset syncs may have changed. The partition then counts as idle only after another check.
     pub fn note_activity(&mut self) {
         self.needs_check = true;
     }
@@ -210,6 +219,7 @@ impl Claim {
         self.next_commit_at = self.next_commit_at.min(self.next_check_at);
     }
 
+    /// Stops copying until a check has succeeded.
     pub fn require_check(&mut self, cause: CheckCause) {
         if let State::Owned = self.state {
             self.state = State::Checking(cause);
@@ -219,8 +229,14 @@ impl Claim {
     /// Called when the source cannot be read any further.
     pub fn source_failed(&mut self, error: &Error, copy: CopyState, now: Now) {
         let reason = match error.kind {
-            ErrorKind::OffsetOutOfRange => return self.require_check(CheckCause::OutOfRange),
-            ErrorKind::Truncated => return self.require_check(CheckCause::Truncated),
+            ErrorKind::OffsetOutOfRange => {
+                self.require_check(CheckCause::OutOfRange);
+                return;
+            }
+            ErrorKind::Truncated => {
+                self.require_check(CheckCause::Truncated);
+                return;
+            }
             ErrorKind::UnknownTopic => Reason::TopicMissing { side: Side::Source },
             ErrorKind::TopicDenied => Reason::Denied { side: Side::Source },
             ErrorKind::Corrupt => Reason::Waiting { text: corrupt_batch_message(&error.text) },
@@ -229,19 +245,22 @@ impl Claim {
         self.hold(reason, None, copy, now);
     }
 
-    /// Holds the partition, unless it is held for this reason or needs an operator. `record` is the refused one, if it is known.
+    /// Holds the partition, unless it is held for this reason or needs an operator. `record` is the refused one, if it
+    /// is known.
     pub fn hold(&mut self, reason: Reason, record: Option<RecordShape>, copy: CopyState, now: Now) {
         match &self.state {
             State::Held(hold) if hold.reason == reason || !hold.reason.heals() => return,
             State::Released { .. } => return,
             _ => {}
         }
-        match self.last_hold_reason.replace(reason.clone()) {
-            Some(last) if last == reason => self.report.log(Level::DEBUG, "partition is still held", Some(&reason)),
-            _ if self.is_claimed() => self.report.log(Level::WARN, "partition is held", Some(&reason)),
-            _ => {}
+        if self.last_hold_reason.as_ref() == Some(&reason) {
+            self.report.log(Level::DEBUG, "partition is still held", Some(&reason));
+        } else if self.is_claimed() {
+            self.report.log(Level::WARN, "partition is held", Some(&reason));
         }
-        let (limits, is_committed) = (*self.limits(), self.is_committed(copy));
+        self.last_hold_reason = Some(reason.clone());
+        let limits = *self.limits();
+        let is_committed = self.is_committed(copy);
         self.enter(State::Held(Hold {
             reason,
             since: now.instant,
@@ -255,10 +274,13 @@ impl Claim {
 
     /// Completes a release that does not have to wait any longer.
     pub fn advance(&mut self, copy: CopyState, now: Now) {
-        let Some(deadline) = self.release_deadline.filter(|_| !copy.is_writing) else { return };
+        let Some(deadline) = self.release_deadline else { return };
+        if copy.is_writing {
+            return;
+        }
         let is_late = now.instant >= deadline + FINAL_COMMIT_TIMEOUT;
         if !self.is_claimed() {
-            // The committer may still be storing the claim.
+            // The committer may still be committing the claim.
             if !self.has_open_request || is_late {
                 self.enter(State::Released { clean: !self.has_open_request });
             }
@@ -267,9 +289,9 @@ impl Claim {
         match &self.state {
             State::Released { .. } => {}
             State::Held(hold) if !hold.may_commit() || hold.awaits_an_offset() => self.release(copy),
-            // Try at least once to store the last floor.
-            _ if is_late || now.instant >= deadline && self.check_failure.is_some() => {
-                self.report.log(Level::WARN, "released without storing its last offset", None);
+            // Try at least once to commit the last acked offset.
+            _ if is_late || (now.instant >= deadline && self.check_failure.is_some()) => {
+                self.report.log(Level::WARN, "released without committing its last offset", None);
                 self.release(copy);
             }
             // The response to the last commit completes the release.
@@ -282,8 +304,10 @@ impl Claim {
 impl Claim {
     /// When the next request is due.
     pub(super) fn next_request_at(&self, copy: CopyState) -> Option<Instant> {
+        if self.has_open_request {
+            return None;
+        }
         let is_urgent = match &self.state {
-            _ if self.has_open_request => return None,
             State::Released { .. } => return None,
             State::Claiming(_) if self.release_deadline.is_some() => return None,
             State::Held(hold) if !hold.may_commit() || !self.is_claimed() => return None,
@@ -295,7 +319,7 @@ impl Claim {
         Some(if is_urgent { regular_at.min(self.retry_at) } else { regular_at })
     }
 
-    /// The next request, if it is due. Without `include_idle`, a partition with nothing to store skips this check.
+    /// The next request, if it is due. Without `include_idle`, a partition with nothing to commit skips this check.
     pub(super) fn request(
         &mut self,
         index: PartitionIndex,
@@ -303,16 +327,20 @@ impl Claim {
         include_idle: bool,
         now: Now,
     ) -> Option<Request> {
-        self.next_request_at(copy).filter(|due_at| *due_at <= now.instant)?;
+        if now.instant < self.next_request_at(copy)? {
+            return None;
+        }
         let needs_check = self.needs_check || self.report.foreign_writes.awaits_review(copy.acked_offset.next_offset);
         let checks_idle = (include_idle || needs_check) && self.next_check_at <= now.instant;
         let commits = self.next_commit_at <= now.instant || self.is_drained(copy);
         self.next_check_at = next_tick(self.next_check_at, CHECK_INTERVAL, now.instant);
         self.next_commit_at = next_tick(self.next_commit_at, self.assignment.route.commit_interval, now.instant);
         let is_idle = self.may_copy() && !copy.is_writing && self.is_committed(copy) && self.check_failure.is_none();
+        if is_idle && !checks_idle {
+            return None;
+        }
         let acked_offset = copy.acked_offset;
         let (kind, refresh) = match &self.state {
-            _ if is_idle && !checks_idle => return None,
             State::Claiming(_) => (RequestKind::Claim, false),
             State::Held(hold) if hold.awaits_an_offset() => (RequestKind::Watch { acked_offset }, false),
             // After a refused commit, only another commit can show that the cause is fixed.
@@ -320,7 +348,7 @@ impl Claim {
             state => (RequestKind::Check { acked_offset, commits }, matches!(state, State::Checking(_))),
         };
         self.has_open_request = true;
-        // The trail is stored only after that time.
+        // While commits omit the offset syncs, a later check must still commit them.
         self.needs_check = self.history.omit_syncs_until.is_some_and(|until| now.instant < until);
         Some(Request {
             index,
@@ -336,12 +364,12 @@ impl Claim {
 
     fn on_response(&mut self, response: Response, copy: CopyState, now: Now) -> Option<Start> {
         let Response { request, outcome, follows_other_producer, range, target_error } = response;
-        (self.has_open_request, self.history) = (false, request.history);
+        self.has_open_request = false;
+        self.history = request.history;
         if target_error.is_some() && copy.is_writing {
             self.report.target_error = target_error;
         }
-        let is_outdated =
-            self.suspension_ended_at.is_some_and(|suspension_ended_at| request.sent_at < suspension_ended_at);
+        let is_outdated = self.suspension_ended_at.is_some_and(|ended_at| request.sent_at < ended_at);
         let check_failure = self.check_failure.take();
         match outcome {
             Outcome::Claimed(position) => {
@@ -358,14 +386,16 @@ impl Claim {
                 if let State::Held(hold) = &mut self.state {
                     hold.is_committed = is_committed;
                 }
-                match self.is_drained(copy) {
-                    true if is_committed && Some(request.sent_at) > self.offset_syncs_changed_at => self.release(copy),
-                    true => {}
-                    false if is_outdated => {
-                        self.check_failure = check_failure
-                            .or_else(|| Some((now.instant, Reason::Waiting { text: REPEATED_SUSPENSIONS.to_owned() })));
+                if self.is_drained(copy) {
+                    let has_current_syncs = self.offset_syncs_changed_at.is_none_or(|at| request.sent_at > at);
+                    if is_committed && has_current_syncs {
+                        self.release(copy);
                     }
-                    false => self.try_resume(request.sent_at, range, copy, now),
+                } else if is_outdated {
+                    let reason = Reason::Waiting { text: REPEATED_SUSPENSIONS.to_owned() };
+                    self.check_failure = check_failure.or(Some(CheckFailure { since: now.instant, reason }));
+                } else {
+                    self.try_resume(request.sent_at, range, copy, now);
                 }
             }
             Outcome::Blocked(reason) | Outcome::Unknown(reason) if !self.is_claimed() => {
@@ -375,29 +405,31 @@ impl Claim {
             Outcome::Blocked(reason) => self.hold(reason, None, copy, now),
             Outcome::Unknown(reason) => {
                 if check_failure.is_none() {
-                    self.report.log_shared(Level::WARN, "offset not stored; will retry", Some(&reason));
+                    self.report.log_shared(Level::WARN, "offset not committed; will retry", Some(&reason));
                 }
-                self.check_failure = check_failure.or(Some((now.instant, reason)));
+                self.check_failure = check_failure.or(Some(CheckFailure { since: now.instant, reason }));
                 self.retry_at = now.instant + RETRY_BACKOFF;
             }
         }
         None
     }
 
-    /// Handles a claim that is not possible now. It is repeated if the cause can pass by itself.
+    /// Retries a failed claim, unless its cause needs an operator.
     fn on_claim_failed(&mut self, reason: Reason, copy: CopyState, now: Now) {
         self.retry_at = now.instant + RETRY_BACKOFF;
         if matches!(&self.state, State::Claiming(Some(previous)) if *previous == reason) {
             return;
         }
         self.report.log_shared(Level::WARN, "partition cannot be claimed yet", Some(&reason));
-        match reason.heals() {
-            true => self.enter(State::Claiming(Some(reason))),
-            false => self.hold(reason, None, copy, now),
+        if reason.heals() {
+            self.enter(State::Claiming(Some(reason)));
+        } else {
+            self.hold(reason, None, copy, now);
         }
     }
 
-    /// Ends a hold or a doubt, if a successful check allows it. The check began at `sent_at`, and has found `range`.
+    /// Leaves `Held` or `Checking` if a successful check allows it. The check was requested at `sent_at`, and has found
+    /// the source offsets `range`.
     fn try_resume(&mut self, sent_at: Instant, range: Option<SourceRange>, copy: CopyState, now: Now) {
         match &self.state {
             State::Held(hold) if sent_at >= hold.since && hold.can_resume(self.limits(), now.instant, now.wall_ms) => {
@@ -429,16 +461,18 @@ impl Claim {
     }
 
     fn enter(&mut self, state: State) {
-        (self.state, self.has_changed) = (state, true);
+        self.state = state;
+        self.has_changed = true;
     }
 
-    /// Whether the floor is stored, as far as known.
+    /// Whether nothing remains to be committed: the last check found the acked offset committed, or the partition waits
+    /// for an operator to set another offset.
     pub fn is_committed(&self, copy: CopyState) -> bool {
         matches!(&self.state, State::Held(hold) if hold.awaits_an_offset())
             || self.committed_offset == Some(copy.acked_offset.next_offset)
     }
 
-    /// Whether only the last floor must be stored to complete the release.
+    /// Whether only the last acked offset must be committed to complete the release.
     fn is_drained(&self, copy: CopyState) -> bool {
         self.release_deadline.is_some() && !copy.is_writing
     }
@@ -481,11 +515,13 @@ fn next_tick(due_at: Instant, interval: Duration, now: Instant) -> Instant {
     now + interval - Duration::from_nanos(nanos_since_tick as u64)
 }
 
-/// What the source has lost, if it has refused to be read at `acked_offset` and has the offsets of `range`.
+/// Explains why a Fetch at `acked_offset` has failed, given that the source now has the offsets of `range`. Returns
+/// `None` if the source has lost nothing, so that the Fetch can be retried.
 fn source_loss(cause: CheckCause, acked_offset: Position, range: SourceRange) -> Option<Reason> {
-    let (next, log_end) = (acked_offset.next_offset, range.high_watermark);
+    let next = acked_offset.next_offset;
+    let log_end = range.high_watermark;
     // With a leader epoch, records before `next` were read.
-    if cause == CheckCause::Truncated || next > log_end && acked_offset.leader_epoch.is_some() {
+    if cause == CheckCause::Truncated || (next > log_end && acked_offset.leader_epoch.is_some()) {
         return Some(Reason::Truncated { next, log_end });
     }
     range.out_of_range(next)

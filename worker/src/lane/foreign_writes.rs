@@ -1,19 +1,24 @@
-//! Compares the offsets of a target partition with the number of records that were copied to it. Pure.
+//! Detects records that other producers write to a target partition, and records that the target loses. Pure.
+//!
+//! The *surplus* is the end offset of the target partition minus the number of records that the route has copied:
 //!
 //! ```text
-//!   target   [ours][ours][other][other][ours] end        end - written = 2 offsets of others
+//!   target   [ours][ours][other][other][ours] end        surplus = 5 - 3 = 2
 //! ```
 //!
-//! If that difference grows, somebody else writes. If an acknowledged offset goes back, the target has lost records.
+//! If the surplus grows, another producer writes. If a Produce response has a lower offset than an earlier one, the
+//! target has lost records.
 //!
 //! Three writers are not foreign:
 //!
-//! - The next owner. So a difference counts only after the committer has found that the partition is still ours.
-//! - An owner that uses our producer id. Its records are in the trail's count when we have passed them at the source.
-//! - *Strays*: copies that we do not count, because their delivery has failed, or because an earlier owner wrote them under
-//!   another producer id. Their number has a limit, and only what exceeds it is foreign.
+//! - The next owner of the partition. So a surplus counts only after the committer has confirmed our ownership.
+//! - An owner that uses our producer id. The sequence in the offset syncs includes its records once we have read them
+//!   at the source.
+//! - Our own duplicates: records whose delivery was reported as failed, or that the previous owner wrote under another
+//!   producer id. Their number has an upper bound, and only the surplus above that bound is foreign.
 //!
-//! Transaction markers take offsets too. So before the first report, the engine `batches` reads them.
+//! Transaction markers take offsets too. So before the first report, the engine `batches` fetches the offsets in
+//! question and subtracts the markers.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -26,49 +31,65 @@ use tokio::time::Instant;
 use crate::clock::Now;
 use crate::offsets::ends::EndOffsets;
 
-/// An earlier owner reads for at most this long after our claim: it checks the stored offset once a second.
+/// An earlier owner reads for at most this long after our claim: it checks the committed offset once a second.
 const PREVIOUS_OWNER_READS_FOR: Duration = Duration::from_secs(5);
-/// How long strays are expected. A suspended process sends its queued records when it continues.
+/// How long duplicates are expected. A suspended process sends its queued records when it continues.
 const DUPLICATES_EXPECTED_FOR: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub struct ForeignWrites {
-    /// Of the trail, if whole batches are copied.
+    /// The producer id in the offset syncs. Only the engine `batches` has one.
     producer: Option<i64>,
-    /// How many records were acknowledged, or are in the trail's count. With identical offsets, gaps count too.
+    /// How many target offsets the route has used. With identical offsets, filled gaps count too.
     own_count: i64,
+    /// Whether the route gives each record the same offset at the target as at the source.
     keeps_offsets: bool,
-    /// Where the last of them ends at the target, and how many offsets before it are not theirs.
-    last_ack: Option<(i64, i64)>,
+    last_ack: Option<Ack>,
     /// The end of the target partition, if it was requested after `valid_since`.
     target_end: Option<i64>,
     valid_since: Instant,
-    /// How many offsets of others are explained or reported.
+    /// The part of the surplus that existed at the start, or was already counted as duplicates or as foreign.
     accounted_surplus: Option<i64>,
-    /// The target offset up to which that is so.
+    /// The target offset up to which the surplus is accounted for.
     accounted_until: i64,
     unexplained: Option<UnexplainedRange>,
     sample: Option<Sample>,
     /// When the last check began that found the partition still ours.
     ownership_confirmed_at: Option<Instant>,
-    /// How many strays can still arrive, and when that last grew.
-    duplicates: (i64, Instant),
-    /// The source offset up to which the reads of an earlier owner are in `duplicates`, and when it stops reading.
-    previous_owner: Option<(i64, Instant)>,
-    /// The strays that have arrived, and the records that were copied again.
+    /// How many duplicates can still arrive at the target.
+    expected_duplicates: i64,
+    expected_duplicates_raised_at: Instant,
+    previous_owner: Option<PreviousOwner>,
+    /// The duplicates that have arrived, and the records that were copied again.
     pub repeated: u64,
     pub foreign: Option<Incident>,
     pub lost: Option<Incident>,
 }
 
-/// Offsets of the target, of which others have taken `count`.
+/// The target partition as an acknowledgement has shown it.
+#[derive(Clone, Copy, Debug)]
+struct Ack {
+    /// One past the target offset of the acknowledged record.
+    end_offset: i64,
+    surplus: i64,
+}
+
+/// An owner with another producer id that may not have noticed our claim yet.
+#[derive(Clone, Copy, Debug)]
+struct PreviousOwner {
+    /// The source offset up to which its copies are included in `expected_duplicates`.
+    counted_until: i64,
+    stops_reading_at: Instant,
+}
+
+/// A range of target offsets, of which `count` contain records or transaction markers of other producers.
 #[derive(Clone, Debug)]
 pub struct UnexplainedRange {
     pub offsets: Range<i64>,
     pub count: u64,
 }
 
-/// What was known of the target at one time.
+/// The state of the target partition at one time. It is evaluated after a later check has confirmed our ownership.
 #[derive(Debug)]
 struct Sample {
     taken_at: Instant,
@@ -91,7 +112,8 @@ impl ForeignWrites {
             unexplained: None,
             sample: None,
             ownership_confirmed_at: None,
-            duplicates: (0, now),
+            expected_duplicates: 0,
+            expected_duplicates_raised_at: now,
             previous_owner: None,
             repeated: 0,
             foreign: None,
@@ -101,27 +123,34 @@ impl ForeignWrites {
 
     /// An earlier owner may still copy the records from this source offset on.
     pub fn expect_previous_owner(&mut self, from: i64, now: Instant) {
-        self.previous_owner =
-            Some((self.previous_owner.map_or(from, |(known, _)| known.min(from)), now + PREVIOUS_OWNER_READS_FOR));
+        let counted_until = self.previous_owner.map_or(from, |owner| owner.counted_until.min(from));
+        self.previous_owner = Some(PreviousOwner { counted_until, stops_reading_at: now + PREVIOUS_OWNER_READS_FOR });
     }
 
-    /// So many more records can be at the target without an acknowledgement.
+    /// Allows for this many more records that may reach the target without an acknowledgement.
     pub fn expect_duplicates(&mut self, records: i64, now: Instant) {
         if records > 0 {
-            self.duplicates = (self.duplicates.0 + records, now);
+            self.expected_duplicates += records;
+            self.expected_duplicates_raised_at = now;
         }
     }
 
-    /// Counts a single record. Returns the target offsets of earlier records that are lost, if it has one of them.
+    /// Counts one acknowledged record. If the target has reused the offset of an earlier record, its log was truncated,
+    /// and this returns the lost target offsets.
     pub fn acknowledge(&mut self, target_offset: Option<i64>, now: Now) -> Option<Range<i64>> {
         self.own_count += 1;
         let offset = target_offset?;
         let surplus = offset + 1 - self.own_count;
-        let previous = self.last_ack.replace((offset + 1, surplus));
+        let previous = self.last_ack.replace(Ack { end_offset: offset + 1, surplus });
         self.accounted_surplus.get_or_insert(surplus);
-        let lost = previous.map(|(end, _)| offset..end).filter(|lost| !lost.is_empty())?;
-        (self.accounted_surplus, self.sample, self.target_end, self.valid_since) =
-            (Some(surplus), None, None, now.instant);
+        let lost = offset..previous?.end_offset;
+        if lost.is_empty() {
+            return None;
+        }
+        self.accounted_surplus = Some(surplus);
+        self.sample = None;
+        self.target_end = None;
+        self.valid_since = now.instant;
         self.count_lost((lost.end - lost.start).unsigned_abs(), now);
         Some(lost)
     }
@@ -133,19 +162,23 @@ impl ForeignWrites {
         }
     }
 
-    /// Takes the count from a trail.
+    /// Takes the number of copied records from the newest offset sync. The engine `batches` uses this instead of
+    /// `acknowledge`.
     pub fn update_from_offset_syncs(&mut self, offset_syncs: &OffsetSyncs, now: Instant) {
         let newest = offset_syncs.newest();
         self.keeps_offsets = offset_syncs.diverged.is_some();
         self.own_count =
             if self.keeps_offsets { newest.source.min(newest.target) } else { newest.sequence.cast_signed() };
-        self.last_ack = Some((newest.target, newest.target - self.own_count));
+        self.last_ack = Some(Ack { end_offset: newest.target, surplus: newest.target - self.own_count });
         let previous = self.producer.replace(offset_syncs.producer);
         if previous != self.producer {
-            (self.accounted_surplus, self.sample) = (Some(newest.target - self.own_count), None);
+            self.accounted_surplus = Some(newest.target - self.own_count);
+            self.sample = None;
             self.accounted_until = newest.target;
-            if let Some(first) = offset_syncs.entries().last().filter(|_| previous.is_some()) {
-                self.expect_previous_owner(first.source, now);
+            if previous.is_some()
+                && let Some(oldest) = offset_syncs.entries().last()
+            {
+                self.expect_previous_owner(oldest.source, now);
             }
         }
     }
@@ -161,24 +194,27 @@ impl ForeignWrites {
         self.ownership_confirmed_at = Some(requested_at);
     }
 
-    /// Counts the foreign records that the last sample has shown, if that is certain by now, and takes the next sample. All records
-    /// below `acked_offset` must be counted.
+    /// Evaluates the last sample once both our ownership and the source's end offsets are newer than it, and then takes
+    /// the next sample. `own_count` must include all records below `acked_offset`.
     pub fn review(&mut self, acked_offset: NextOffset, source: Option<EndOffsets>, now: Now) {
         let Some(source) = source else { return };
-        if let Some((from, until)) = self.previous_owner {
-            self.expect_duplicates(source.high_watermark.0 - from, now.instant);
-            self.previous_owner = (source.requested_at < until).then_some((from.max(source.high_watermark.0), until));
+        if let Some(mut owner) = self.previous_owner {
+            self.expect_duplicates(source.high_watermark.0 - owner.counted_until, now.instant);
+            owner.counted_until = owner.counted_until.max(source.high_watermark.0);
+            self.previous_owner = (source.requested_at < owner.stops_reading_at).then_some(owner);
         }
-        if now.instant.saturating_duration_since(self.duplicates.1) > DUPLICATES_EXPECTED_FOR {
-            self.duplicates.0 = 0;
+        if now.instant.saturating_duration_since(self.expected_duplicates_raised_at) > DUPLICATES_EXPECTED_FOR {
+            self.expected_duplicates = 0;
         }
         if self.unexplained.is_some() {
             return;
         }
-        if let Some(sample) = self.sample.take_if(|sample| {
+        let confirmed_sample = self.sample.take_if(|sample| {
             Some(sample.taken_at) <= self.ownership_confirmed_at && sample.taken_at <= source.requested_at
-        }) {
-            // If the source had nothing more even later, each copy that the target had then is counted.
+        });
+        if let Some(sample) = confirmed_sample {
+            // If the partition had no lag after the sample, the sample's end offset includes no copy that is missing
+            // from `own_count`.
             let is_counted =
                 acked_offset >= source.last_stable && (self.accounted_surplus.is_some() || self.own_count == 0);
             let own_count = if self.keeps_offsets { acked_offset.0 } else { self.own_count };
@@ -188,8 +224,8 @@ impl ForeignWrites {
                 self.account_for(surplus, sample.acked_end.max(counted_end.unwrap_or(0)), now.wall_ms);
             }
         }
-        let surplus = self.last_ack.map(|(_, surplus)| surplus);
-        let acked_end = self.last_ack.map_or(0, |(end, _)| end);
+        let surplus = self.last_ack.map(|ack| ack.surplus);
+        let acked_end = self.last_ack.map_or(0, |ack| ack.end_offset);
         self.sample.get_or_insert(Sample { taken_at: now.instant, surplus, acked_end, target_end: self.target_end });
     }
 
@@ -198,33 +234,34 @@ impl ForeignWrites {
         let own_count = if self.keeps_offsets { acked_offset.0 } else { self.own_count };
         let surplus_at_end = self.target_end.map(|end| end - own_count);
         self.previous_owner.is_some()
-            || self.last_ack.map(|(_, surplus)| surplus).max(surplus_at_end) > self.accounted_surplus
+            || self.last_ack.map(|ack| ack.surplus).max(surplus_at_end) > self.accounted_surplus
     }
 
-    /// The offsets that the engine must read before they are reported.
+    /// The target offsets in which the engine must count transaction markers before foreign records are reported.
     pub fn unexplained(&self) -> Option<UnexplainedRange> {
         self.unexplained.clone()
     }
 
-    /// So many of them are transaction markers.
+    /// Reports the surplus of the unexplained range as foreign records, minus this number of transaction markers.
     pub fn resolve_unexplained(&mut self, markers: u64, now: Now) {
-        if let Some(UnexplainedRange { count, .. }) = self.unexplained.take()
-            && count > markers
-        {
+        let Some(UnexplainedRange { count, .. }) = self.unexplained.take() else { return };
+        if count > markers {
             self.foreign = Some(Incident::after(self.foreign, count - markers, now.wall_ms));
         }
     }
 
+    /// Attributes the growth of the surplus below the target offset `until` to expected duplicates, and what remains to
+    /// other producers.
     fn account_for(&mut self, surplus: i64, until: i64, wall_ms: i64) {
         let accounted_surplus = self.accounted_surplus.get_or_insert(surplus);
-        let new = (surplus - *accounted_surplus).max(0);
-        let duplicates = new.min(self.duplicates.0);
-        *accounted_surplus += new;
-        self.duplicates.0 -= duplicates;
+        let growth = (surplus - *accounted_surplus).max(0);
+        let duplicates = growth.min(self.expected_duplicates);
+        *accounted_surplus += growth;
+        self.expected_duplicates -= duplicates;
         self.repeated += duplicates.unsigned_abs();
         let offsets = self.accounted_until..until;
         self.accounted_until = self.accounted_until.max(until);
-        let count = (new - duplicates).unsigned_abs();
+        let count = (growth - duplicates).unsigned_abs();
         if count > 0 && self.producer.is_some() && self.foreign.is_none() {
             self.unexplained = Some(UnexplainedRange { offsets, count });
         } else if count > 0 {

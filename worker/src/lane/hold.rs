@@ -1,7 +1,8 @@
 //! Decides when a held partition of a lane resumes. Pure.
 //!
-//! A partition resumes when its cause is fixed, because a useless attempt can cost the whole lane its producer. Only an
-//! unexplained refusal is retried after a long time. Repeated failures increase the delays.
+//! A partition is *held* while an error prevents copying. It resumes only when the cause is fixed, because a failed
+//! write can force the lane to replace the producer that all its partitions share. If no topic setting explains why the
+//! target refused a record, the record is retried after a long backoff. Repeated failures increase the backoff.
 
 use common::backoff::Backoff;
 use common::reason::Reason;
@@ -11,14 +12,15 @@ use crate::offsets::limits::{Limits, RecordShape};
 
 /// The least time for which a partition is held.
 const BACKOFF: Backoff = Backoff::from_millis(500, 30_000);
-/// An unexplained refusal is retried after this time. With the engine `records`, an attempt interrupts the other partitions of the lane.
+/// An unexplained refusal is retried after this time. With the engine `records`, an attempt interrupts the other
+/// partitions of the lane.
 const UNEXPLAINED_REFUSAL_BACKOFF: Backoff = Backoff::from_millis(60_000, 3_600_000);
 
 /// The state of a held partition.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Hold {
     pub reason: Reason,
-    /// Responses to earlier requests say nothing about the cause.
+    /// When the hold began. Only a check that was requested later can show that the cause is fixed.
     pub since: Instant,
     /// The refused record, if there is one.
     pub record: Option<RecordShape>,
@@ -26,7 +28,7 @@ pub(super) struct Hold {
     pub limits: Limits,
     /// How often the partition was held before, since the last acknowledgement.
     pub attempts: u32,
-    /// Whether the floor is stored. If the stored offset changes afterwards, an operator may have set it.
+    /// Whether the acked offset is committed. If the committed offset changes afterwards, an operator may have set it.
     pub is_committed: bool,
 }
 
@@ -59,7 +61,8 @@ impl Hold {
         )
     }
 
-    /// Whether the lane may still store the floor: not if another owner or another topic has taken its place.
+    /// Whether the lane may still commit the acked offset. It must not if the committed offset belongs to somebody
+    /// else, or if a topic was re-created.
     pub(super) fn may_commit(&self) -> bool {
         !matches!(self.reason, Reason::Superseded { .. } | Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. })
     }

@@ -1,18 +1,20 @@
 //! When the idle partitions of a lane are checked. Pure.
 //!
 //! A check reads the committed offset and the metadata of both topics, which is about 300 bytes for each partition. An
-//! idle partition writes and commits nothing, and its next record makes it part of each check again. So the more there
-//! are, the longer they wait, but only while nothing suggests that another owner may exist.
+//! idle partition writes and commits nothing, so the interval of its checks grows with the number of partitions. The
+//! interval is short again as soon as the partition gets a record, or another owner may exist.
 //!
-//! Only a check can tell a mirror that another one has replaced it. So a lane without any request checks a *sample*.
+//! A `replisome mirror` process detects only through a check that another process has replaced it. So a lane that has
+//! sent no request for a whole round checks one partition as a *sample*.
 
 use tokio::time::Instant;
 
 use crate::lane::claim::CHECK_INTERVAL;
 
+/// The interval grows by one round for each this many partitions, up to `ROUNDS_MAX`.
 const PARTITIONS_PER_ROUND: usize = 100;
 const ROUNDS_MAX: usize = 60;
-/// The same under suspicion.
+/// These replace the two limits above after a call of `expedite`.
 const EXPEDITED_PARTITIONS_PER_ROUND: usize = 500;
 const EXPEDITED_ROUNDS_MAX: usize = 2;
 
@@ -23,7 +25,7 @@ pub struct IdleChecks {
     last_checked_round: usize,
     /// The last round with any request.
     last_request_round: usize,
-    /// The round in which the last suspicion arose.
+    /// The round of the last call of `expedite`.
     expedited_round: Option<usize>,
 }
 
@@ -32,12 +34,13 @@ impl IdleChecks {
         Self { lane_started_at, last_checked_round: 0, last_request_round: 0, expedited_round: None }
     }
 
-    /// Brings the next check forward: the worker has no leader, or a check has found what may concern all partitions.
+    /// Shortens the interval until the next check. Called while the worker has no leader, and when a check has failed,
+    /// because the cause may affect all partitions.
     pub fn expedite(&mut self, now: Instant) {
         self.expedited_round = Some(self.round(now));
     }
 
-    /// Whether the idle ones of so many partitions are checked in this round.
+    /// Decides whether the idle partitions are checked in the current round. `partitions` counts all of the lane.
     pub(super) fn select_round(&mut self, partitions: usize, now: Instant) -> bool {
         let rounds = if self.expedited_round >= Some(self.last_checked_round) {
             partitions.div_ceil(EXPEDITED_PARTITIONS_PER_ROUND).min(EXPEDITED_ROUNDS_MAX)
@@ -51,7 +54,7 @@ impl IdleChecks {
         round == self.last_checked_round
     }
 
-    /// The number of the sample to check, if the last round had no request.
+    /// A counter that selects the sample partition, if the previous round had no request.
     pub(super) fn sample(&self, now: Instant) -> Option<usize> {
         let round = self.round(now);
         (round >= self.last_request_round + 2).then_some(round / 2)

@@ -1,4 +1,5 @@
-//! What both engines share. A *lane* copies some partitions in one thread. Its engine decides how.
+//! What the engines `batches` and `records` share. A *lane* is a thread that copies a set of partitions, and a *turn*
+//! is one iteration of its loop. The *committer* is another thread, which reads and commits the offsets of lanes.
 //!
 //! ```text
 //!   Lane ── Partitions ── partition ─┬─ Claim: may it be copied? ── Request, Response ── committer
@@ -30,9 +31,9 @@ use crate::lane::report::{CopyState, Delays, PartitionStatus};
 use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::{Assignment, Outcome, Request, Response};
 
-/// How long a lane waits for its clients while it expects nothing. Commands to the lane wait equally long.
+/// The poll timeout of an idle lane. A command to the lane can be delayed by this long.
 pub const WAIT_IDLE: Duration = Duration::from_millis(50);
-/// The same while it expects a response of the committer, which cannot end the wait.
+/// The poll timeout while a request to the committer is open, because its response does not interrupt the poll.
 pub const WAIT_FOR_COMMITTER: Duration = Duration::from_millis(20);
 
 /// A partition of either engine.
@@ -41,12 +42,12 @@ pub trait Partition {
 
     fn copy_state(&self) -> CopyState;
 
-    /// What to store with the floor. Called about once a second.
+    /// The offset syncs for the metadata of the next commit. Called about once a second.
     fn offset_syncs(&mut self) -> Option<OffsetSyncs> {
         None
     }
 
-    /// Adds what only its engine knows.
+    /// Adds the fields that are specific to the engine to a progress report.
     fn describe(&self, _progress: &mut Progress) {}
 }
 
@@ -61,18 +62,19 @@ pub trait Lane: Send + 'static {
 
     fn handle(&mut self, index: PartitionIndex, event: ClaimEvent, now: Now);
 
-    /// Copies what it can. Waits for its clients for up to `timeout`.
+    /// Runs one turn of fetching and producing. Polls the Kafka clients for up to `timeout`.
     fn copy(&mut self, now: Now, timeout: Duration) -> Turn;
 
     /// What the engine knows about a lack of progress.
     fn delays(&self, index: PartitionIndex, now: Now) -> Delays;
 
     /// The end of the source partition, if the responses to its Fetch requests show it.
-    fn fetched_end(&self, _slot: PartitionIndex, _now: Now) -> Option<EndOffsets> {
+    fn fetched_end(&self, _index: PartitionIndex, _now: Now) -> Option<EndOffsets> {
         None
     }
 
-    /// Updates the end offsets of all partitions, as far as the functions know them. The first one gets `fetched_end`.
+    /// Updates the end offsets of all partitions from two lookup functions. `source` also gets the result of
+    /// `fetched_end`.
     fn update_end_offsets(
         &mut self,
         source: impl Fn(&TopicPartition, Option<EndOffsets>) -> Option<EndOffsets>,
@@ -87,21 +89,22 @@ pub trait Lane: Send + 'static {
         }
     }
 
-    /// Releases a partition: completes what is in flight, and stores the floor. At the deadline, the rest is left to the next owner.
-    fn stop(&mut self, partition: &RoutePartition, by: Instant, now: Now) {
+    /// Releases a partition: waits for its in-flight records, and commits the acked offset. Records that are not
+    /// acknowledged by the deadline are left to the next owner.
+    fn stop(&mut self, partition: &RoutePartition, deadline: Instant, now: Now) {
         if let Some(index) = self.partitions().find(partition) {
-            self.handle(index, ClaimEvent::Stop(by), now);
+            self.handle(index, ClaimEvent::Stop(deadline), now);
         }
     }
 
-    /// Handles the responses of the committer, and returns the requests that are due. Call this before each `copy`, because it
-    /// also detects that the process was suspended.
+    /// Handles the responses of the committer, and returns the requests that are due. Call this before each `copy`,
+    /// because it also detects that the process was suspended.
     fn check(&mut self, responses: impl Iterator<Item = Response>, now: Now) -> Vec<Request> {
         for index in self.partitions().begin_turn(now) {
             self.handle(index, ClaimEvent::Suspended, now);
         }
         for response in responses {
-            if let Some(index) = self.partitions().route_response(&response) {
+            if let Some(index) = self.partitions().on_response(&response) {
                 let has_failed = matches!(response.outcome, Outcome::Blocked(_) | Outcome::Unknown(_));
                 if has_failed && self.partitions()[index].claim().may_copy() {
                     self.partitions().idle_checks.expedite(now.instant);

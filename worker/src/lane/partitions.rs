@@ -1,4 +1,4 @@
-//! The partitions of a lane, by slot. Collects their requests to the committer, their changes and their log lines.
+//! The partitions of a lane, by index. Collects their requests to the committer, their changes and their log lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
@@ -19,7 +19,7 @@ use crate::lane::{Partition, WAIT_FOR_COMMITTER, WAIT_IDLE};
 use crate::log::log;
 use crate::offsets::request::{Request, Response};
 
-/// A slot is a `u16`.
+/// A `PartitionIndex` is a `u16`.
 pub const PARTITIONS_MAX: usize = u16::MAX as usize;
 /// The least time between two scans for due requests. A scan visits all partitions.
 const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(5);
@@ -29,7 +29,8 @@ pub struct Partitions<P> {
     entries: Vec<Option<P>>,
     indexes: BTreeMap<RoutePartition, PartitionIndex>,
     free_indexes: BTreeSet<PartitionIndex>,
-    /// Regular checks are at whole intervals from this time, so that the committer gets those of all partitions together.
+    /// Regular checks are at whole intervals from this time, so that the committer gets those of all partitions
+    /// together.
     pub started: Instant,
     pub idle_checks: IdleChecks,
     last_turn: Moment,
@@ -39,7 +40,7 @@ pub struct Partitions<P> {
     open_requests: usize,
     changed_indexes: BTreeSet<PartitionIndex>,
     released: Vec<Released>,
-    /// The shared notices that were logged in this turn.
+    /// The shared lines that were logged in this turn.
     shared_lines: Vec<LogLine>,
 }
 
@@ -69,18 +70,22 @@ impl<P: Partition> Partitions<P> {
             PartitionIndex(u16::try_from(self.entries.len() - 1).expect("a lane has at most PARTITIONS_MAX"))
         });
         let id = partition.claim().assignment.grant.partition.clone();
-        assert!(self.indexes.insert(id.clone(), index).is_none(), "{id} started twice");
+        let previous = self.indexes.insert(id.clone(), index);
+        assert!(previous.is_none(), "{id} started twice");
         self.entries[usize::from(index.0)] = Some(partition);
         self.review(index);
         index
     }
 
-    /// Call this after a partition's claim or copy state has changed. Removes the partition if it is released.
+    /// Collects the log lines and state changes of a partition, and schedules its next request. Removes and returns the
+    /// partition if it is released. Call this after its claim or copy state has changed.
     pub fn review(&mut self, index: PartitionIndex) -> Option<P> {
         self.log(index);
         let state = self[index].copy_state();
         let claim = self[index].claim();
-        let (due_at, has_changed, released) = (claim.next_request_at(state), claim.take_change(), claim.released());
+        let due_at = claim.next_request_at(state);
+        let has_changed = claim.take_change();
+        let released = claim.released();
         self.next_request_at = self.next_request_at.into_iter().chain(due_at).min();
         if has_changed {
             self.changed_indexes.insert(index);
@@ -93,21 +98,28 @@ impl<P: Partition> Partitions<P> {
         self.entries[usize::from(index.0)].take()
     }
 
-    /// Returns all partitions if the process was suspended since the last turn. Turns are much shorter than `CHECK_INTERVAL` otherwise.
+    /// Returns all partitions if the process was suspended since the last turn. Turns are much shorter than
+    /// `CHECK_INTERVAL` otherwise.
     pub fn begin_turn(&mut self, now: Now) -> Vec<PartitionIndex> {
         self.shared_lines.clear();
-        let elapsed = now.moment.since(std::mem::replace(&mut self.last_turn, now.moment));
+        let elapsed = now.moment.since(self.last_turn);
+        self.last_turn = now.moment;
         if elapsed <= CHECK_INTERVAL || self.is_empty() {
             return Vec::new();
         }
-        tracing::warn!(stood = ?elapsed, "the process was suspended; checking its partitions before it reads more records");
+        tracing::warn!(
+            stood = ?elapsed,
+            "the process was suspended; checking its partitions before it reads more records"
+        );
         self.indexes()
     }
 
-    /// The slot of the partition that a response is for, unless it was released meanwhile.
-    pub fn route_response(&mut self, Response { request, .. }: &Response) -> Option<PartitionIndex> {
+    /// Counts a response of the committer. Returns the index of its partition, unless that was released meanwhile.
+    pub fn on_response(&mut self, Response { request, .. }: &Response) -> Option<PartitionIndex> {
         self.open_requests -= 1;
-        Arc::ptr_eq(&self.get_mut(request.index)?.claim().assignment, &request.assignment).then_some(request.index)
+        let partition = self.get_mut(request.index)?;
+        // Another partition may have reused the index.
+        Arc::ptr_eq(&partition.claim().assignment, &request.assignment).then_some(request.index)
     }
 
     /// The requests to the committer that are due.
@@ -115,7 +127,8 @@ impl<P: Partition> Partitions<P> {
         if self.next_request_at.is_none_or(|due_at| now.instant < due_at.max(self.scan_after)) {
             return Vec::new();
         }
-        (self.next_request_at, self.scan_after) = (None, now.instant + SCAN_INTERVAL_MIN);
+        self.next_request_at = None;
+        self.scan_after = now.instant + SCAN_INTERVAL_MIN;
         let include_idle = self.idle_checks.select_round(self.len(), now.instant);
         let mut requests = Vec::new();
         let sample = self.idle_checks.sample(now.instant).and_then(|number| self.nth_copying(number));
@@ -138,14 +151,14 @@ impl<P: Partition> Partitions<P> {
         requests
     }
 
-    /// Counts through the partitions that are copied, again and again.
+    /// Selects one of the partitions that are being copied, round-robin by `number`.
     fn nth_copying(&mut self, number: usize) -> Option<PartitionIndex> {
         let mut indexes = self.indexes();
         indexes.retain(|index| self[*index].claim().may_copy());
         Some(indexes[number.checked_rem(indexes.len())?])
     }
 
-    /// How long the lane may wait for its clients.
+    /// The longest poll timeout that delays neither a status report nor a request to the committer.
     pub fn wait_max(&self, now: Now) -> Duration {
         if !self.changed_indexes.is_empty() || !self.released.is_empty() {
             return Duration::ZERO;
@@ -180,7 +193,8 @@ impl<P: Partition> Partitions<P> {
             if line.is_shared && self.shared_lines.iter().any(|logged| is_same_message(logged, &line)) {
                 continue;
             }
-            let (grant, text) = (&claim.assignment.grant, &line.text);
+            let grant = &claim.assignment.grant;
+            let text = &line.text;
             let reason = line.reason.as_ref().map(tracing::field::display);
             match line.level {
                 Level::ERROR => log!(error, grant.partition, grant.epoch, reason, "{text}"),
@@ -229,17 +243,18 @@ impl<P> Index<PartitionIndex> for Partitions<P> {
     type Output = P;
 
     fn index(&self, index: PartitionIndex) -> &P {
-        self.entries[usize::from(index.0)].as_ref().expect("the slot is occupied")
+        self.entries[usize::from(index.0)].as_ref().expect("the index is in use")
     }
 }
 
 impl<P> IndexMut<PartitionIndex> for Partitions<P> {
     fn index_mut(&mut self, index: PartitionIndex) -> &mut P {
-        self.get_mut(index).expect("the slot is occupied")
+        self.get_mut(index).expect("the index is in use")
     }
 }
 
-/// One error stands for all of its cluster, because each names its own partition.
+/// Whether one log line can replace the other. Errors about the same unreachable cluster count as equal, although each
+/// text names its own partition.
 fn is_same_message(a: &LogLine, b: &LogLine) -> bool {
     a.text == b.text
         && match (&a.reason, &b.reason) {

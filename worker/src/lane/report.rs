@@ -19,15 +19,16 @@ use crate::offsets::ends::EndOffsets;
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// If the target acknowledges nothing for this long, the committer looks for the cause.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
-/// How long it is reported that records were copied again. The next leader may not know it yet.
+/// How long an event stays in the progress reports, so that a newly elected leader also receives it.
 const EVENT_RETENTION: Duration = Duration::from_secs(600);
-/// How long a quota is reported after its last pause. Brokers average over eleven seconds, so pauses can be that far apart.
+/// How long a partition is reported as throttled after the last throttle time has ended. Brokers average quotas over
+/// eleven seconds, so throttled responses can be that far apart.
 const THROTTLE_RETENTION: Duration = Duration::from_secs(15);
 
 /// How far an engine has copied a partition.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CopyState {
-    /// The target has acknowledged all records below it. This is the offset that is stored.
+    /// The target has acknowledged all records below it. This is the offset that is committed.
     pub acked_offset: Position,
     /// One past the last offset that was read.
     pub read_offset: NextOffset,
@@ -35,7 +36,7 @@ pub struct CopyState {
     pub is_writing: bool,
     /// Whether the next owner will repeat no record that was sent.
     pub is_settled: bool,
-    /// Whether the partition is read, and all copies that the target has of the records below the floor are counted.
+    /// Whether the partition is being fetched, and `ForeignWrites` has counted all copies below the acked offset.
     pub is_counted: bool,
 }
 
@@ -44,11 +45,11 @@ pub struct CopyState {
 pub struct Delays {
     pub source: Option<Stall>,
     pub target: Option<Stall>,
-    /// The last error of the client that writes.
+    /// The last error of the producer.
     pub target_error: Option<String>,
-    /// Whether that client fails again and again.
+    /// Whether the producer fails repeatedly.
     pub is_target_failing: bool,
-    /// The end of the last pause that the source and the target have announced because of a quota.
+    /// When the last `throttle_time_ms` of each cluster ends.
     pub source_throttled_until: Option<std::time::Instant>,
     pub target_throttled_until: Option<std::time::Instant>,
 }
@@ -60,18 +61,32 @@ pub struct Stall {
     pub cause: String,
 }
 
+/// The first of a series of checks that have not confirmed the ownership of a partition.
+#[derive(Debug)]
+pub(super) struct CheckFailure {
+    pub since: Instant,
+    pub reason: Reason,
+}
+
+/// A message that is reported to the leader for `EVENT_RETENTION`.
+#[derive(Debug)]
+struct Event {
+    occurred_at: Instant,
+    text: String,
+}
+
 #[derive(Clone, PartialEq, Debug)]
 pub struct PartitionStatus {
     pub phase: Phase,
     pub progress: Progress,
 }
 
-/// A released partition. This process can neither write it nor store its offset.
+/// A released partition. This process can neither write it nor commit its offset.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Released {
     pub partition: RoutePartition,
     pub epoch: Epoch,
-    /// Whether the target has acknowledged all sent records, and the last floor is stored.
+    /// Whether the target has acknowledged all sent records, and the last acked offset is committed.
     pub clean: bool,
 }
 
@@ -81,7 +96,7 @@ pub struct LogLine {
     pub level: Level,
     pub text: Cow<'static, str>,
     pub reason: Option<Reason>,
-    /// Whether one line stands for all partitions that have the same to say in a turn.
+    /// Whether the line is logged only once if several partitions produce it in the same turn of the lane.
     pub is_shared: bool,
 }
 
@@ -99,10 +114,10 @@ pub struct Report {
     bytes: u64,
     last_timestamp_ms: Option<i64>,
     /// When and why records were last copied again.
-    copied_again: Option<(Instant, String)>,
-    /// The same for what has happened to identical offsets.
-    offsets_event: Option<(Instant, String)>,
-    /// Whether it was last reported as held, although nothing was refused.
+    copied_again: Option<Event>,
+    /// The last event that affects whether target offsets equal source offsets.
+    offsets_event: Option<Event>,
+    /// Whether the last report showed the partition as held for lack of progress.
     was_stalled: bool,
 }
 
@@ -131,7 +146,7 @@ impl Report {
         self.log_lines.push(LogLine { level, text: text.into(), reason: reason.cloned(), is_shared: true });
     }
 
-    /// Called when records were read for the target. `is_first` tells that no others wait for an acknowledgement.
+    /// Called when source records are queued for the target. `is_first` means that no other records are in flight.
     #[inline]
     pub fn on_read(&mut self, timestamp_ms: Option<i64>, is_first: bool, now: Now) {
         self.last_timestamp_ms = timestamp_ms.or(self.last_timestamp_ms);
@@ -144,22 +159,27 @@ impl Report {
     pub(super) fn acknowledged(&mut self, records: u32, bytes: usize, now: Now) {
         self.records += u64::from(records);
         self.bytes += bytes as u64;
-        (self.progressed_at, self.target_error) = (now.instant, None);
+        self.progressed_at = now.instant;
+        self.target_error = None;
     }
 
     /// Called when copying goes back from `acked_offset` to `from`.
     pub fn on_rewind(&mut self, cause: &str, from: NextOffset, acked_offset: NextOffset, now: Now) {
         let text = format!("{cause}; copying again from source offset {from}");
         self.log(Level::WARN, text.clone(), None);
-        self.copied_again = Some((now.instant, text));
+        self.copied_again = Some(Event { occurred_at: now.instant, text });
         self.foreign_writes.repeated += from.lag_to(acked_offset);
     }
 
-    /// Reports what has happened to identical offsets. An earlier text of the same moment is its cause.
+    /// Logs and reports an event that affects whether target offsets equal source offsets. An earlier event of the same
+    /// turn is appended as its cause.
     pub fn log_offsets_event(&mut self, text: String, now: Now) {
         self.log(Level::WARN, text.clone(), None);
-        let cause = self.offsets_event.take().filter(|(at, _)| *at == now.instant);
-        self.offsets_event = Some((now.instant, cause.map_or(text.clone(), |(_, cause)| format!("{text}: {cause}"))));
+        let text = match &self.offsets_event {
+            Some(cause) if cause.occurred_at == now.instant => format!("{text}: {}", cause.text),
+            _ => text,
+        };
+        self.offsets_event = Some(Event { occurred_at: now.instant, text });
     }
 
     pub(super) fn on_claimed(
@@ -170,7 +190,9 @@ impl Report {
         now: Now,
     ) {
         self.foreign_writes = ForeignWrites::new(now.instant);
-        offset_syncs.inspect(|offset_syncs| self.foreign_writes.update_from_offset_syncs(offset_syncs, now.instant));
+        if let Some(offset_syncs) = &offset_syncs {
+            self.foreign_writes.update_from_offset_syncs(offset_syncs, now.instant);
+        }
         if follows_other_producer {
             self.foreign_writes.expect_previous_owner(position.next_offset.0, now.instant);
         }
@@ -178,12 +200,16 @@ impl Report {
 
     pub(super) fn update_end_offsets(&mut self, source: Option<EndOffsets>, target: Option<EndOffsets>) {
         self.source_end = source.or(self.source_end);
-        target.inspect(|end| self.foreign_writes.update_target_end(end));
+        if let Some(end) = &target {
+            self.foreign_writes.update_target_end(end);
+        }
     }
 
     /// Looks for records of other producers. Call this with each check.
     pub(super) fn review(&mut self, copy: CopyState, offset_syncs: Option<OffsetSyncs>, now: Now) {
-        offset_syncs.inspect(|offset_syncs| self.foreign_writes.update_from_offset_syncs(offset_syncs, now.instant));
+        if let Some(offset_syncs) = &offset_syncs {
+            self.foreign_writes.update_from_offset_syncs(offset_syncs, now.instant);
+        }
         if copy.is_counted {
             self.foreign_writes.review(copy.acked_offset.next_offset, self.source_end, now);
         }
@@ -199,12 +225,12 @@ impl Report {
         copy.is_writing && self.target_error.is_none() && self.time_since_progress(now) >= STALLED_AFTER
     }
 
-    /// The phase of a partition that is not held. `check_failure` tells since when its checks have had no result.
+    /// The phase of an owned partition. It is reported as held after `PROGRESS_TIMEOUT` without progress.
     pub(super) fn phase(
         &mut self,
         copy: CopyState,
         delays: &Delays,
-        check_failure: Option<&(Instant, Reason)>,
+        check_failure: Option<&CheckFailure>,
         now: Now,
     ) -> Phase {
         let has_timed_out = |since: &Instant| now.instant.saturating_duration_since(*since) >= PROGRESS_TIMEOUT;
@@ -220,20 +246,21 @@ impl Report {
             let cause =
                 delays.target_error.as_deref().unwrap_or("the producer fails repeatedly without an error message");
             Some(unreachable(Side::Target, cause.to_owned()))
-        } else if let Some((since, reason)) = check_failure {
+        } else if let Some(CheckFailure { since, reason }) = check_failure {
             has_timed_out(since).then(|| reason.clone())
         } else {
             timed_out_stall(&delays.source).map(|stall| unreachable(Side::Source, stall.cause))
         };
-        if !std::mem::replace(&mut self.was_stalled, reason.is_some()) && reason.is_some() {
+        if reason.is_some() && !self.was_stalled {
             self.log_shared(Level::WARN, "partition makes no progress", reason.as_ref());
         }
+        self.was_stalled = reason.is_some();
         reason.map_or(Phase::Copying, Phase::held)
     }
 
-    /// Adds all that it knows to the offsets in `offsets`.
+    /// Completes a progress report, of which the caller has set the acked and the committed offset.
     pub(super) fn progress(&self, offsets: Progress, copy: CopyState, delays: &Delays, now: Now) -> Progress {
-        let is_recent = |(at, _): &&(Instant, String)| now.instant.saturating_duration_since(*at) < EVENT_RETENTION;
+        let is_recent = |event: &&Event| now.instant.saturating_duration_since(event.occurred_at) < EVENT_RETENTION;
         let is_throttled = |until: std::time::Instant| now.instant.into_std() < until + THROTTLE_RETENTION;
         let end = self.source_end;
         let mut progress = Progress {
@@ -246,8 +273,8 @@ impl Report {
             transaction_since_ms: end.and_then(|end| end.transaction_since_ms),
             records: self.records,
             bytes: self.bytes,
-            copied_again: self.copied_again.as_ref().filter(is_recent).map(|(_, cause)| cause.clone()),
-            offsets_event: self.offsets_event.as_ref().filter(is_recent).map(|(_, text)| text.clone()),
+            copied_again: self.copied_again.as_ref().filter(is_recent).map(|event| event.text.clone()),
+            offsets_event: self.offsets_event.as_ref().filter(is_recent).map(|event| event.text.clone()),
             repeated: self.foreign_writes.repeated,
             foreign: self.foreign_writes.foreign,
             lost: self.foreign_writes.lost,

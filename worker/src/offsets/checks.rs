@@ -1,5 +1,5 @@
-//! What the committer asks the clusters besides stored offsets: topics, their settings, and the offsets of partitions. Each
-//! function sends one request for all jobs that need it.
+//! The committer's Metadata, DescribeConfigs and ListOffsets requests. Each function sends one request for all jobs
+//! that need it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,28 +14,28 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::offsets::limits::{Limits, batch_bytes_max};
-use crate::offsets::request::{Assignment, Outcome, Request, RequestKind, SourceRange};
+use crate::offsets::request::{Assignment, CachedLimits, Outcome, Request, RequestKind, SourceRange};
 
 /// How long the settings of a target topic are used, unless a lane requests current ones.
 const LIMITS_MAX_AGE: Duration = Duration::from_secs(10);
 
-/// A request, and what was found out for it so far. A job is *open* until it has an outcome.
+/// The request of a lane, and the results for it so far. A job is *pending* until it has an outcome.
 pub(super) struct Job {
     pub request: Request,
     pub identity: Identity,
     pub source: TopicPartition,
-    /// Whether the stored offset was read, and the result.
+    /// Whether the committed offset was read, and the result.
     pub was_read: bool,
     pub committed: Option<CommittedOffset>,
     /// The ListOffsets query that finds the start of a claim, if the start is not a known offset.
     pub start_query: Option<OffsetQuery>,
-    /// The position to store.
+    /// The position to commit.
     pub position: Option<Position>,
     pub range: Option<SourceRange>,
     /// The end of the target partition, for a claim that copies whole batches.
     pub target_end: Option<NextOffset>,
     pub outcome: Option<Outcome>,
-    /// Whether a broker has not answered a question that the outcome does not depend on.
+    /// Whether a request has failed that the outcome does not depend on. It may still have delayed the other jobs.
     pub was_delayed: bool,
 }
 
@@ -85,8 +85,8 @@ pub(super) fn pending(jobs: &mut [Job]) -> impl Iterator<Item = &mut Job> {
     jobs.iter_mut().filter(|job| job.outcome.is_none())
 }
 
-/// Blocks each job whose topic is missing, denied, too small, or not the one of its grant. If the cluster cannot describe topics,
-/// all are assumed to exist.
+/// Blocks each job whose topic is missing, is denied, has too few partitions, or has another topic id than its grant.
+/// If the cluster cannot describe topics, all are assumed to exist.
 pub(super) fn check_topics(admin: &dyn ClusterAdmin, side: Side, jobs: &mut [Job]) {
     let found = by_topic(pending(jobs).map(|job| job.topic(side).clone()), |topics| admin.describe_topics(topics));
     for job in pending(jobs) {
@@ -118,12 +118,10 @@ fn topic_problem(side: Side, found: &TopicDescription, job: &Job) -> Option<Reas
     (!is_allowed).then_some(Reason::Denied { side })
 }
 
-/// Renews the limits of the target topics. If they cannot be read, the last known ones apply.
-///
-/// `max.message.bytes` of the source topic is read only once, because a later value need not apply to existing records.
-pub(super) fn refresh_limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
+/// Reads the outdated limits of target topics again. If that fails, the last known ones apply.
+pub(super) fn refresh_target_limits(target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
     let is_stale = |job: &&mut Job| {
-        let is_fresh = |(at, _)| now.saturating_duration_since(at) < LIMITS_MAX_AGE;
+        let is_fresh = |cached: CachedLimits| now.saturating_duration_since(cached.read_at) < LIMITS_MAX_AGE;
         job.request.refresh || !job.request.history.limits.is_some_and(is_fresh)
     };
     let stale_topics = pending(jobs).filter(is_stale).map(|job| job.topic(Side::Target).clone());
@@ -139,7 +137,8 @@ pub(super) fn refresh_limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmi
             && error.is_retryable()
         {
             job.was_delayed = true;
-            // Markers and comparisons depend on whether the topic is compacted.
+            // With identical offsets, a lane must know whether the topic is compacted before it fills gaps or compares
+            // existing records.
             let needs_limits = job.is_claim() && job.request.assignment.route.options.keeps_offsets();
             if needs_limits && job.request.history.limits.is_none() {
                 job.outcome = Some(unreachable(Side::Target, error));
@@ -147,17 +146,22 @@ pub(super) fn refresh_limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmi
         }
         let Some(Ok(limits)) = found else { continue };
         let cached = &mut job.request.history.limits;
-        let source_batch_bytes_max = cached.and_then(|(_, cached)| cached.source_batch_bytes_max);
-        *cached = Some((now, Limits { source_batch_bytes_max, ..*limits }));
+        let source_batch_bytes_max = cached.and_then(|cached| cached.limits.source_batch_bytes_max);
+        *cached = Some(CachedLimits { limits: Limits { source_batch_bytes_max, ..*limits }, read_at: now });
     }
+}
+
+/// Reads `max.message.bytes` of source topics on request. It is read only once for each partition, because a later
+/// value need not apply to existing records.
+pub(super) fn read_source_limits(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
     let lacks_source_limit = |job: &&mut Job| {
         let limits = job.request.history.limits;
-        job.request.refresh && limits.is_some_and(|(_, limits)| limits.source_batch_bytes_max.is_none())
+        job.request.refresh && limits.is_some_and(|cached| cached.limits.source_batch_bytes_max.is_none())
     };
     let source_topics = pending(jobs).filter(lacks_source_limit).map(|job| job.source.topic.clone());
     let found = by_topic(source_topics, |topics| source.topic_configs(topics));
     for job in pending(jobs).filter(lacks_source_limit) {
-        let Some((_, limits)) = &mut job.request.history.limits else { continue };
+        let Some(CachedLimits { limits, .. }) = &mut job.request.history.limits else { continue };
         limits.source_batch_bytes_max = match &found[&job.source.topic] {
             Ok(configs) => Some(batch_bytes_max(configs)),
             Err(error) => (!error.is_retryable()).then_some(u64::MAX),
@@ -165,8 +169,9 @@ pub(super) fn refresh_limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmi
     }
 }
 
-/// Adds the end of the target partition to claims that copy whole batches. A new trail needs it from before the stored offset is
-/// read: an earlier owner that had not stored its own claim by then writes only later.
+/// Adds the target's high watermark to the claims of the engine `batches`, for their first offset sync. This must
+/// happen before the committed offset is read. If that read finds no claim, any other owner can only write above this
+/// high watermark.
 pub(super) fn read_target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
     let applies = |job: &&mut Job| job.is_claim() && job.request.assignment.route.engine == Engine::Batches;
     let query = |job: &mut Job| (job.request.assignment.grant.target(), OffsetQuery::HighWatermark);
@@ -179,7 +184,8 @@ pub(super) fn read_target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
     }
 }
 
-/// Looks up the start of claims without a stored offset, and checks that the source has the next records of all claims.
+/// Looks up the start of claims without a committed offset, and checks that the source has the next records of all
+/// claims.
 pub(super) fn resolve_starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
     let queries = pending(jobs).filter(|job| job.is_claim()).flat_map(|job| {
         let start = job.start_query.map(|query| (job.source.clone(), query));
@@ -192,7 +198,8 @@ pub(super) fn resolve_starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
         job.outcome = match range.and_then(|range| Ok((range, start?))) {
             Ok((range, start)) => {
                 job.position = job.position.or(start.map(Position::at));
-                // Before the first copy, the source may have deleted only fillers. The lane finds out.
+                // If nothing was copied yet, the position may be below the log start offset without a loss: another
+                // route may have written filler records there and deleted them. The lane checks that.
                 let has_no_copy =
                     job.target_end.and(job.request.offset_syncs).is_some_and(|it| it.newest().sequence == 0);
                 let checked =
@@ -233,7 +240,8 @@ fn range_queries(job: &Job) -> [(TopicPartition, OffsetQuery); 2] {
 }
 
 fn next_range(results: &mut impl Iterator<Item = Result<NextOffset, Error>>) -> Result<SourceRange, Error> {
-    let [start, high_watermark] = [(); 2].map(|()| results.next().expect("one answer for each query"));
+    let start = results.next().expect("one result for each query");
+    let high_watermark = results.next().expect("one result for each query");
     Ok(SourceRange { log_start_offset: start?, high_watermark: high_watermark? })
 }
 
@@ -244,7 +252,7 @@ fn list_offsets(
     result_per_query(&queries, |queries| admin.offsets(queries)).into_iter()
 }
 
-/// Asks about each topic once.
+/// Sends one request for the distinct topics, and returns the result for each.
 fn by_topic<T>(
     topics: impl Iterator<Item = TopicName>,
     send: impl FnOnce(&[TopicName]) -> Result<Vec<Result<T, Error>>, Error>,

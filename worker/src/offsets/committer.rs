@@ -1,16 +1,18 @@
-//! Makes claims and stores floors. It stores a floor only after it has found both topics unchanged and no other owner.
+//! Claims partitions and commits their acked offsets to the route's consumer group at the source. A *claim* is the
+//! first commit of an owner, with its epoch in the commit metadata. An offset is committed only if both topic ids are
+//! unchanged and no newer owner has committed.
 //!
 //! ```text
-//! requests -> both topics -> stored offsets -> rules -> where claims start -> commit -> read claims back
-//!             missing, denied,        greater pair      out of range
+//! requests -> both topics -> committed offsets -> rules -> where claims start -> commit -> read claims back
+//!             missing, denied,        newer owner       out of range
 //!             re-created                   │                 │
 //!                 └────────────────────────┴─────────────────┴──> Blocked
 //! ```
 //!
 //! Each step sends one request to Kafka for all partitions. If it fails, their outcome is `Unknown`.
 //!
-//! Kafka cannot compare and store in one step. If more than a heartbeat interval passes between check and commit (the process was
-//! suspended, or a cluster is slow), the stored offsets are read again first.
+//! OffsetCommit has no compare-and-set. If more than one of the worker's heartbeat intervals passes between the read
+//! and the commit (the process was suspended, or a cluster is slow), the committed offsets are read again first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,11 +38,12 @@ use crate::offsets::checks::{self, Job, pending, unreachable};
 use crate::offsets::cut_off::CutOff;
 use crate::offsets::producer_expiry::ProducerExpiry;
 use crate::offsets::request::{Assignment, Outcome, Request, RequestKind, Response};
-use crate::offsets::rules::{self, CommitDecision};
+use crate::offsets::rules::{self, CommitDecision, CommitWhen};
 
-/// How long an offset stays readable for earlier releases after a takeover. They look once a second.
+/// How long commits omit the offset syncs after a takeover, so that older versions of Replisome can parse their
+/// metadata. Those read the committed offset once a second.
 const OMIT_SYNCS_FOR: Duration = Duration::from_secs(3);
-/// An unchanged offset is stored again after this time, because brokers delete offsets that nobody stores again
+/// An unchanged offset is committed again after this time, because brokers delete offsets that nobody commits again
 /// (`offsets.retention.minutes`, a week by default).
 const RECOMMIT_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -58,26 +61,29 @@ impl Committer {
     /// Returns one response for each request, in order. Blocks for up to the request timeouts of both clusters.
     pub fn serve(&mut self, requests: Vec<Request>, now: Instant) -> Vec<Response> {
         let mut jobs: Vec<Job> = requests.into_iter().map(|request| Job::new(request, self.session)).collect();
-        let (source, target) = (self.source.clone(), self.target.clone());
+        let source = self.source.clone();
+        let target = self.target.clone();
         checks::check_topics(&*source, Side::Source, &mut jobs);
         checks::check_topics(&*target, Side::Target, &mut jobs);
-        checks::refresh_limits(&*source, &*target, &mut jobs, now);
+        checks::refresh_target_limits(&*target, &mut jobs, now);
+        checks::read_source_limits(&*source, &mut jobs);
         self.producer_expiry.add_to(&*target, &mut jobs, now);
         checks::read_target_ends(&*target, &mut jobs);
         let read_started_at = Moment::now();
         let is_detached = self.lease.is_detached(Moment::at(now));
         for (job, committed) in self.read(pending(&mut jobs).collect()) {
-            (job.was_read, job.committed) = (true, committed);
+            job.was_read = true;
+            job.committed = committed;
             if let Err(reason) = decide(job, is_detached, now) {
                 job.outcome = Some(Outcome::Blocked(reason));
             }
         }
         checks::resolve_starts(&*source, &mut jobs);
         if Moment::now().since(read_started_at) > self.lease.heartbeat_interval() {
-            for (job, _) in
-                self.read(pending(&mut jobs).collect()).filter(|(job, committed)| job.committed != *committed)
-            {
-                job.outcome = Some(concurrent_commit("the stored offset has changed since it was read"));
+            for (job, committed) in self.read(pending(&mut jobs).collect()) {
+                if job.committed != committed {
+                    job.outcome = Some(concurrent_commit("the committed offset has changed since it was read"));
+                }
             }
         }
         self.commit(&mut jobs, now);
@@ -89,7 +95,7 @@ impl Committer {
         jobs.into_iter().map(|job| self.respond(job, target_error, now)).collect()
     }
 
-    /// Reads the stored offsets. A job whose offset cannot be read gets its outcome, and is left out.
+    /// Reads the committed offsets. A job whose offset cannot be read gets its outcome, and is left out.
     fn read<'a>(
         &mut self,
         jobs: Vec<&'a mut Job>,
@@ -107,7 +113,7 @@ impl Committer {
         })
     }
 
-    /// Stores the positions of all open jobs, and gives them their outcome.
+    /// Commits the positions of all pending jobs, and sets their outcomes.
     fn commit(&mut self, jobs: &mut [Job], now: Instant) {
         for job in pending(jobs).filter(|job| job.is_claim()) {
             begin_offset_syncs(job);
@@ -149,32 +155,33 @@ impl Committer {
         // The worker may have lost its leader during the commit, and then also the partition.
         let is_detached = self.lease.is_detached(Moment::now());
         for (job, committed) in found {
-            job.outcome = Some(
-                match rules::decide_commit(&job.identity, committed.as_ref(), position(job), (true, false), false) {
-                    _ if is_detached && !rules::is_restart(&job.identity, job.committed.as_ref()) => {
-                        Outcome::Blocked(rules::detached_reason())
-                    }
-                    Ok(CommitDecision::Skip(_)) => continue,
-                    Ok(CommitDecision::Commit) => {
-                        concurrent_commit("the claim was overwritten before it could be read back")
-                    }
-                    Err(reason) => Outcome::Blocked(reason),
-                },
-            );
+            if is_detached && !rules::is_restart(&job.identity, job.committed.as_ref()) {
+                job.outcome = Some(Outcome::Blocked(rules::detached_reason()));
+                continue;
+            }
+            match rules::decide_commit(&job.identity, committed.as_ref(), position(job), CommitWhen::Changed, false) {
+                Ok(CommitDecision::Skip(_)) => {}
+                Ok(CommitDecision::Commit) => {
+                    job.outcome = Some(concurrent_commit("the claim was overwritten before it could be read back"));
+                }
+                Err(reason) => job.outcome = Some(Outcome::Blocked(reason)),
+            }
         }
     }
 
     fn respond(&self, job: Job, target_error: Option<&str>, now: Instant) -> Response {
         let Job { mut request, outcome, was_read, committed, range, was_delayed, .. } = job;
-        let mut outcome = outcome.expect("the commit has answered all open jobs");
+        let mut outcome = outcome.expect("the commit has set the outcome of all pending jobs");
         let history = &mut request.history;
         history.was_unreachable = was_delayed || matches!(outcome, Outcome::Unknown(_));
         let is_detached = self.lease.is_detached(Moment::at(now));
         if was_read || request.kind == RequestKind::Claim {
             history.unreadable_since = None;
         } else if let Outcome::Unknown(reason) = &outcome {
-            // A detached worker may have lost the partition long ago, and only the stored offset can show that.
-            let unreadable_for = now.saturating_duration_since(*history.unreadable_since.get_or_insert(now));
+            // A worker without a leader may have lost the partition long ago, and only the committed offset can show
+            // that.
+            let unreadable_since = *history.unreadable_since.get_or_insert(now);
+            let unreadable_for = now.saturating_duration_since(unreadable_since);
             if unreadable_for >= self.lease.duration() && is_detached {
                 outcome = Outcome::Blocked(reason.clone());
             }
@@ -198,10 +205,11 @@ impl Committer {
     }
 }
 
-/// Applies the rules to the stored offset. Sets what to store, or the outcome.
+/// Applies the rules to the committed offset. Sets what to commit, or the outcome.
 fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> {
     let Request { assignment, kind, offset_syncs, history, .. } = &mut job.request;
-    let (Assignment { route, grant }, committed) = (&**assignment, job.committed.as_ref());
+    let Assignment { route, grant } = &**assignment;
+    let committed = job.committed.as_ref();
     let (position, commits) = match *kind {
         RequestKind::Check { acked_offset, commits } => (acked_offset, commits),
         RequestKind::Watch { acked_offset } => {
@@ -228,8 +236,8 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
                 job.identity.mismatch(&committed.committed_by, policy.offsets_since).is_none()
             };
             *offset_syncs = committed.filter(continues).and_then(|committed| committed.offset_syncs);
-            // The previous owner may be an earlier release, which cannot read trails. It must see that it was replaced. Under
-            // epoch 0, a mirror has only announced the partition.
+            // The previous owner may run an older version, which cannot parse offset syncs but must detect this claim.
+            // A commit with epoch 0 has no such owner: a mirror makes it before it copies anything.
             let is_of_other = |by: &CommittedBy| matches!(by, CommittedBy::Us(by) if by.owner != job.identity.owner);
             if committed
                 .is_some_and(|it| it.offset_syncs.is_none() && it.epoch().0 > 0 && is_of_other(&it.committed_by))
@@ -240,31 +248,42 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
         }
     };
     let is_recommit_due = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= RECOMMIT_INTERVAL);
-    // The floor of an idle partition does not move, and the offsets of groups cannot be translated without its current trail.
+    // Changed offset syncs are committed even if the offset has not moved, because the leader needs them to translate
+    // the offsets of consumer groups.
     let is_outdated =
         committed.zip(history.offset_syncs_to_commit(*offset_syncs, now)).is_some_and(|(committed, offset_syncs)| {
             committed.position.next_offset == position.next_offset
                 && !committed.offset_syncs.is_some_and(|it| it.ends_like(&offset_syncs))
         });
-    match rules::decide_commit(
-        &job.identity,
-        committed,
-        position,
-        (commits, is_recommit_due || is_outdated),
-        is_detached,
-    )? {
+    let when = if is_recommit_due || is_outdated {
+        CommitWhen::Always
+    } else if commits {
+        CommitWhen::Changed
+    } else {
+        CommitWhen::Overwritten
+    };
+    match rules::decide_commit(&job.identity, committed, position, when, is_detached)? {
         CommitDecision::Commit => job.position = Some(position),
         CommitDecision::Skip(offset) => job.outcome = Some(Outcome::Committed(offset)),
     }
     Ok(())
 }
 
-/// Gives a claim for whole batches a new trail, unless it continues one. Other claims have none.
+/// Creates the offset syncs for a claim of the engine `batches`, unless it continues those of the previous owner.
+/// Claims of the engine `records` have none.
 fn begin_offset_syncs(job: &mut Job) {
     let Assignment { route, grant } = &*job.request.assignment;
     let begin = |end: i64| {
-        let (source, target) = ((&job.source, grant.source_topic_id), (grant.target(), grant.target_topic_id));
-        let name = format!("{} {} {} {} {} {}", route.fleet, route.group, source.0, source.1, target.0, target.1);
+        // The producer id is derived from this text, so all owners of the partition must build the same one.
+        let name = format!(
+            "{} {} {} {} {} {}",
+            route.fleet,
+            route.group,
+            job.source,
+            grant.source_topic_id,
+            grant.target(),
+            grant.target_topic_id
+        );
         OffsetSyncs::begin(&name, position(job).next_offset.0, end)
     };
     let offset_syncs = job.target_end.map(|end| job.request.offset_syncs.unwrap_or_else(|| begin(end.0)));
@@ -277,18 +296,19 @@ fn begin_offset_syncs(job: &mut Job) {
     job.request.offset_syncs = offset_syncs.map(|offset_syncs| with_earlier_records(job, offset_syncs));
 }
 
-/// Adapts the first trail of a route with identical offsets to a target that ends beyond the route's start.
+/// Adapts the first offset syncs of a route with identical offsets to a target that ends beyond the route's start.
 fn with_earlier_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
     let grant = &job.request.assignment.grant;
     let OffsetSync { source, target, .. } = offset_syncs.newest();
     if job.request.offset_syncs.is_some() || offset_syncs.diverged.is_none() || target <= source {
         return offset_syncs;
     }
-    // Under epoch 0, a mirror has only announced the partition.
+    // A mirror commits with epoch 0 before it copies anything, so that a mirror in the opposite direction detects it.
     let is_announcement = |committed: &CommittedOffset| committed.owner().is_some() && committed.epoch().0 == 0;
     let is_first_claim = grant.noted_offset.is_none() && job.committed.as_ref().is_none_or(is_announcement);
     match grant.start {
-        // Behind the start of a reverse route, the old source has records that were never copied.
+        // The target of a reverse route is the old source. Above the start offset, it has records that were never
+        // copied.
         StartPosition::Offset(start) if start.0 == source => {
             offset_syncs.diverged = Some(DivergedRange { from: source, until: target });
             offset_syncs
@@ -300,21 +320,22 @@ fn with_earlier_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs
     }
 }
 
-/// Up to where nothing can tell whether copies have their source offsets.
+/// The offset below which it cannot be verified that target offsets equal source offsets, if there is one.
 fn unknown_offsets_until(job: &Job) -> Option<i64> {
     let Request { assignment, offset_syncs, history, .. } = &job.request;
     if job.committed.is_none() && assignment.grant.noted_offset.is_some() {
-        // Only the stored offset knew.
+        // The diverged range was in the metadata of the commit, which has expired.
         return Some(position(job).next_offset.0);
     }
-    // An owner without the option has written beyond its trail, and compacted records cannot be compared.
-    let (newest_sync, end) =
-        (offset_syncs.filter(|offset_syncs| offset_syncs.diverged.is_none())?.newest(), job.target_end?.0);
-    (history.limits?.1.compacted && end > newest_sync.target).then_some(end.max(newest_sync.source + 1))
+    // An owner without identical offsets has written beyond its newest offset sync. In a compacted topic, these records
+    // cannot be compared with the source.
+    let newest_sync = offset_syncs.filter(|offset_syncs| offset_syncs.diverged.is_none())?.newest();
+    let end = job.target_end?.0;
+    (history.limits?.limits.compacted && end > newest_sync.target).then_some(end.max(newest_sync.source + 1))
 }
 
 fn position(job: &Job) -> Position {
-    job.position.expect("a job without an outcome has something to store")
+    job.position.expect("a job without an outcome has a position to commit")
 }
 
 fn offset_to_commit(job: &Job, now: Instant) -> CommittedOffset {
@@ -327,11 +348,11 @@ fn log_if_expired(job: &Job) {
     let Grant { partition, epoch, noted_offset, .. } = &job.request.assignment.grant;
     if job.committed.is_none() && noted_offset.is_some() {
         let offset = position(job).next_offset;
-        log!(warn, partition, epoch, %offset, "its stored offset is gone; copying continues from the last noted offset");
+        log!(warn, partition, epoch, %offset, "its committed offset is gone; copying continues from the last noted offset");
     }
 }
 
-/// The outcome if somebody else has stored an offset at the same time.
+/// The outcome if somebody else has committed an offset at the same time.
 fn concurrent_commit(error: &str) -> Outcome {
     Outcome::Unknown(Reason::Unreachable { side: Side::Source, error: error.to_owned() })
 }

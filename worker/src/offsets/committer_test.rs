@@ -37,7 +37,9 @@ impl Owner {
 /// The source has ten records.
 fn rig() -> Rig {
     let rig = Clusters::new(2);
-    (0..10).for_each(|number| _ = rig.source.append_text("t", 0, "key", &number.to_string(), 1_000 + number));
+    for number in 0..10 {
+        rig.source.append_text("t", 0, "key", &number.to_string(), 1_000 + number);
+    }
     rig
 }
 
@@ -54,16 +56,15 @@ impl Rig {
             ..grant(0, epoch)
         };
         let assignment = Arc::new(Assignment { route: Arc::new(route()), grant });
-        let (offset_syncs, refresh, is_stalled, history) = Default::default();
         Request {
             index: PartitionIndex(0),
             assignment,
             kind,
             sent_at: Instant::now(),
-            offset_syncs,
-            refresh,
-            is_stalled,
-            history,
+            offset_syncs: None,
+            refresh: false,
+            is_stalled: false,
+            history: History::default(),
         }
     }
 
@@ -136,7 +137,7 @@ fn a_claim_starts_at_the_committed_offset_or_at_the_noted_one_if_it_has_expired(
         rig.send(&mut rig.committer(1), request)
     };
     assert_eq!(claim(1, 4), claimed(4));
-    assert_eq!(claim(2, 2), claimed(4), "it is stored");
+    assert_eq!(claim(2, 2), claimed(4), "it is committed");
     rig.source.forget_group_offset("g", "t", 0);
     assert_eq!(claim(3, 3), claimed(3));
     rig.source.forget_group_offset("g", "t", 0);
@@ -165,7 +166,8 @@ fn of_two_sessions_with_the_same_epoch_the_newer_one_wins() {
 #[test]
 fn a_late_commit_of_a_lost_owner_is_overwritten() {
     let rig = rig();
-    let (mut older, mut newer) = (rig.committer(1), rig.committer(2));
+    let mut older = rig.committer(1);
+    let mut newer = rig.committer(2);
     assert_eq!(rig.send(&mut older, rig.request(1, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
     let zombie = rig.source.group_offset("g", "t", 0).expect("claimed");
     assert_eq!(rig.send(&mut newer, rig.request(2, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
@@ -188,7 +190,8 @@ fn a_worker_that_was_suspended_before_a_commit_reads_the_committed_offset_again(
             .committer
             .lease
             .renew(&Renewal { heartbeat: 1, every, lease: every * 5, ..Renewal::default() }, Moment::now());
-        let (source, committed) = (rig.source.clone(), rig.source.group_offset("g", "t", 0).expect("claimed"));
+        let source = rig.source.clone();
+        let committed = rig.source.group_offset("g", "t", 0).expect("claimed");
         let foreign_offset = GroupOffset {
             next_offset: NextOffset(8),
             metadata: committed.metadata.replace(" e=1 ", " e=2 "),
@@ -231,7 +234,7 @@ fn a_failed_commit_has_an_unknown_result() {
         rig.source.fail_commit(fault);
         let claim = || rig.request(1, StartPosition::Earliest, RequestKind::Claim);
         assert!(matches!(rig.send(&mut committer, claim()), Outcome::Unknown(_)), "{fault:?}");
-        assert_eq!(rig.send(&mut committer, claim()), claimed(0), "{fault:?}: asking again is harmless");
+        assert_eq!(rig.send(&mut committer, claim()), claimed(0), "{fault:?}: a retry is harmless");
     }
 }
 
@@ -261,7 +264,7 @@ fn an_unchanged_acked_offset_is_committed_again_before_it_expires() {
     // This leader epoch disappears when the offset is written again.
     let marked = GroupOffset { leader_epoch: Some(common::offsets::LeaderEpoch(77)), ..committed };
     rig.source.set_group_offset("g", "t", 0, marked);
-    let epoch = || rig.source.group_offset("g", "t", 0).expect("stored").leader_epoch;
+    let epoch = || rig.source.group_offset("g", "t", 0).expect("committed").leader_epoch;
     committer.serve(check.clone(), Instant::now() + RECOMMIT_INTERVAL / 2);
     assert_eq!(epoch(), Some(common::offsets::LeaderEpoch(77)));
     committer.serve(check, Instant::now() + RECOMMIT_INTERVAL * 2);
@@ -308,8 +311,8 @@ fn a_partition_with_an_unreadable_offset_stops_although_others_get_responses() {
     cut_off.source.set_unreachable(true);
     committer.committer.offsets = cut_off.clients.offset_store(&cluster("source")).expect("known");
     let kind = RequestKind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
-    let (check, mut other) =
-        (rig.request(1, StartPosition::Earliest, kind), rig.request(1, StartPosition::Earliest, kind));
+    let check = rig.request(1, StartPosition::Earliest, kind);
+    let mut other = rig.request(1, StartPosition::Earliest, kind);
     Arc::make_mut(&mut other.assignment).grant.partition.partition = Partition(7);
     let began = Instant::now();
     let mut outcomes = |second| {
@@ -345,7 +348,8 @@ fn one_call_serves_several_routes_and_a_group_with_members_blocks_only_its_own()
 
 #[test]
 fn a_partition_whose_broker_did_not_respond_delays_no_other() {
-    let (rig, cut_off) = (rig(), Clusters::new(2));
+    let rig = rig();
+    let cut_off = Clusters::new(2);
     cut_off.source.set_unreachable(true);
     let (queue, [mut regular, mut slow]) = CommitQueue::new(cut_off.committer(1).committer, rig.committer(1).committer);
     queue.send(vec![rig.request(1, StartPosition::Earliest, RequestKind::Claim)]);

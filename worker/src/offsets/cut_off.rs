@@ -1,15 +1,15 @@
-//! Keeps a worker from writing at once when it returns from a cut-off site. Pure.
+//! Delays the writes of a worker after a network partition of its site has ended. Pure.
 //!
-//! A worker that has lost both the controllers and the target may have missed a switch. Nothing has fenced it,
-//! because claims go through the source. So it gives the controllers some time to stop it. The time is bounded,
-//! because copying must not depend on them.
+//! While a worker reached neither the controllers nor the target, its route may have been failed over. Nothing has
+//! fenced the worker, because fencing uses offset commits at the source. So it gives the controllers some time to stop
+//! it. The time is bounded, because copying must not depend on them.
 //!
 //! ```text
-//!        detached, and the              a check
-//!        target is unreachable          succeeds
-//!   No ───────────────────────> Yes ──────────────> Returned
-//!    ^                           │                     │
-//!    └──────── attached ─────────┴─────────────────────┘ or after CONTROLLERS_TIMEOUT
+//!              no leader, and the                 a check
+//!              target is unreachable              succeeds
+//!   Connected ───────────────────────> Isolated ───────────> Reconnected
+//!       ^                                 │                       │
+//!       └─── a leader renews the lease ───┴───────────────────────┘ or after CONTROLLERS_TIMEOUT
 //! ```
 
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub enum CutOff {
 }
 
 impl CutOff {
-    /// The state of a detached worker after a check.
+    /// The next state after a check, for a worker without a leader.
     pub(super) fn after(self, outcome: &Outcome, now: Instant) -> Self {
         match (self, outcome) {
             (_, Outcome::Unknown(Reason::Unreachable { side: Side::Target, .. })) => Self::Isolated,
@@ -44,7 +44,7 @@ impl CutOff {
         }
     }
 
-    /// The outcome of a check for the lane.
+    /// Replaces the outcome of a check with `Blocked` while the worker must not write.
     pub(super) fn restrict(self, outcome: Outcome) -> Outcome {
         match (self, outcome) {
             (Self::Isolated, Outcome::Unknown(reason)) => Outcome::Blocked(reason),

@@ -1,11 +1,12 @@
-//! The end offsets of partitions: at the source for the lag, at the target to notice other writers. A separate thread for each
-//! cluster requests them regularly: the committer waits for both, and the lag must be correct while the target does not answer.
+//! Caches the end offsets of partitions: those of the source for the lag, and those of the target to detect other
+//! producers. Each cluster has its own thread that sends ListOffsets requests, so that the lag stays correct while the
+//! target does not respond.
 //!
 //! ```text
-//!   lanes --of(partition)--> Ends <--answers-- EndsPoll ---offsets---> cluster
+//!   lanes --lookup--> EndOffsetCache <--update-- EndOffsetPoller --ListOffsets--> cluster
 //! ```
 //!
-//! Partitions that no lane has asked about for a while are dropped.
+//! Partitions that no lane has looked up for a while are dropped.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -24,27 +25,28 @@ use crate::host::{Turn, Work, receive};
 
 /// How often the end offsets are requested.
 const SOURCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// For more partitions they are requested less often, down to every `SOURCE_POLL_INTERVAL_MAX`.
+/// The interval grows by a second for each this many partitions, up to its maximum.
 const PARTITIONS_PER_SECOND: u32 = 200;
 const SOURCE_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
-/// The same for the target. Acknowledgements show other writers earlier, unless the partition is idle.
+/// The target is polled less often, because Produce responses reveal other producers unless the partition is idle.
 const TARGET_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const TARGET_POLL_INTERVAL_MAX: Duration = Duration::from_secs(30);
-/// An end from a Fetch response is replaced within this time, unless its lane has stopped reading.
+/// End offsets from a Fetch response make polling unnecessary for this long. A lane that still fetches renews them
+/// sooner.
 const FETCHED_MAX_AGE: Duration = Duration::from_secs(8);
-/// A partition is dropped after this many requests without a question of a lane.
+/// A partition is dropped after this many polls without a lookup.
 const IDLE_POLLS_MAX: u32 = 30;
 
 /// The end offsets of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct EndOffsets {
-    /// One past the last offset that consumers of committed records can read. Not requested of the target.
+    /// The last stable offset. For the target it is not requested, and equals the high watermark.
     pub last_stable: NextOffset,
     /// One past the last offset.
     pub high_watermark: NextOffset,
     /// When they were requested.
     pub requested_at: Instant,
-    /// Whether the cluster did not answer the last request.
+    /// Whether the cluster did not respond the last request.
     pub is_stale: bool,
     /// When the open transaction at `last_stable` was first seen, if there is one. In milliseconds since the Unix
     /// epoch.
@@ -52,7 +54,7 @@ pub struct EndOffsets {
 }
 
 impl EndOffsets {
-    /// The end offsets from a new answer. `previous` contains the previous ones.
+    /// The end offsets from a new response. `previous` contains the previous ones.
     pub fn new(
         last_stable: NextOffset,
         high_watermark: NextOffset,
@@ -78,10 +80,16 @@ pub struct EndOffsetCache {
 #[derive(Default)]
 struct Entry {
     end: Option<EndOffsets>,
-    /// The number of requests since a lane last asked.
+    /// The number of polls since the last lookup.
     idle_polls: u32,
-    /// Whether a lane keeps `end` current.
+    /// Whether a lane updates `end` from its Fetch responses.
     is_fetched: bool,
+}
+
+/// The result of ListOffsets for one partition.
+struct ListedOffsets {
+    last_stable: NextOffset,
+    high_watermark: NextOffset,
 }
 
 /// Requests the end offsets periodically.
@@ -102,7 +110,7 @@ impl EndOffsetCache {
         (ends, poll)
     }
 
-    /// The end offsets of a partition; `None` until the cluster has answered. Includes the partition in further
+    /// The end offsets of a partition; `None` until the cluster has responded. Includes the partition in further
     /// requests, unless the lane knows them from its own Fetch requests.
     pub fn lookup(&self, partition: &TopicPartition, fetched: Option<EndOffsets>) -> Option<EndOffsets> {
         let mut entries = self.entries();
@@ -117,28 +125,24 @@ impl EndOffsetCache {
         entry.end
     }
 
-    /// The partitions for the next request.
+    /// Drops unused entries, and returns the partitions for the next request.
     fn begin_poll(&self, now: Instant) -> Vec<TopicPartition> {
         let mut entries = self.entries();
         entries.retain(|_, entry| entry.idle_polls < IDLE_POLLS_MAX);
-        entries.values_mut().for_each(|entry| entry.idle_polls += 1);
+        for entry in entries.values_mut() {
+            entry.idle_polls += 1;
+        }
         let is_current =
             |entry: &Entry| entry.is_fetched && entry.end.is_some_and(|end| now < end.requested_at + FETCHED_MAX_AGE);
         entries.iter().filter(|(_, entry)| !is_current(entry)).map(|(partition, _)| partition.clone()).collect()
     }
 
-    /// Stores the answer about a partition: both offsets, or none.
-    fn update(
-        &self,
-        partition: &TopicPartition,
-        ends: Option<(NextOffset, NextOffset)>,
-        requested_at: Instant,
-        now_ms: i64,
-    ) {
+    /// Stores the result for a partition. Without one, marks its previous end offsets as stale.
+    fn update(&self, partition: &TopicPartition, ends: Option<ListedOffsets>, requested_at: Instant, now_ms: i64) {
         let mut entries = self.entries();
         let Some(entry) = entries.get_mut(partition) else { return };
         entry.end = match ends {
-            Some((last_stable, high_watermark)) => {
+            Some(ListedOffsets { last_stable, high_watermark }) => {
                 Some(EndOffsets::new(last_stable, high_watermark, entry.end, requested_at, now_ms))
             }
             None => entry.end.map(|end| EndOffsets { is_stale: true, ..end }),
@@ -146,7 +150,6 @@ impl EndOffsetCache {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Entry>> {
-        // Each write leaves the map consistent, so it is valid even after a panic.
         self.entries.lock()
     }
 }
@@ -161,7 +164,8 @@ impl Work for EndOffsetPoller {
         if now >= self.next_poll_at
             && let Some(ends) = self.ends.upgrade()
         {
-            let partitions = u32::try_from(poll(&*self.cluster, self.side, &ends, now)).unwrap_or(u32::MAX);
+            let partitions = poll(&*self.cluster, self.side, &ends, now);
+            let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);
             let interval = SOURCE_POLL_INTERVAL.saturating_mul(partitions / PARTITIONS_PER_SECOND);
             self.next_poll_at = Instant::now()
                 + match self.side {
@@ -193,8 +197,12 @@ fn poll(cluster: &dyn ClusterAdmin, side: Side, ends: &EndOffsetCache, requested
     let mut results = results.chunks(kinds.len());
     for partition in &partitions {
         let found = match results.next() {
-            Some([Ok(last_stable), Ok(high_watermark)]) => Some((*last_stable, *high_watermark)),
-            Some([Ok(high_watermark)]) => Some((*high_watermark, *high_watermark)),
+            Some([Ok(last_stable), Ok(high_watermark)]) => {
+                Some(ListedOffsets { last_stable: *last_stable, high_watermark: *high_watermark })
+            }
+            Some([Ok(high_watermark)]) => {
+                Some(ListedOffsets { last_stable: *high_watermark, high_watermark: *high_watermark })
+            }
             _ => None,
         };
         ends.update(partition, found, requested_at, now_ms);
@@ -223,7 +231,7 @@ mod tests {
         assert_eq!(ends.lookup(&partition, None), None);
         source.append_text("t", 0, "k", "v", 0);
         work.turn(Duration::ZERO);
-        let found = ends.lookup(&partition, None).expect("the source answers");
+        let found = ends.lookup(&partition, None).expect("the source responds");
         assert_eq!((found.high_watermark, found.is_stale), (NextOffset(1), false));
         source.set_unreachable(true);
         work.next_poll_at = Instant::now();

@@ -17,14 +17,14 @@ pub struct Limits {
     pub batch_bytes_max: u64,
     /// Whether `cleanup.policy` contains `compact`. Each record then needs a key.
     pub compacted: bool,
-    /// `delete.retention.ms`: how long the log cleaner keeps markers.
+    /// `delete.retention.ms`: how long the log cleaner keeps transaction markers.
     pub delete_retention_ms: i64,
-    /// `retention.bytes`, if it applies. Markers count towards it.
+    /// `retention.bytes`, if it applies. Transaction markers count towards it.
     pub retention_bytes: Option<u64>,
     /// Whether `compression.type` is `uncompressed`. The broker then checks the size of the uncompressed batch.
     pub decompresses: bool,
-    /// `max.message.bytes` of the source topic, if it is known. The source stored a larger record in a compressed
-    /// batch.
+    /// `max.message.bytes` of the source topic, if it is known. A record above this size must have been in a compressed
+    /// batch at the source.
     pub source_batch_bytes_max: Option<u64>,
     /// Whether one setting limits timestamps in both directions, as before Kafka 3.6 (KIP-937).
     pub uses_timestamp_difference: bool,

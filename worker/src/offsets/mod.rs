@@ -1,5 +1,5 @@
-//! The blocking requests of lanes: claims, checks and commits (`committer`), and end offsets (`ends`). They run in threads of their
-//! own, and combine the partitions of all routes between two clusters.
+//! The blocking requests of lanes: claims, checks and commits (`committer`), and end offsets (`ends`). They run in
+//! threads of their own, and combine the partitions of all routes between two clusters.
 
 mod checks;
 pub mod committer;

@@ -1,4 +1,4 @@
-//! Reads how long the target remembers a producer, once for all partitions of a committer.
+//! Reads how long the target brokers keep the state of an idle producer id, once for all partitions of a committer.
 
 use std::time::Duration;
 
@@ -18,13 +18,14 @@ const UNCONFIRMED_MAX: Duration = Duration::from_mins(90);
 #[derive(Debug, Default)]
 pub struct ProducerExpiry {
     value: Option<Duration>,
-    /// When all brokers have last told their value.
+    /// When the value was last read from all brokers.
     confirmed_at: Option<Instant>,
     next_read_at: Option<Instant>,
 }
 
 impl ProducerExpiry {
-    /// Adds it to the jobs that copy whole batches. If it cannot be read, the last known value applies for a while.
+    /// Adds the expiry to the jobs of the engine `batches`. If it cannot be read, the last known value applies for a
+    /// while.
     pub(super) fn add_to(&mut self, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
         for job in pending(jobs).filter(|job| job.request.assignment.route.engine == Engine::Batches) {
             if self.next_read_at.is_none_or(|read_at| read_at <= now) {

@@ -1,7 +1,8 @@
 //! Carries requests from lanes to committers, and the responses back.
 //!
-//! A committer serves all waiting requests together, so one broker that does not answer delays them all. Therefore each pair of
-//! clusters has two committers. The second one gets the partitions that have met such a broker, until they succeed again.
+//! A committer serves all waiting requests together, so one broker that does not respond delays them all. Therefore
+//! each pair of clusters has two committers. The second one gets the partitions whose last request failed at such a
+//! broker, until they succeed again.
 //!
 //! The queues need no limit of their own, because a partition has at most one open request.
 
@@ -18,7 +19,10 @@ use crate::offsets::request::{Request, Response};
 const WAIT_IDLE: Duration = Duration::from_secs(3_600);
 
 /// Requests of one lane, and where their responses go.
-type Message = (Vec<Request>, Sender<Vec<Response>>);
+struct Message {
+    requests: Vec<Request>,
+    reply: Sender<Vec<Response>>,
+}
 
 /// Runs a committer until all its queues are dropped.
 pub struct CommitLoop {
@@ -37,12 +41,14 @@ pub struct CommitQueue {
 impl CommitQueue {
     /// A queue, and the loops that serve it.
     pub fn new(regular: Committer, slow: Committer) -> (Self, [CommitLoop; 2]) {
-        let [(regular, first), (slow, second)] = [regular, slow].map(|committer| {
-            let (sender, messages) = unbounded();
-            (sender, CommitLoop { committer, messages })
-        });
+        let (regular_sender, regular_messages) = unbounded();
+        let (slow_sender, slow_messages) = unbounded();
         let (reply, responses) = unbounded();
-        (Self { regular, slow, reply, responses }, [first, second])
+        let loops = [
+            CommitLoop { committer: regular, messages: regular_messages },
+            CommitLoop { committer: slow, messages: slow_messages },
+        ];
+        (Self { regular: regular_sender, slow: slow_sender, reply, responses }, loops)
     }
 
     /// A queue to the same committers for another lane.
@@ -55,8 +61,12 @@ impl CommitQueue {
         let (slow, regular): (Vec<_>, _) =
             requests.into_iter().partition(|request| request.history.was_unreachable || request.is_stalled);
         for (queue, requests) in [(&self.regular, regular), (&self.slow, slow)] {
+            if requests.is_empty() {
+                continue;
+            }
+            let result = queue.send(Message { requests, reply: self.reply.clone() });
             // A committer ends early only if it panics, and that ends the worker.
-            if !requests.is_empty() && queue.send((requests, self.reply.clone())).is_err() {
+            if result.is_err() {
                 tracing::error!("the committer has stopped");
             }
         }
@@ -75,8 +85,9 @@ impl Work for CommitLoop {
             Err(RecvTimeoutError::Timeout) => return Turn::Next(WAIT_IDLE),
             Err(RecvTimeoutError::Disconnected) => return Turn::End,
         };
-        let (mut all, mut replies) = (Vec::new(), Vec::new());
-        for (requests, reply) in std::iter::once(first).chain(self.messages.try_iter()) {
+        let mut all = Vec::new();
+        let mut replies = Vec::new();
+        for Message { requests, reply } in std::iter::once(first).chain(self.messages.try_iter()) {
             replies.push((requests.len(), reply));
             all.extend(requests);
         }

@@ -28,7 +28,8 @@ pub struct Request {
     pub assignment: Arc<Assignment>,
     pub kind: RequestKind,
     pub sent_at: Instant,
-    /// What to store with the floor, if the partition is copied in whole batches. A claim sets it.
+    /// The offset syncs for the commit metadata; only the engine `batches` has them. For a claim, the committer sets
+    /// them.
     pub offset_syncs: Option<OffsetSyncs>,
     /// Whether to read the settings of both topics and the available source offsets now.
     pub refresh: bool,
@@ -39,30 +40,37 @@ pub struct Request {
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum RequestKind {
-    /// Find the start offset, and store it under the grant's epoch.
+    /// Find the start offset, and commit it under the grant's epoch.
     Claim,
-    /// Check that both topics are unchanged and that no other owner has taken over. With `commits`, store the floor if it has
-    /// changed.
+    /// Check that both topics are unchanged and that no other owner has taken over. With `commits`, commit the acked
+    /// offset if it has changed.
     Check { acked_offset: Position, commits: bool },
     /// Like `Check`, while the partition waits for an operator to set an offset. That offset is not overwritten.
     Watch { acked_offset: Position },
 }
 
-/// What the committer knows from earlier requests about a partition. The lane keeps it, so that any committer can serve the next.
+/// What the committer knows from earlier requests about a partition. The lane keeps it, so that any committer can serve
+/// the next.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct History {
-    /// The limits of the target topic, and when they were read.
-    pub limits: Option<(Instant, Limits)>,
+    pub limits: Option<CachedLimits>,
     /// See `ClusterAdmin::producer_expiry`.
     pub producer_expiry: Option<Duration>,
     pub committed_at: Option<Instant>,
-    /// Until when offsets are stored without a trail.
+    /// Until when commits omit the offset syncs, so that a previous owner with an older version can parse them.
     pub omit_syncs_until: Option<Instant>,
-    /// Since when the stored offset cannot be read.
+    /// Since when the committed offset cannot be read.
     pub unreadable_since: Option<Instant>,
-    /// Whether a broker did not answer during the last request.
+    /// Whether a broker did not respond during the last request.
     pub was_unreachable: bool,
     pub cut_off: CutOff,
+}
+
+/// The limits of the target topic, and when they were read.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct CachedLimits {
+    pub limits: Limits,
+    pub read_at: Instant,
 }
 
 impl History {
@@ -73,14 +81,14 @@ impl History {
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct Response {
-    /// The request, with its history and its trail brought up to date.
+    /// The request, with its history and its offset syncs brought up to date.
     pub request: Request,
     pub outcome: Outcome,
     /// Whether a claim follows an owner that wrote under another producer id.
     pub follows_other_producer: bool,
     /// The available source offsets, if they were requested.
     pub range: Option<SourceRange>,
-    /// Why the target may not acknowledge records, if the committer found a cause.
+    /// The likely reason why the target acknowledges no records, if the committer found one.
     pub target_error: Option<String>,
 }
 
@@ -88,11 +96,11 @@ pub struct Response {
 pub enum Outcome {
     /// The claim succeeded. Copying starts at this position.
     Claimed(Position),
-    /// The check succeeded, and this offset is stored.
+    /// The check succeeded, and this offset is committed.
     Committed(NextOffset),
-    /// The partition cannot be copied now. Nothing was stored.
+    /// The partition cannot be copied now. Nothing was committed.
     Blocked(Reason),
-    /// The offset may have been stored. It is safe to repeat the request.
+    /// The offset may have been committed. It is safe to repeat the request.
     Unknown(Reason),
 }
 

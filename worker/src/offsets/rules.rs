@@ -1,5 +1,7 @@
-//! Decides what a stored offset means for a partition's owner. Pure: contains all rules for claims and for stored
-//! offsets.
+//! Decides whether a worker may claim a partition, and whether it must commit its offset. Pure.
+//!
+//! The metadata of each commit contains the `Identity` of its owner. A worker is *detached* while no leader renews its
+//! lease.
 
 use common::bug::{self, Bug};
 use common::continuation::{Continuation, StartPolicy, continuation};
@@ -24,8 +26,8 @@ pub(super) fn decide_claim(
     continuation(committed, Some(own), policy)
 }
 
-/// Whether the same owner stored the offset, perhaps before its route was updated. Then nobody has taken over since, and
-/// the claim only continues what `decide_commit` allows.
+/// Whether the same owner committed the offset, perhaps before its route was updated. Then nobody has taken over since,
+/// and the claim only continues what `decide_commit` allows.
 pub(super) fn is_restart(own: &Identity, committed: Option<&CommittedOffset>) -> bool {
     let is_own = |other: &Identity| {
         (&other.fleet, other.owner) == (&own.fleet, own.owner) && other.route_incarnation <= own.route_incarnation
@@ -39,42 +41,52 @@ pub(super) fn detached_reason() -> Reason {
     Reason::Waiting { text: text.to_owned() }
 }
 
-/// What to do with the floor.
+/// What to do with the acked offset.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) enum CommitDecision {
     Commit,
-    /// Keep the stored offset.
+    /// Keep the committed offset.
     Skip(NextOffset),
 }
 
-/// Decides whether an owner must store its floor, or why it must not. With `again`, the floor is stored even if it is
-/// unchanged. A missing offset tells a detached owner that the route may have been removed, so it stops. An attached owner
-/// stores the offset again.
+/// When an owner commits its acked offset. Each variant includes the cases of the one before.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(super) enum CommitWhen {
+    /// The committed offset is missing, or somebody else has committed it.
+    Overwritten,
+    /// The acked offset differs from the committed offset.
+    Changed,
+    Always,
+}
+
+/// Decides whether an owner must commit its acked offset, or why it must not. If the committed offset is missing, the
+/// route may have been removed. A detached owner therefore stops, and an attached owner commits the offset again.
 pub(super) fn decide_commit(
     own: &Identity,
     committed: Option<&CommittedOffset>,
     acked_offset: Position,
-    (store, again): (bool, bool),
+    when: CommitWhen,
     is_detached: bool,
 ) -> Result<CommitDecision, Reason> {
     let Some(committed) = committed else {
-        let text = "its stored offset is missing, and no controller confirms that the partition must still be copied";
+        let text =
+            "its committed offset is missing, and no controller confirms that the partition must still be copied";
         return if is_detached { Err(Reason::Waiting { text: text.to_owned() }) } else { Ok(CommitDecision::Commit) };
     };
     check_not_superseded(own, committed)?;
     let next_offset = committed.position.next_offset;
-    // A lower pair is a late commit of a previous owner. Overwrite it.
-    let is_committed_by = is_committed_by(own, &committed.committed_by) || bug::is(Bug::LateStoreStays);
-    let has_moved = next_offset != acked_offset.next_offset;
-    Ok(if again || !is_committed_by || (store && has_moved) {
-        CommitDecision::Commit
-    } else {
-        CommitDecision::Skip(next_offset)
-    })
+    // A commit of an older owner has arrived late, and must be overwritten.
+    let is_own = is_committed_by(own, &committed.committed_by) || bug::is(Bug::LateStoreStays);
+    let must_commit = match when {
+        CommitWhen::Overwritten => !is_own,
+        CommitWhen::Changed => !is_own || next_offset != acked_offset.next_offset,
+        CommitWhen::Always => true,
+    };
+    Ok(if must_commit { CommitDecision::Commit } else { CommitDecision::Skip(next_offset) })
 }
 
-/// The position to keep for a partition that waits for an operator's decision. It is the stored offset, which the
-/// operator may have changed, unless a previous owner stored it late.
+/// The position to keep for a partition that waits for an operator's decision. It is the committed offset, which the
+/// operator may have changed, unless a previous owner committed it late.
 pub(super) fn watched_position(
     own: &Identity,
     committed: Option<&CommittedOffset>,
@@ -90,8 +102,8 @@ pub(super) fn watched_position(
     }
 }
 
-/// Refuses if a greater pair is stored, because then another owner has taken over. A later incarnation of the route is
-/// greater than any epoch of an earlier one.
+/// Fails if a newer owner has committed the offset. Owners are ordered by route incarnation, then by epoch, and then by
+/// session.
 fn check_not_superseded(own: &Identity, committed: &CommittedOffset) -> Result<(), Reason> {
     let rank = |identity: &Identity| (identity.route_incarnation, identity.owner);
     match &committed.committed_by {
@@ -222,31 +234,31 @@ mod tests {
     fn an_acked_offset_is_committed_if_it_moved_if_due_and_over_a_commit_of_an_older_owner() {
         let acked_offset = Position::at(NextOffset(40));
         let own = identity(2, 5);
-        let decide = |found: Option<CommittedOffset>, store, again| {
-            decide_commit(&own, found.as_ref(), acked_offset, (store, again), false)
-        };
+        let decide =
+            |found: Option<CommittedOffset>, when| decide_commit(&own, found.as_ref(), acked_offset, when, false);
         let skip = |offset| Ok(CommitDecision::Skip(NextOffset(offset)));
-        assert_eq!(decide(Some(committed(40, own.clone())), true, false), skip(40));
-        assert_eq!(decide(Some(committed(40, own.clone())), false, true), Ok(CommitDecision::Commit));
-        assert_eq!(decide(Some(committed(39, own.clone())), true, false), Ok(CommitDecision::Commit));
-        assert_eq!(decide(Some(committed(39, own.clone())), false, false), skip(39));
-        assert_eq!(decide(None, false, false), Ok(CommitDecision::Commit));
+        assert_eq!(decide(Some(committed(40, own.clone())), CommitWhen::Changed), skip(40));
+        assert_eq!(decide(Some(committed(40, own.clone())), CommitWhen::Always), Ok(CommitDecision::Commit));
+        assert_eq!(decide(Some(committed(39, own.clone())), CommitWhen::Changed), Ok(CommitDecision::Commit));
+        assert_eq!(decide(Some(committed(39, own.clone())), CommitWhen::Overwritten), skip(39));
+        assert_eq!(decide(None, CommitWhen::Overwritten), Ok(CommitDecision::Commit));
         assert_eq!(
-            decide(Some(committed(40, identity(1, 9))), false, false),
+            decide(Some(committed(40, identity(1, 9))), CommitWhen::Overwritten),
             Ok(CommitDecision::Commit),
             "lower epoch"
         );
         assert_eq!(
-            decide(Some(committed(40, identity(2, 4))), false, false),
+            decide(Some(committed(40, identity(2, 4))), CommitWhen::Overwritten),
             Ok(CommitDecision::Commit),
             "older session"
         );
-        assert!(decide(Some(committed(40, identity(2, 6))), false, false).is_err(), "newer session");
+        assert!(decide(Some(committed(40, identity(2, 6))), CommitWhen::Overwritten).is_err(), "newer session");
     }
 
     #[test]
     fn an_operators_offset_is_kept_and_a_late_commit_is_not() {
-        let (own, acked_offset) = (identity(2, 5), Position::at(NextOffset(40)));
+        let own = identity(2, 5);
+        let acked_offset = Position::at(NextOffset(40));
         let position = Position::at(NextOffset(60));
         let operator_offset = CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::OtherTool };
         let kept =
@@ -260,9 +272,10 @@ mod tests {
     #[test]
     fn a_later_incarnation_of_the_route_beats_every_epoch_of_an_earlier_one() {
         let acked_offset = Position::at(NextOffset(40));
-        let (old, new) = (identity(9, 9), Identity { route_incarnation: Revision(2), ..identity(1, 1) });
+        let old = identity(9, 9);
+        let new = Identity { route_incarnation: Revision(2), ..identity(1, 1) };
         let decide = |own: &Identity, other: &Identity| {
-            decide_commit(own, Some(&committed(40, other.clone())), acked_offset, (true, false), false)
+            decide_commit(own, Some(&committed(40, other.clone())), acked_offset, CommitWhen::Changed, false)
         };
         assert!(matches!(decide(&old, &new), Err(Reason::Superseded { .. })), "an outdated worker stops");
         assert_eq!(decide(&new, &old), Ok(CommitDecision::Commit), "its late commit is overwritten");
@@ -272,10 +285,10 @@ mod tests {
     fn a_missing_offset_stops_only_a_detached_owner() {
         let acked_offset = Position::at(NextOffset(40));
         assert_eq!(
-            decide_commit(&identity(1, 1), None, acked_offset, (false, false), false),
+            decide_commit(&identity(1, 1), None, acked_offset, CommitWhen::Overwritten, false),
             Ok(CommitDecision::Commit)
         );
-        let stopped = decide_commit(&identity(1, 1), None, acked_offset, (false, false), true).unwrap_err();
+        let stopped = decide_commit(&identity(1, 1), None, acked_offset, CommitWhen::Overwritten, true).unwrap_err();
         assert!(stopped.heals(), "it resumes when a leader renews the lease: {stopped}");
     }
 }

@@ -1,26 +1,27 @@
 //! A token bucket for one route. Pure.
 //!
-//! The size of an answer is known only afterwards, so the balance can be negative. A backlog is read only while it is positive. Live
-//! partitions may run up a debt, so they go first, and a backlog gets what they leave.
+//! The bucket fills at this worker's *share* of the route's rate limit. The size of a Fetch response is known only
+//! afterwards, so the balance can be negative. A partition with a backlog is fetched only while the balance is
+//! positive. A *live* partition, which has no backlog, may overdraw the bucket, and therefore has priority.
 
 use std::time::Duration;
 
 use common::assignment::Demand;
 use tokio::time::Instant;
 
-/// An unused share is saved for this long.
+/// The capacity of the bucket, as a time at the share's rate.
 const BURST_MAX: Duration = Duration::from_millis(100);
-/// The debt of live partitions, as a time at the share's rate.
+/// How far live partitions may overdraw the bucket, as a time at the share's rate.
 const DEBT_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub struct Bucket {
     /// In bytes per second.
     share: u64,
-    /// In bytes, at that time.
+    /// The available bytes at `refilled_at`.
     balance: f64,
     refilled_at: Instant,
-    /// In bytes since that time, instead of per second.
+    /// The demand since `demand_since`, in bytes. `take_demand` converts it to bytes per second.
     demand: Demand,
     demand_since: Instant,
 }
@@ -46,16 +47,18 @@ impl Bucket {
         self.share == 0 || self.balance <= -self.bytes_in(DEBT_MAX)
     }
 
-    /// Takes the expected size of an answer.
+    /// Deducts the expected size of a Fetch response.
     pub fn reserve(&mut self, bytes: usize) {
         self.balance -= bytes as f64;
     }
 
-    /// Takes the size of an answer instead of what was reserved for it.
+    /// Deducts the actual size of a Fetch response, and refunds what was reserved for it.
     pub fn charge(&mut self, bytes: usize, reserved: usize, is_live: bool) {
         self.balance += reserved as f64 - bytes as f64;
         self.demand.used += bytes as u64;
-        self.demand.live += if is_live { bytes as u64 } else { 0 };
+        if is_live {
+            self.demand.live += bytes as u64;
+        }
     }
 
     pub(super) fn set_share(&mut self, share: u64, now: Instant) {
@@ -64,14 +67,14 @@ impl Bucket {
     }
 
     pub(super) fn take_demand(&mut self, now: Instant) -> Demand {
-        let seconds =
-            now.saturating_duration_since(std::mem::replace(&mut self.demand_since, now)).max(BURST_MAX).as_secs_f64();
+        let seconds = now.saturating_duration_since(self.demand_since).max(BURST_MAX).as_secs_f64();
+        self.demand_since = now;
         let demand = std::mem::take(&mut self.demand);
         Demand { used: (demand.used as f64 / seconds) as u64, live: (demand.live as f64 / seconds) as u64, ..demand }
     }
 
     fn refill(&mut self, now: Instant) {
-        // Each lane has read the clock on its own.
+        // Each lane reads the clock by itself, so `now` can be earlier than the last refill.
         let elapsed = now.saturating_duration_since(self.refilled_at);
         self.refilled_at += elapsed;
         let capacity = self.bytes_in(BURST_MAX).max(self.balance.min(self.bytes_in(DEBT_MAX)));

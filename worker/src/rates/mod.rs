@@ -29,7 +29,7 @@ pub struct Rates {
 }
 
 impl Rates {
-    /// Tells all routes that should run.
+    /// Keeps one bucket for each of these routes that has a rate limit, and drops all other buckets.
     pub fn set_routes<'a>(&self, routes: impl Iterator<Item = &'a RouteConfig>, now: Instant) {
         let mut buckets = self.buckets();
         let mut before = std::mem::take(&mut *buckets);
@@ -43,10 +43,13 @@ impl Rates {
 
     /// Calls `with` if the route has a limit.
     pub fn with<T>(&self, route: &RouteName, with: impl FnOnce(&mut Bucket) -> T) -> Option<T> {
-        self.has_limits.load(Ordering::Relaxed).then(|| self.buckets().get_mut(route).map(with))?
+        if !self.has_limits.load(Ordering::Relaxed) {
+            return None;
+        }
+        self.buckets().get_mut(route).map(with)
     }
 
-    /// What was wanted since the last call.
+    /// The demand of each route since the last call. The leader computes the shares from it.
     pub fn take_demands(&self, now: Instant) -> BTreeMap<RouteName, Demand> {
         self.buckets().iter_mut().map(|(route, bucket)| (route.clone(), bucket.take_demand(now))).collect()
     }
@@ -58,7 +61,6 @@ impl Rates {
     }
 
     fn buckets(&self) -> MutexGuard<'_, BTreeMap<RouteName, Bucket>> {
-        // Each write leaves the map consistent.
         self.buckets.lock()
     }
 }

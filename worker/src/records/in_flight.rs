@@ -1,13 +1,13 @@
-//! ISLAND. Tracks the in-flight records of one partition, and the offset below which the target has acknowledged all
-//! records.
+//! Tracks the in-flight records of one partition, and the offset below which the target has acknowledged all
+//! records. Pure.
 //!
 //! ```text
 //!   begin(7) begin(8) begin(9)      ack(8)           ack(7)            fail(9)
 //!   [7 .] [8 .] [9 .]               [7 .] [8 x]      [9 .]             [9 !]   rewind() -> read again from 9
-//!   floor 7                         floor 7          floor 9           floor 9
+//!   acked offset 7                  acked offset 7   acked offset 9    acked offset 9
 //! ```
 //!
-//! Invariant (D6): the floor never passes an unacknowledged record. Offsets only grow. Gaps between them (compaction,
+//! Invariant: the acked offset never passes an unacknowledged record. Offsets only grow. Gaps between them (compaction,
 //! control records) need no acknowledgement.
 
 use std::collections::VecDeque;
@@ -20,9 +20,9 @@ use common::offsets::{LeaderEpoch, NextOffset, Position};
 pub struct InFlight {
     /// All records below are acknowledged. Copying continues here after a crash.
     acked_offset: Position,
-    /// One past the last record that was begun or passed.
+    /// One past the last offset that was produced or skipped.
     read_offset: NextOffset,
-    /// Records from the floor on, ordered by offset. The first one is not acknowledged.
+    /// Records from the acked offset on, ordered by offset. The first one is not acknowledged.
     entries: VecDeque<Entry>,
     /// The total weight of outstanding records.
     bytes: usize,
@@ -61,11 +61,12 @@ impl InFlight {
     /// # Panics
     /// If the record is not in flight, because a delivery was counted twice or for the wrong partition.
     pub fn ack(&mut self, offset: i64) {
-        self.settle(offset).is_acked = true;
+        let entry = self.settle(offset);
+        entry.is_acked = true;
         self.advance_acked_offset();
     }
 
-    /// Records a failed delivery. The record stays in the list until `rewind`, so the floor cannot pass it.
+    /// Records a failed delivery. The record stays in the list until `rewind`, so the acked offset cannot pass it.
     ///
     /// # Panics
     /// Like `ack`.
@@ -73,8 +74,8 @@ impl InFlight {
         self.settle(offset);
     }
 
-    /// The source has no more records below this offset. The floor passes this gap when all records before it are
-    /// acknowledged.
+    /// The source has no more records below this offset. The acked offset passes this gap when all records before it
+    /// are acknowledged.
     pub fn skip_to(&mut self, next_offset: NextOffset) {
         let leader_epoch = self.entries.back().map_or(self.acked_offset.leader_epoch, |last| last.leader_epoch);
         if next_offset <= self.read_offset {
@@ -82,13 +83,14 @@ impl InFlight {
         }
         self.read_offset = next_offset;
         let gap = Entry { offset: next_offset.0 - 1, leader_epoch, weight: 0, is_acked: true };
-        match self.entries.is_empty() {
-            true => self.acked_offset = Position { next_offset, leader_epoch },
-            false => self.entries.push_back(gap),
+        if self.entries.is_empty() {
+            self.acked_offset = Position { next_offset, leader_epoch };
+        } else {
+            self.entries.push_back(gap);
         }
     }
 
-    /// Discards all records above the floor. They must be read again from there.
+    /// Discards all records above the acked offset. They must be read again from there.
     ///
     /// # Panics
     /// If records are outstanding: their late delivery would be counted for the repeated ones.
@@ -103,7 +105,7 @@ impl InFlight {
         self.acked_offset
     }
 
-    /// The offset that may be stored: all records below are acknowledged.
+    /// The offset that may be committed: all records below are acknowledged.
     pub fn acked_offset(&self) -> Position {
         if bug::is(Bug::CommitsAhead) {
             return Position { next_offset: self.read_offset, ..self.acked_offset };

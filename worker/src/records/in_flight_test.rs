@@ -95,8 +95,8 @@ fn op() -> impl Strategy<Value = Op> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(10_000))]
 
-    /// D6: for any order of acknowledgements, failures, gaps and rewinds, the floor is the first unacknowledged offset,
-    /// and the counted memory is that of outstanding records.
+    /// D6: for any order of acknowledgements, failures, gaps and rewinds, the acked offset is the first unacknowledged
+    /// offset, and the counted memory is that of outstanding records.
     #[test]
     fn the_acked_offset_is_the_first_unacknowledged_offset(ops in prop::collection::vec(op(), 0..80)) {
         let mut in_flight = from_zero();
@@ -136,7 +136,8 @@ proptest! {
             match first_missing {
                 Some(missing) => {
                     prop_assert!(acked_offset <= missing);
-                    prop_assert!(begun.range(acked_offset..missing).next().is_none(), "floor {} lags {}", acked_offset, missing);
+                    let is_current = begun.range(acked_offset..missing).next().is_none();
+                    prop_assert!(is_current, "acked offset {} lags {}", acked_offset, missing);
                 }
                 None => prop_assert_eq!(acked_offset, read_offset),
             }

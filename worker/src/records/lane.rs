@@ -1,13 +1,14 @@
 //! The loop between a consumer, the partitions of one thread, and a producer.
 //!
-//! A predicted refusal holds one partition. An unpredicted one breaks the sink: all queued records are discarded, and each partition
-//! is read again from its floor through a new sink.
+//! The *source* is the consumer, and the *sink* is the producer. If the settings of a target topic show that it would
+//! refuse a record, only that partition stops. If a broker refuses a record unexpectedly, the sink is replaced: all
+//! queued records are discarded, and each partition is read again from its acked offset.
 //!
 //! Invariants:
 //!
 //! - The records of a partition are produced in the order of their offsets, and never after a failed one.
-//! - In-flight records need at most the sink's `queued_bytes`. Stalled partitions never use all of it, except with their first
-//!   records through a sink.
+//! - In-flight records need at most the sink's `queued_bytes`. Stalled partitions never use all of it, except with
+//!   their first records through a sink.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,13 +39,14 @@ use crate::offsets::cut_off::CutOff;
 use crate::offsets::limits::{OversizePolicy, RecordShape};
 use crate::offsets::request::{Assignment, Outcome};
 
-/// The records that a turn copies before deliveries are served again.
+/// How many records one iteration of the loop copies before it handles delivery reports again.
 const RECORDS_PER_TURN: usize = 500;
-/// The partitions that a turn starts to read. librdkafka needs over a second for ten thousand, which would look like a suspension.
+/// How many partitions one iteration assigns to the consumer. librdkafka needs over a second for ten thousand, which
+/// would look like a suspension of the process.
 const ASSIGNMENTS_PER_TURN: usize = 250;
-/// How long to wait for the source while deliveries are expected. They cannot end the wait.
+/// The consumer's poll timeout while delivery reports are expected, because they do not interrupt the poll.
 const WAIT_FOR_DELIVERIES: Duration = Duration::from_millis(2);
-/// The same while nothing may be read.
+/// How long the lane sleeps while it must wait for delivery reports before it can read more.
 const WAIT_FOR_MEMORY: Duration = Duration::from_millis(1);
 
 pub struct RecordLane<C: Clients> {
@@ -79,8 +81,8 @@ enum Interruption {
 }
 
 impl<C: Clients> RecordLane<C> {
-    /// A lane between the clusters of this route. A third of the memory is for reading and a quarter for records in flight. The
-    /// rest is for what librdkafka keeps beside them.
+    /// A lane between the clusters of this route. A third of the memory is for reading and a quarter for records in
+    /// flight. The rest is for what librdkafka keeps beside them.
     pub fn new(clients: Arc<C>, route: &RouteConfig, memory_bytes: usize, now: Now) -> Result<Self, Error> {
         Ok(Self {
             source: clients.source(&route.source, SourceBounds { queued_bytes: memory_bytes / 3 })?,
@@ -102,7 +104,8 @@ impl<C: Clients> RecordLane<C> {
         self.in_flight_bytes
     }
 
-    /// Handles all available deliveries. Acknowledgements advance the floor, and the first failure breaks the sink.
+    /// Handles all available deliveries. Acknowledgements advance the acked offset, and the first failure breaks the
+    /// sink.
     fn handle_deliveries(&mut self, now: Now) {
         self.producer.sink.serve(&mut self.deliveries);
         if self.producer.sink.outstanding() == 0 || !self.deliveries.is_empty() {
@@ -128,8 +131,10 @@ impl<C: Clients> RecordLane<C> {
             }
             let freed_bytes = bytes_before - partition.in_flight.bytes();
             self.in_flight_bytes -= freed_bytes;
-            self.paused_bytes -= if partition.is_paused { freed_bytes } else { 0 };
-            if !partition.is_assigned && partition.in_flight.outstanding() == 0
+            if partition.is_paused {
+                self.paused_bytes -= freed_bytes;
+            }
+            if (!partition.is_assigned && partition.in_flight.outstanding() == 0)
                 || !partition.claim.report.log_lines.is_empty()
             {
                 self.to_advance.insert(index);
@@ -141,16 +146,15 @@ impl<C: Clients> RecordLane<C> {
         }
     }
 
-    /// Holds the partition of a refused record. If the cause concerns the whole topic, holds all its partitions, because each of
-    /// them would break another sink.
+    /// Holds the partition of a refused record. If the cause concerns the whole topic, holds all its partitions,
+    /// because each of them would break another sink.
     fn hold_after_refusal(&mut self, index: PartitionIndex, reason: &Reason, now: Now) {
         let affects_whole_topic = matches!(reason, Reason::Denied { .. } | Reason::TopicMissing { .. });
         let topic = self.partitions[index].claim.assignment.grant.target_topic.clone();
         for other in self.partitions.indexes() {
             let claim = &self.partitions[other].claim;
-            if other == index
-                || affects_whole_topic && claim.is_claimed() && claim.assignment.grant.target_topic == topic
-            {
+            let has_same_topic = claim.is_claimed() && claim.assignment.grant.target_topic == topic;
+            if other == index || (affects_whole_topic && has_same_topic) {
                 self.interrupt(other, Interruption::Hold(reason.clone(), None), now);
             }
         }
@@ -183,40 +187,50 @@ impl<C: Clients> RecordLane<C> {
         self.assign(starts, now);
     }
 
-    /// Reads partitions from their floors, in one call to the source.
+    /// Reads partitions from their acked offsets, in one call to the source.
     fn assign(&mut self, indexes: Vec<PartitionIndex>, now: Now) {
         let mut assignments = Vec::new();
         for index in indexes {
             let partition = &mut self.partitions[index];
             let grant = &partition.claim.assignment.grant;
-            let (source, target) = (grant.partition.source(), grant.target());
-            match if partition.is_open { Ok(()) } else { self.producer.sink.open(index, &target) } {
+            let source = grant.partition.source();
+            let target = grant.target();
+            let result = if partition.is_open { Ok(()) } else { self.producer.sink.open(index, &target) };
+            match result {
                 Ok(()) => {
-                    (partition.is_open, partition.is_assigned) = (true, true);
+                    partition.is_open = true;
+                    partition.is_assigned = true;
                     partition.claim.report.progressed_at = now.instant;
-                    assignments.push((index, source, partition.in_flight.rewind()));
+                    let position = partition.in_flight.rewind();
+                    assignments.push((index, source, position));
                 }
                 Err(error) => self.interrupt(index, unreachable(Side::Target, &error), now),
             }
         }
-        if !assignments.is_empty()
-            && let Err(error) = self.source.assign(&assignments)
-        {
-            assignments.iter().for_each(|(index, ..)| self.interrupt(*index, unreachable(Side::Source, &error), now));
+        if assignments.is_empty() {
+            return;
+        }
+        if let Err(error) = self.source.assign(&assignments) {
+            for (index, ..) in assignments {
+                self.interrupt(index, unreachable(Side::Source, &error), now);
+            }
         }
     }
 
-    /// Stops reading a partition. It is read again from its floor, if its claim allows that.
+    /// Stops reading a partition. It is read again from its acked offset, if its claim allows that.
     fn unassign(&mut self, index: PartitionIndex) {
         self.to_advance.insert(index);
         let partition = &mut self.partitions[index];
-        if std::mem::take(&mut partition.is_paused) {
+        if partition.is_paused {
+            partition.is_paused = false;
             self.paused.remove(&index);
             self.paused_bytes -= partition.in_flight.bytes();
         }
-        if std::mem::take(&mut partition.is_assigned)
-            && let Err(error) = self.source.unassign(&[index])
-        {
+        if !partition.is_assigned {
+            return;
+        }
+        partition.is_assigned = false;
+        if let Err(error) = self.source.unassign(&[index]) {
             tracing::warn!(%error, "cannot unassign a partition; its records are ignored");
         }
     }
@@ -227,13 +241,14 @@ impl<C: Clients> RecordLane<C> {
         if partition.is_assigned && !partition.claim.may_copy() {
             self.unassign(index);
         }
-        if self.partitions.review(index).is_some_and(|released| released.is_open) {
+        let released = self.partitions.review(index);
+        if released.is_some_and(|partition| partition.is_open) {
             self.producer.sink.close(index);
         }
     }
 
-    /// Pauses partitions that fill the memory without acknowledgements, and resumes them after one. While no broker of the target
-    /// can be reached, all are paused. A pause discards the records that the source has fetched.
+    /// Pauses partitions that fill the memory without acknowledgements, and resumes them after one. While no broker of
+    /// the target can be reached, all are paused. A pause discards the records that the source has fetched.
     fn pause_or_resume(&mut self, now: Now) {
         let is_cut_off = self.is_target_stalled(now) && self.producer.sink.is_cut_off();
         let may_resume = |partition: &Partition| !is_cut_off && !partition.is_stalled(now) && partition.may_send();
@@ -247,7 +262,7 @@ impl<C: Clients> RecordLane<C> {
             || self.partitions.iter().filter(|(_, partition)| partition.is_assigned && !partition.is_paused);
         let others_progress = active_partitions().any(|(_, partition)| !partition.is_stalled(now));
         let stalled =
-            active_partitions().filter(|(_, partition)| is_cut_off || others_progress && partition.is_stalled(now));
+            active_partitions().filter(|(_, partition)| is_cut_off || (others_progress && partition.is_stalled(now)));
         for index in Vec::from_iter(stalled.map(|(index, _)| index)) {
             self.set_paused(index, true);
             if !is_cut_off {
@@ -260,9 +275,10 @@ impl<C: Clients> RecordLane<C> {
 
     fn set_paused(&mut self, index: PartitionIndex, is_paused: bool) {
         let partition = &mut self.partitions[index];
-        if std::mem::replace(&mut partition.is_paused, is_paused) == is_paused {
+        if partition.is_paused == is_paused {
             return;
         }
+        partition.is_paused = is_paused;
         let result = if is_paused {
             self.paused.insert(index);
             self.paused_bytes += partition.in_flight.bytes();
@@ -277,12 +293,17 @@ impl<C: Clients> RecordLane<C> {
         }
     }
 
-    /// Waits for the last results of a sink that is no longer used, and then reads all partitions again through a new one.
+    /// Waits for the last delivery reports of a sink that is no longer used, and then reads all partitions again
+    /// through a new one.
     fn replace_sink(&mut self, now: Now) -> Turn {
         let assigned = self.partitions.iter().filter(|(_, partition)| partition.is_assigned);
-        Vec::from_iter(assigned.map(|(index, _)| index)).into_iter().for_each(|index| self.unassign(index));
+        let assigned_indexes: Vec<_> = assigned.map(|(index, _)| index).collect();
+        for index in assigned_indexes {
+            self.unassign(index);
+        }
         let limits = self.partitions.iter().map(|(_, partition)| partition.claim.limits().batch_bytes_max);
-        if !self.producer.replace(|| limits.min().unwrap_or(u64::MAX), now) {
+        let is_replaced = self.producer.replace(|| limits.min().unwrap_or(u64::MAX), now);
+        if !is_replaced {
             return Turn::Pause(if self.producer.sink.outstanding() > 0 {
                 WAIT_FOR_MEMORY
             } else {
@@ -291,23 +312,29 @@ impl<C: Clients> RecordLane<C> {
         }
         for index in self.partitions.indexes() {
             let partition = &mut self.partitions[index];
-            (partition.is_open, partition.has_first_ack) = (false, false);
+            partition.is_open = false;
+            partition.has_first_ack = false;
             self.to_advance.insert(index);
         }
         Turn::Next(Duration::ZERO)
     }
 
-    /// Reads and produces records. After a wait it copies only one, because the process may have been suspended meanwhile.
+    /// Reads and produces records. After a wait it copies only one, because the process may have been suspended
+    /// meanwhile.
     fn forward(&mut self, now: Now, timeout: Duration) -> Turn {
         let records = if timeout.is_zero() { RECORDS_PER_TURN } else { 1 };
         let mut wait = timeout.min(self.wait_max(now));
         for _ in 0..records {
-            // Partitions are paused after their first record, so these can fill the sink although `has_free_memory` holds.
+            // Each partition is paused after its first record. These first records can fill the sink although
+            // `has_free_memory` is true.
             if !self.has_free_memory() || self.producer.sink.is_full() {
                 self.busy_at = now.instant;
                 return Turn::Pause(if self.is_target_stalled(now) { WAIT_FOR_COMMITTER } else { WAIT_FOR_MEMORY });
             }
-            let Some(polled) = self.source.poll(std::mem::take(&mut wait)) else {
+            let polled = self.source.poll(wait);
+            // Only the first poll may block.
+            wait = Duration::ZERO;
+            let Some(polled) = polled else {
                 self.drained_at = now.instant;
                 return Turn::Next(self.wait_max(now));
             };
@@ -374,12 +401,14 @@ impl<C: Clients> RecordLane<C> {
     /// How long the lane may wait for the source.
     fn wait_max(&self, now: Now) -> Duration {
         let is_writing = self.producer.sink.outstanding() > 0;
-        let own = match is_writing && !self.is_target_stalled(now) {
-            true => WAIT_FOR_DELIVERIES,
-            false if is_writing || !self.to_advance.is_empty() => WAIT_FOR_COMMITTER,
-            false => Duration::MAX,
+        let timeout = if is_writing && !self.is_target_stalled(now) {
+            WAIT_FOR_DELIVERIES
+        } else if is_writing || !self.to_advance.is_empty() {
+            WAIT_FOR_COMMITTER
+        } else {
+            Duration::MAX
         };
-        own.min(self.partitions.wait_max(now))
+        timeout.min(self.partitions.wait_max(now))
     }
 
     /// Whether the target has acknowledged none of the in-flight records for a while.
@@ -387,7 +416,8 @@ impl<C: Clients> RecordLane<C> {
         now.instant - self.delivered_at > STALLED_AFTER
     }
 
-    /// Whether another record may be read. The others can always use half of what paused partitions leave, and one record.
+    /// Whether another record may be read. Active partitions may use half of the memory that paused partitions leave,
+    /// and may always have one record in flight.
     #[inline]
     fn has_free_memory(&self) -> bool {
         let active = self.in_flight_bytes - self.paused_bytes;
@@ -407,7 +437,8 @@ impl<C: Clients> Lane for RecordLane<C> {
     }
 
     fn handle(&mut self, index: PartitionIndex, event: ClaimEvent, now: Now) {
-        // Reading restarts only if the consumer's queue was empty since a successful check. Otherwise the records can be there.
+        // A partition is assigned again only if the consumer's queue was empty since a successful check. Otherwise its
+        // records may just be waiting in that queue.
         let was_drained = matches!(&event, ClaimEvent::Checked(response)
             if matches!(response.outcome, Outcome::Committed(_)) && self.drained_at >= response.request.sent_at);
         let partition = &mut self.partitions[index];
@@ -423,6 +454,7 @@ impl<C: Clients> Lane for RecordLane<C> {
         }
         self.producer.limit_batch_size(partition.claim.limits().batch_bytes_max, now);
         if partition.is_assigned && was_drained && partition.needs_restart(now) {
+            partition.note_restart();
             self.unassign(index);
         }
         self.to_advance.insert(index);
@@ -441,7 +473,7 @@ impl<C: Clients> Lane for RecordLane<C> {
 
     fn delays(&self, index: PartitionIndex, _: Now) -> Delays {
         Delays {
-            // In a busy lane, a partition can just wait for its turn.
+            // In a busy lane, the records of other partitions can be the only cause of the delay.
             source: self.partitions[index].source_delay().map(|cause| Stall { since: self.busy_at, cause }),
             target: None,
             target_error: self.producer.error.clone(),
@@ -465,13 +497,14 @@ fn produce(
         return Err(Interruption::ReadAgain);
     }
     crash_point::pass("after-poll");
-    let (shape, limits) = (RecordShape::of(record), partition.claim.limits());
+    let shape = RecordShape::of(record);
+    let limits = partition.claim.limits();
     if let Some(reason) = limits.refusal(&shape, now.wall_ms) {
-        match if let Reason::RecordTooLarge { .. } = reason {
-            limits.oversize_policy(record, sink)
-        } else {
-            OversizePolicy::Reject
-        } {
+        let policy = match reason {
+            Reason::RecordTooLarge { .. } => limits.oversize_policy(record, sink),
+            _ => OversizePolicy::Reject,
+        };
+        match policy {
             OversizePolicy::Reject => return Err(Interruption::Hold(reason, Some(shape))),
             OversizePolicy::Unknown => return Err(Interruption::Check(CheckCause::SourceLimitUnknown)),
             OversizePolicy::Compress if !sink.compresses() => return Err(Interruption::Compress),

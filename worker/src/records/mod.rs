@@ -1,7 +1,7 @@
 //! The engine `records`: copies one record at a time through a consumer and a producer, at least once.
 //!
 //! ```text
-//!   source.poll ──> limits ──> sink.produce ──> in_flight.begin ──> sink.serve ──> in_flight.ack ──> floor
+//!   source.poll ──> limits ──> sink.produce ──> in_flight.begin ──> sink.serve ──> in_flight.ack ──> acked offset
 //! ```
 //!
 //! It works with every cluster, also with those that refuse whole batches.

@@ -1,7 +1,7 @@
 //! One partition of a lane that copies records. Pure.
 //!
-//! It is assigned at the source while its claim allows copying. After each interruption, it is read again from its floor as soon as
-//! nothing is in flight.
+//! The partition is assigned to the consumer while its claim allows copying. After each interruption, it is read again
+//! from its acked offset as soon as nothing is in flight.
 
 use std::time::Duration;
 
@@ -16,11 +16,11 @@ use crate::clock::Now;
 use crate::lane::claim::Claim;
 use crate::lane::report::CopyState;
 
-/// The memory of an in-flight record in addition to its content: librdkafka's message (about 200 bytes in 2.12), the allocator's
-/// overhead, and our entry.
+/// The memory of an in-flight record in addition to its content: librdkafka's message (about 200 bytes in 2.12), the
+/// allocator's overhead, and our entry.
 const RECORD_OVERHEAD_BYTES: usize = 256;
-/// If the source delivers nothing for this long although it has more records, reading is restarted. A client can lose track of a
-/// partition (`docs/design/librdkafka.md`), but a throttled one must not be disturbed.
+/// If the source delivers nothing for this long although it has more records, reading is restarted. A client can lose
+/// track of a partition (`docs/design/librdkafka.md`), but a throttled one must not be disturbed.
 const RESTART_AFTER: Backoff = Backoff::from_millis(10_000, 600_000);
 /// A partition is stalled if the target has acknowledged none of its records for this long.
 pub(super) const STALLED_AFTER: Duration = Duration::from_millis(400);
@@ -29,14 +29,14 @@ pub(super) const STALLED_AFTER: Duration = Duration::from_millis(400);
 pub struct Partition {
     pub(super) claim: Claim,
     pub(super) in_flight: InFlight,
-    /// Whether it is assigned at the source, and whether it is paused there.
+    /// Whether the partition is assigned to the consumer, and whether the consumer has paused it.
     pub(super) is_assigned: bool,
     pub(super) is_paused: bool,
-    /// Whether its slot is open in the sink.
+    /// Whether `Sink::open` was called for it on the current sink.
     pub(super) is_open: bool,
-    /// Whether the target has acknowledged a record through this sink. Until then, records are sent one by one. A broker accepts any
-    /// sequence number from a producer without state (`ProducerAppendInfo.checkSequence`), so it would write the records after a
-    /// refused first one.
+    /// Whether the target has acknowledged a record through this sink. Until then, records are sent one by one. A
+    /// broker accepts any sequence number from a producer without state (`ProducerAppendInfo.checkSequence`), so it
+    /// would write the records after a refused first one.
     pub(super) has_first_ack: bool,
     /// How often reading was restarted since the last acknowledgement, because the source delivered nothing.
     restarts: u32,
@@ -79,10 +79,12 @@ impl Partition {
         let before = self.in_flight.bytes();
         self.in_flight.ack(offset);
         self.claim.acknowledged(1, before - self.in_flight.bytes() - RECORD_OVERHEAD_BYTES, now);
-        (self.has_first_ack, self.restarts) = (true, 0);
-        // An acknowledgement that overtakes an earlier one would make that one look like a step back.
+        self.has_first_ack = true;
+        self.restarts = 0;
+        // Delivery reports that arrive out of order would look like a truncation of the target's log.
         let is_in_order = self.in_flight.acked_offset().next_offset.0 > offset;
-        if let Some(lost) = self.claim.report.foreign_writes.acknowledge(target_offset.filter(|_| is_in_order), now) {
+        let lost = self.claim.report.foreign_writes.acknowledge(target_offset.filter(|_| is_in_order), now);
+        if let Some(lost) = lost {
             let text = format!(
                 "the target has lost its offsets {} to {}, which it had acknowledged. They had records from before source offset \
                  {offset}, and are not copied again",
@@ -103,16 +105,15 @@ impl Partition {
         self.in_flight.outstanding() > 0 && self.claim.report.time_since_progress(now) > STALLED_AFTER
     }
 
-    /// Whether reading must be restarted, because the consumer seems to have lost track of the partition. Counts the restart.
-    pub(super) fn needs_restart(&mut self, now: Now) -> bool {
-        let is_due = self.is_waiting_for_source()
-            && self.claim.report.time_since_progress(now) >= RESTART_AFTER.delay(self.restarts);
-        if is_due {
-            let text = "the source has more records but delivers none; reading the partition again";
-            self.claim.report.log(Level::WARN, text, None);
-            self.restarts += 1;
-        }
-        is_due
+    /// Whether reading must be restarted, because the consumer seems to have lost track of the partition.
+    pub(super) fn needs_restart(&self, now: Now) -> bool {
+        self.is_waiting_for_source() && self.claim.report.time_since_progress(now) >= RESTART_AFTER.delay(self.restarts)
+    }
+
+    pub(super) fn note_restart(&mut self) {
+        let text = "the source has more records but delivers none; reading the partition again";
+        self.claim.report.log(Level::WARN, text, None);
+        self.restarts += 1;
     }
 
     /// What to report if restarts have not helped.

@@ -1,4 +1,4 @@
-//! The sink of a lane, and when it is replaced.
+//! Owns the Kafka producer of a lane (its *sink*), and decides when to replace it.
 //!
 //! ```text
 //!             a topic needs smaller or compressed batches
@@ -31,7 +31,7 @@ const BATCH_BYTES_MIN: usize = 256;
 const COMPRESSION: &str = "zstd";
 /// The delay before a new sink, if the last ones broke without an acknowledgement.
 const BACKOFF: Backoff = Backoff::from_millis(50, 5_000);
-/// How long to wait for the last results of a broken sink. Each acknowledgement avoids a duplicate.
+/// How long to wait for the last delivery reports of a broken sink. Each acknowledgement avoids a duplicate.
 const DELIVERY_REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
 /// If the sink breaks more often without an acknowledgement, its partitions are reported as held.
 const FAILURES_MAX: u32 = 5;
@@ -52,10 +52,14 @@ pub(super) struct Producer<C: Clients> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     Working,
-    /// The time is that of the last acknowledgement.
-    Draining(Instant),
-    /// At that time, records without a result are discarded.
-    Broken(Option<Instant>),
+    /// The sink gets no further records, and is replaced when the outstanding ones are acknowledged.
+    Draining {
+        last_ack_at: Instant,
+    },
+    /// Records without a delivery report are discarded at `purge_at`. It is `None` once they have been discarded.
+    Broken {
+        purge_at: Option<Instant>,
+    },
 }
 
 impl<C: Clients> Producer<C> {
@@ -75,32 +79,34 @@ impl<C: Clients> Producer<C> {
 
     #[inline]
     pub(super) fn acknowledged(&mut self, now: Now) {
-        (self.failures, self.error) = (0, None);
-        if let State::Draining(since) = &mut self.state {
-            *since = now.instant;
+        self.failures = 0;
+        self.error = None;
+        if let State::Draining { last_ack_at } = &mut self.state {
+            *last_ack_at = now.instant;
         }
     }
 
     /// Keeps the sink's error for the next sink, and logs each cause once.
     pub(super) fn note_error(&mut self) {
         if let Some(error) = self.sink.last_error().filter(|error| self.error.as_deref() != Some(error)) {
-            tracing::warn!(error, "trouble with the target cluster");
+            tracing::warn!(error, "the producer reports an error of the target cluster");
             self.error = Some(error.to_owned());
         }
     }
 
     /// Gives up the sink.
     pub(super) fn fail(&mut self, now: Now) {
-        if !matches!(self.state, State::Broken(_)) {
-            (self.state, self.failures) =
-                (State::Broken(Some(now.instant + DELIVERY_REPORTS_TIMEOUT)), self.failures + 1);
+        if !matches!(self.state, State::Broken { .. }) {
+            self.state = State::Broken { purge_at: Some(now.instant + DELIVERY_REPORTS_TIMEOUT) };
+            self.failures += 1;
         }
     }
 
     /// Gives up the sink, and discards its outstanding records at once.
     pub(super) fn purge(&mut self, now: Now) {
         self.fail(now);
-        if std::mem::replace(&mut self.state, State::Broken(None)) != State::Broken(None) {
+        if matches!(self.state, State::Broken { purge_at: Some(_) }) {
+            self.state = State::Broken { purge_at: None };
             self.sink.purge();
         }
     }
@@ -108,7 +114,7 @@ impl<C: Clients> Producer<C> {
     /// Replaces the sink if a topic accepts only smaller batches.
     pub(super) fn limit_batch_size(&mut self, batch_bytes_max: u64, now: Now) {
         if self.bounds.batch_bytes > batch_bytes(batch_bytes_max) && self.is_working() {
-            self.state = State::Draining(now.instant);
+            self.state = State::Draining { last_ack_at: now.instant };
         }
     }
 
@@ -116,31 +122,38 @@ impl<C: Clients> Producer<C> {
     pub(super) fn compress(&mut self, now: Now) {
         tracing::info!("a record fits the target only if it is compressed: this lane compresses from now on");
         self.cluster.properties.0.entry("compression.type".to_owned()).or_insert_with(|| COMPRESSION.to_owned());
-        self.state = State::Draining(now.instant);
+        self.state = State::Draining { last_ack_at: now.instant };
     }
 
-    /// Takes the next step toward a new sink, whose topics accept batches of `batch_bytes_max`. Returns whether it is there.
+    /// Replaces the sink once it has no outstanding records and the backoff has passed. Returns whether it did.
+    /// `batch_bytes_max` returns the smallest `max.message.bytes` of the target topics.
     pub(super) fn replace(&mut self, batch_bytes_max: impl FnOnce() -> u64, now: Now) -> bool {
         if self.sink.outstanding() > 0 {
             match self.state {
-                State::Draining(since) if now.instant - since > STALLED_AFTER => {
+                State::Draining { last_ack_at } if now.instant - last_ack_at > STALLED_AFTER => {
                     tracing::info!(
                         "a topic needs smaller batches, but in-flight records are not acknowledged; discarding them"
                     );
                     self.purge(now);
                 }
-                State::Broken(Some(at)) if now.instant >= at => self.purge(now),
+                State::Broken { purge_at: Some(purge_at) } if now.instant >= purge_at => self.purge(now),
                 _ => {}
             }
             return false;
         }
         let delay = if self.failures > 1 { BACKOFF.delay(self.failures) } else { Duration::ZERO };
-        if now.instant < *self.replace_at.get_or_insert(now.instant + delay) {
+        let replace_at = *self.replace_at.get_or_insert(now.instant + delay);
+        if now.instant < replace_at {
             return false;
         }
         let bounds = SinkBounds { batch_bytes: batch_bytes(batch_bytes_max()), ..self.bounds };
         match self.clients.sink(&self.cluster, bounds) {
-            Ok(sink) => (self.sink, self.bounds, self.state, self.replace_at) = (sink, bounds, State::Working, None),
+            Ok(sink) => {
+                self.sink = sink;
+                self.bounds = bounds;
+                self.state = State::Working;
+                self.replace_at = None;
+            }
             Err(error) => {
                 tracing::warn!(%error, "cannot create a new producer; will retry");
                 self.replace_at = Some(now.instant + BACKOFF.max);

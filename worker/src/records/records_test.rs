@@ -13,8 +13,8 @@ fn a_damaged_batch_of_the_source_is_reported_with_its_offset_and_the_remedy() {
     let mut world = RecordWorld::new(1);
     world.start(1);
     world.run_until("it is claimed", |world| world.is_copied(0));
-    let (error, now) =
-        (Error::new(ErrorKind::Corrupt, "MessageSet at offset 7 failed CRC32C check"), Now::at(world.now, 0));
+    let error = Error::new(ErrorKind::Corrupt, "MessageSet at offset 7 failed CRC32C check");
+    let now = Now::at(world.now, 0);
     let partition = &mut world.process().lane.partitions()[PartitionIndex(0)];
     partition.claim.source_failed(&error, partition.copy_state(), now);
     let Some(Reason::Waiting { text }) = world.held(0) else { panic!("the partition is not held") };

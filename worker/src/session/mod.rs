@@ -1,4 +1,5 @@
-//! The worker's session with the leader: sends inventories, heartbeats and progress, and receives snapshots.
+//! The worker's session with the leading controller. The worker sends heartbeats, progress and *inventories* (the
+//! partitions that it runs). It receives *snapshots* (the partitions that it should run).
 //!
 //! Owns one session from registration to end. A lost connection never stops copying: without a leader, assigned
 //! partitions continue.
@@ -56,11 +57,11 @@ pub enum RunError {
     InUse(String),
     #[error("the controller refused this worker: {0}")]
     Refused(String),
-    #[error("thread {0} panicked; records since its last stored offset will be copied again")]
+    #[error("thread {0} panicked; records since its last committed offset will be copied again")]
     ThreadPanicked(String),
     /// Partitions that could not be released in time on shutdown.
     #[error(
-        "{0} partitions could not be released in time; records since their last stored offset will be copied again"
+        "{0} partitions could not be released in time; records since their last committed offset will be copied again"
     )]
     NotReleased(usize),
 }
@@ -158,7 +159,7 @@ impl<E: Engine> Session<'_, E> {
                     tracing::warn!(why, "this worker copies nothing, so it joins the other fleet");
                     return Ok(SessionEnd::Expired);
                 }
-                // The worker's own fleet may have been lost and may be restored. Until then the last snapshot stays
+                // The worker's own fleet may have been lost and may be recommitted. Until then the last snapshot stays
                 // valid.
                 Err(Disconnect::OtherFleet(why)) => {
                     let text = format!(
@@ -230,9 +231,8 @@ impl<E: Engine> Session<'_, E> {
                 }
                 let confirmation_deadline =
                     *confirmation_deadline.get_or_insert(Instant::now() + RELEASE_CONFIRMATION_TIMEOUT);
-                if supervisor.has_no_grants() && reporter.is_last_heartbeat_acked()
-                    || Instant::now() >= confirmation_deadline
-                {
+                let is_confirmed = supervisor.has_no_grants() && reporter.is_last_heartbeat_acked();
+                if is_confirmed || Instant::now() >= confirmation_deadline {
                     return Ok(());
                 }
             }
@@ -242,8 +242,9 @@ impl<E: Engine> Session<'_, E> {
                         let fleet = hello.fleet.get_or_insert_with(|| snapshot.fleet.clone());
                         if *fleet != snapshot.fleet {
                             let leader_fleet = &snapshot.fleet;
-                            let text =
-                                format!("the controllers belong to fleet {leader_fleet}, but this worker belongs to {fleet}");
+                            let text = format!(
+                                "the controllers belong to fleet {leader_fleet}, but this worker belongs to {fleet}"
+                            );
                             return Err(Disconnect::OtherFleet(text));
                         }
                         supervisor.apply(&snapshot, Instant::now());
@@ -255,7 +256,8 @@ impl<E: Engine> Session<'_, E> {
                         }
                         rates.set_shares(&renewal.shares, Instant::now());
                         dial.update_addresses(&renewal.controllers);
-                        if readiness.send_replace(None).is_some() {
+                        let was_unready = readiness.send_replace(None).is_some();
+                        if was_unready {
                             tracing::info!("attached to the leader");
                         }
                         if heartbeat_interval != renewal.every {
@@ -276,7 +278,7 @@ impl<E: Engine> Session<'_, E> {
                 }
                 thread = engine.panicked_thread() => return Err(Disconnect::Ended(RunError::ThreadPanicked(thread))),
                 _ = heartbeat.tick() => {
-                    // The leader accepts messages but answers none. There may be another leader.
+                    // The leader accepts messages but acknowledges none. There may be another leader.
                     if lease.is_detached(Moment::now()) && connected_at.elapsed() > heartbeat_interval * 2 {
                         tracing::warn!("the controller no longer renews the lease; looking for another leader");
                         return Err(Disconnect::Lost);
@@ -298,7 +300,9 @@ impl<E: Engine> Session<'_, E> {
                     supervisor.release_all(Instant::now());
                 }
                 () = until(confirmation_deadline) => {}
-                () = until(drain_deadline) => return Err(Disconnect::Ended(RunError::NotReleased(engine.statuses().len()))),
+                () = until(drain_deadline) => {
+                    return Err(Disconnect::Ended(RunError::NotReleased(engine.statuses().len())));
+                }
             }
         }
     }

@@ -13,7 +13,7 @@ use crate::engine::Engine;
 use crate::rates::Rates;
 use crate::supervisor::Supervisor;
 
-/// The maximum number of unanswered heartbeats. More than a lease's worth means that the leader is gone.
+/// The maximum number of unacknowledged heartbeats. More than a lease's worth means that the leader is gone.
 const UNACKED_HEARTBEATS_MAX: usize = 64;
 
 /// If the queue to the leader stays full for this long, the connection is given up.
@@ -28,9 +28,15 @@ pub(super) async fn send(link: &LeaderLink, message: Up) -> Result<(), Closed> {
 pub(super) struct Reporter {
     inventory: Option<Inventory>,
     progress: BTreeMap<RoutePartition, Progress>,
-    /// The number of the last heartbeat, and the send times of unanswered ones. The hello counts as number 0.
+    /// The number of the last heartbeat, and the send times of unacknowledged ones. The hello counts as number 0.
     last_heartbeat: u64,
-    unacked_heartbeats: VecDeque<(u64, Moment)>,
+    unacked_heartbeats: VecDeque<SentHeartbeat>,
+}
+
+#[derive(Clone, Copy)]
+struct SentHeartbeat {
+    number: u64,
+    sent_at: Moment,
 }
 
 impl Reporter {
@@ -40,7 +46,7 @@ impl Reporter {
             inventory: None,
             progress: BTreeMap::new(),
             last_heartbeat: 0,
-            unacked_heartbeats: VecDeque::from([(0, now)]),
+            unacked_heartbeats: VecDeque::from([SentHeartbeat { number: 0, sent_at: now }]),
         }
     }
 
@@ -90,7 +96,7 @@ impl Reporter {
         now: Moment,
     ) -> Result<(), Closed> {
         self.last_heartbeat += 1;
-        self.unacked_heartbeats.push_back((self.last_heartbeat, now));
+        self.unacked_heartbeats.push_back(SentHeartbeat { number: self.last_heartbeat, sent_at: now });
         if self.unacked_heartbeats.len() > UNACKED_HEARTBEATS_MAX {
             self.unacked_heartbeats.pop_front();
         }
@@ -98,20 +104,20 @@ impl Reporter {
         send(link, Up::Heartbeat(Heartbeat { number: self.last_heartbeat, rss_bytes, demands })).await
     }
 
-    /// Whether the leader has answered the last heartbeat, so it has received everything before it.
+    /// Whether the leader has acknowledged the last heartbeat, so it has received everything before it.
     pub(super) fn is_last_heartbeat_acked(&self) -> bool {
         self.unacked_heartbeats.is_empty()
     }
 
-    /// The send time of the heartbeat that a renewal answers.
+    /// Removes the heartbeats up to the one that a renewal acknowledges, and returns when that one was sent.
     pub(super) fn on_renewal(&mut self, renewal: &Renewal) -> Option<Moment> {
-        let mut sent = None;
-        while let Some((number, at)) =
-            self.unacked_heartbeats.front().copied().filter(|(number, _)| *number <= renewal.heartbeat)
+        let mut sent_at = None;
+        while let Some(heartbeat) = self.unacked_heartbeats.front().copied()
+            && heartbeat.number <= renewal.heartbeat
         {
             self.unacked_heartbeats.pop_front();
-            sent = (number == renewal.heartbeat).then_some(at);
+            sent_at = (heartbeat.number == renewal.heartbeat).then_some(heartbeat.sent_at);
         }
-        sent
+        sent_at
     }
 }

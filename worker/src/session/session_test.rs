@@ -166,12 +166,17 @@ fn rig(engine: FakeEngine) -> Rig {
         fleet: None,
         abilities: Abilities::ALL,
     };
-    let (for_session, stop) = (engine.clone(), shutdown.clone());
-    let (lease, readiness) = (Arc::new(Lease::new(Moment::now())), watch::channel(Some("starting".to_owned())).0);
-    let (its_lease, its_readiness) = (lease.clone(), readiness.clone());
+    let for_session = engine.clone();
+    let stop = shutdown.clone();
+    let lease = Arc::new(Lease::new(Moment::now()));
+    let readiness = watch::channel(Some("starting".to_owned())).0;
+    let its_lease = lease.clone();
+    let its_readiness = readiness.clone();
     let session = tokio::spawn(async move {
         let supervisor = Supervisor::new(for_session.clone(), SESSION);
-        let (engine, lease, readiness) = (for_session.as_ref(), its_lease.as_ref(), &its_readiness);
+        let engine = for_session.as_ref();
+        let lease = its_lease.as_ref();
+        let readiness = &its_readiness;
         Session {
             hello,
             engine,
@@ -188,7 +193,7 @@ fn rig(engine: FakeEngine) -> Rig {
     Rig { engine, links, shutdown, readiness, lease, addresses, session }
 }
 
-/// A leader that answers each heartbeat until the link closes, then returns the link.
+/// A leader that acknowledges each heartbeat until the link closes, then returns the link.
 fn renewing(mut link: WorkerLink, count: u64) -> tokio::task::JoinHandle<WorkerLink> {
     tokio::spawn(async move {
         while let Ok(message) = link.receive().await {

@@ -1,6 +1,6 @@
 //! Starts and stops partitions until the running ones match the leader's snapshot.
 //!
-//! Owns the latest snapshot. Ignores snapshots of other sessions and older ones (C8), and never starts a partition that
+//! Owns the latest snapshot. Ignores snapshots of other sessions and older ones, and never starts a partition that
 //! still runs under another epoch.
 
 pub mod plan;
@@ -52,7 +52,8 @@ impl<E: Engine> Supervisor<E> {
     pub fn apply(&mut self, snapshot: &Snapshot, now: Instant) {
         let is_older = snapshot.version < self.applied && !bug::is(Bug::OldSnapshot);
         if snapshot.session != self.session || is_older {
-            let (session, revision) = (snapshot.session, snapshot.version.revision);
+            let session = snapshot.session;
+            let revision = snapshot.version.revision;
             tracing::warn!(%session, %revision, "ignored an outdated snapshot, or one of another session");
             return;
         }
@@ -105,7 +106,9 @@ impl<E: Engine> Supervisor<E> {
             .collect();
         let plan = WorkPlan::build(&running, &self.wanted);
         if !plan.is_empty() && self.failed_starts.is_empty() {
-            let (starts, stops, keeps) = (plan.starts.len(), plan.stops.len(), plan.keeps);
+            let starts = plan.starts.len();
+            let stops = plan.stops.len();
+            let keeps = plan.keeps;
             tracing::info!(revision = %self.applied.revision, starts, stops, keeps, "plan");
             tracing::debug!(revision = %self.applied.revision, "{plan}");
         }
@@ -117,7 +120,8 @@ impl<E: Engine> Supervisor<E> {
         let mut route_errors: BTreeMap<RouteName, String> = BTreeMap::new();
         for grant in plan.starts {
             let route_error = route_errors.get(&grant.partition.route).cloned();
-            if let Some(text) = self.start(&grant, route_error, &previous_failures) {
+            let error = self.start(&grant, route_error, &previous_failures);
+            if let Some(text) = error {
                 route_errors.insert(grant.partition.route.clone(), text);
             }
         }
@@ -151,15 +155,16 @@ impl<E: Engine> Supervisor<E> {
         self.engine.statuses().is_empty()
     }
 
-    /// Starts a partition. Returns the error, if any. `route_error` is an earlier error for the same route in this round.
-    /// `previous_failures` contains the failures of the last round, which are not logged again.
+    /// Starts a partition. Returns the error, if any. `route_error` is an earlier error for the same route in this
+    /// round. `previous_failures` contains the failures of the last round, which are not logged again.
     fn start(
         &mut self,
         grant: &Grant,
         route_error: Option<String>,
         previous_failures: &BTreeMap<RoutePartition, Running>,
     ) -> Option<String> {
-        let (partition, epoch) = (grant.partition.clone(), grant.epoch);
+        let partition = grant.partition.clone();
+        let epoch = grant.epoch;
         let outcome = match (route_error, self.routes.get(&partition.route)) {
             (Some(text), _) => Err(text),
             (None, Some(route)) => self.engine.start(route, grant.clone()).map_err(|error| error.text),

@@ -1,4 +1,4 @@
-//! ISLAND. Determines which partitions to stop and to start, so that the running ones match the grants.
+//! Determines which partitions to stop and to start, so that the running ones match the grants. Pure.
 //!
 //! A partition that runs under another epoch is stopped first, and started when it is released. So two grants of one
 //! partition never run at the same time. Planning again after the stop returns the start.

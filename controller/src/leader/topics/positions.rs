@@ -1,5 +1,5 @@
-//! Reads how far a route has copied each partition, from the source alone. Unlike the reports of workers, the result includes records,
-//! partitions and topics that have only just appeared. Blocks.
+//! Reads how far a route has copied each partition, from the source alone. Unlike the reports of workers, the result
+//! includes records, partitions and topics that have only just appeared. Blocks.
 
 use common::config::ClusterConfig;
 use common::continuation::{Continuation, StartPolicy, continuation};
