@@ -520,7 +520,7 @@ impl BrokerChannel {
             read.pause(Duration::ZERO, now);
             // Throttling slows replication down but is no failure. `BatchClient::throttled_until` reports it.
             if !is_throttled || read.position.returns_at_end {
-                let text = if is_throttled { OVER_QUOTA } else { "the broker's answers leave the partition out" };
+                let text = if is_throttled { OVER_QUOTA } else { "the broker's responses omit the partition" };
                 read.note_delay(reason.get_or_insert_with(|| text.into()).clone(), now);
             }
         }

@@ -287,7 +287,7 @@ async fn run(
         let pause = in_flight.lock().throttled_until;
         let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(TaskInstant::now()));
         let renewed = timeout(pause + settings.connect_timeout, link.authenticate(settings)).await;
-        renewed.unwrap_or_else(|_| Err(unreachable("the login was not renewed in time"))).map_err(with_address)?;
+        renewed.unwrap_or_else(|_| Err(unreachable("SASL re-authentication timed out"))).map_err(with_address)?;
     }
 }
 
@@ -367,7 +367,7 @@ async fn exchange(
             };
             let (correlation_id, response) = read_response(&mut reader, &mut buffer, &mut on_progress).await?;
             if in_flight.lock().requests.front().is_none_or(|expected| expected.correlation_id != correlation_id) {
-                return Err(io::Error::other("the broker has answered another request"));
+                return Err(io::Error::other("the broker has sent a response with an unexpected correlation id"));
             }
             let first_byte_at = first_byte_at.unwrap_or_else(TaskInstant::now).into_std();
             sender.send(ConnectionEvent::Response { correlation_id, response, first_byte_at }).await;
@@ -379,7 +379,7 @@ async fn exchange(
         loop {
             tokio::time::sleep(TIMEOUT_CHECK_INTERVAL).await;
             if in_flight.lock().has_timed_out(TaskInstant::now()) {
-                return io::Error::other("the broker does not answer");
+                return io::Error::other("the broker does not respond");
             }
         }
     };
@@ -452,7 +452,7 @@ pub(super) async fn read_response(
                 let length = usize::try_from(i32::from_be_bytes(*length)).ok();
                 let length = length.filter(|length| (LENGTH..=RESPONSE_BYTES_MAX).contains(length));
                 let length =
-                    length.ok_or_else(|| io::Error::other("the answer has an invalid length: is this Kafka?"))?;
+                    length.ok_or_else(|| io::Error::other("the response has an invalid length: is this Kafka?"))?;
                 if buffer.len() >= LENGTH + length {
                     buffer.advance(LENGTH);
                     let mut response = buffer.split_to(length).freeze();

@@ -28,7 +28,7 @@ async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) ->
 
 #[tokio::test(start_paused = true)]
 async fn a_frozen_broker_is_given_up_although_its_buffer_takes_further_requests() {
-    assert_eq!(exchanged(1, async |_| ()).await, Some(("the broker does not answer".to_owned(), 6)));
+    assert_eq!(exchanged(1, async |_| ()).await, Some(("the broker does not respond".to_owned(), 6)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -45,7 +45,7 @@ async fn a_broker_behind_a_slow_link_is_not_given_up() {
 #[tokio::test(start_paused = true)]
 async fn a_response_that_is_too_large_or_for_another_request_ends_the_connection() {
     for (length, correlation_id, reason) in
-        [(RESPONSE_BYTES_MAX as i32 + 1, 0, "invalid length"), (4, 9, "another request")]
+        [(RESPONSE_BYTES_MAX as i32 + 1, 0, "invalid length"), (4, 9, "correlation id")]
     {
         let response = [length, correlation_id].map(i32::to_be_bytes).concat();
         let (error, _) = exchanged(1, async |stream| stream.write_all(&response).await.unwrap()).await.unwrap();

@@ -59,7 +59,7 @@ impl DecodedFetch {
     pub(super) fn decode(bytes: Bytes, version: i16, partitions_max: usize) -> Result<Self, String> {
         Decoder { bytes, version }
             .response(partitions_max)
-            .map_err(|DecodeError(reason)| format!("the answer is damaged: {reason}"))
+            .map_err(|DecodeError(reason)| format!("the response is damaged: {reason}"))
     }
 }
 

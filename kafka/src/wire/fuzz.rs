@@ -126,7 +126,7 @@ fn route(connection: u64, correlation_id: i32, bytes: &[u8]) {
     }
     assert!(
         (connection, correlation_id) != (LEADER, 1) || events.len() == 1,
-        "each answer ends a write once: {events:?}"
+        "each response ends a write once: {events:?}"
     );
 }
 

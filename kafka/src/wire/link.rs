@@ -61,7 +61,7 @@ pub(super) struct Link {
 impl Link {
     pub(super) async fn open(address: &Address, deadline: Instant, settings: &Settings) -> Result<Self, Error> {
         let deadline = deadline.min(Instant::now() + settings.connect_timeout);
-        let timed_out = |_| unreachable("the broker does not answer");
+        let timed_out = |_| unreachable("the broker does not respond");
         let opening = async {
             let (socket, round_trip) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
             // Without this, the kernel keeps sending the requests of a closed connection, and a batch or an offset
@@ -130,7 +130,7 @@ impl Link {
         for _ in 0..TIMED_REQUESTS {
             let sent_at = Instant::now();
             let response = timeout(settings.negotiation_timeout, self.request_all(&request, settings)).await;
-            response.map_err(|_| unreachable("the broker does not answer"))??;
+            response.map_err(|_| unreachable("the broker does not respond"))??;
             fastest = fastest.min(sent_at.elapsed());
             if fastest < FAR_ROUND_TRIP {
                 return Ok(());
@@ -156,7 +156,7 @@ impl Link {
     pub(super) async fn authenticate(&mut self, settings: &Settings) -> Result<(), Error> {
         let Some(sasl) = &settings.sasl else { return Ok(()) };
         let refused = |reason: &str| {
-            let text = format_args!("the broker refuses the login ({}): {reason}", sasl.mechanism);
+            let text = format_args!("the broker refuses SASL authentication ({}): {reason}", sasl.mechanism);
             Error::new(ErrorKind::Authentication, text)
         };
         match self.handshake(&sasl.mechanism, settings).await? {
@@ -226,7 +226,7 @@ pub(super) async fn connect(
     let unresolved = |reason: &str| unreachable(format_args!("the host name does not resolve ({reason})"));
     let resolved = timeout_at(deadline, tokio::net::lookup_host((address.host.as_str(), address.port))).await;
     let resolved =
-        resolved.map_err(|_| unresolved("no answer in time"))?.map_err(|error| unresolved(&describe(&error)))?;
+        resolved.map_err(|_| unresolved("no response in time"))?.map_err(|error| unresolved(&describe(&error)))?;
     let is_wanted = |resolved: &SocketAddr| {
         settings.address_family.as_deref().is_none_or(|only| resolved.is_ipv4() == (only == "v4"))
     };
@@ -354,7 +354,7 @@ async fn pipeline<R: Versioned>(
         for expected in (0..).take(count) {
             match read_response(&mut reader, &mut buffer, &mut || ()).await.map_err(unreachable)? {
                 (correlation_id, response) if correlation_id == expected => responses.push(response),
-                _ => return Err(unreachable("the broker has answered another request")),
+                _ => return Err(unreachable("the broker has sent a response with an unexpected correlation id")),
             }
         }
         Ok(responses)

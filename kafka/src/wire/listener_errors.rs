@@ -23,7 +23,7 @@ pub(super) fn has_no_tls(settings: &Settings) -> Error {
 
 /// Some listeners with TLS close a plain connection without an alert.
 pub(super) fn closed(settings: &Settings) -> Error {
-    let mut text = "the connection is closed before any answer".to_owned();
+    let mut text = "the connection is closed before any response".to_owned();
     if settings.tls.is_none() {
         text += &format!("; if it requires TLS, set security.protocol={}SSL", sasl_prefix(settings));
     }
@@ -32,7 +32,7 @@ pub(super) fn closed(settings: &Settings) -> Error {
 
 pub(super) fn needs_sasl(offered: &[String], settings: &Settings) -> Error {
     mismatch(format_args!(
-        "the listener requires a SASL login ({}); set security.protocol=SASL_{}, sasl.mechanism={} and sasl.jaas.config",
+        "the listener requires SASL ({}); set security.protocol=SASL_{}, sasl.mechanism={} and sasl.jaas.config",
         offered.join(", "),
         transport(settings),
         offered.first().map_or("PLAIN", String::as_str)

@@ -183,11 +183,11 @@ pub(super) fn decode_response<R: Versioned>(mut bytes: Bytes, version: i16) -> R
         // Tagged fields follow the correlation id. None is in use.
         let tag_count = bytes.try_get_u8().ok();
         if tag_count != Some(0) {
-            return Err("the answer has an unknown header".to_owned());
+            return Err("the response has an unknown header".to_owned());
         }
     }
     lengths::decode(bytes, version, is_flexible, R::LENGTH_MAX)
-        .map_err(|reason| format!("the answer is damaged: {reason}"))
+        .map_err(|reason| format!("the response is damaged: {reason}"))
 }
 
 /// Groups partitions by topic, as requests need them.

@@ -126,7 +126,7 @@ impl Exchange<'_> {
 
 /// The fields of a SCRAM message, by letter.
 fn fields(message: &[u8]) -> Result<BTreeMap<char, &str>, String> {
-    let text = str::from_utf8(message).map_err(|_| "the broker's answer is no text".to_owned())?;
+    let text = str::from_utf8(message).map_err(|_| "the broker's SCRAM message is not UTF-8".to_owned())?;
     let field = |part: &'_ str| part.split_once('=').and_then(|(name, _)| name.chars().next());
     Ok(text.split(',').filter_map(|part| Some((field(part)?, &part[part.find('=')? + 1..]))).collect())
 }
@@ -139,14 +139,15 @@ fn client_final_message(
     server_message: &[u8],
 ) -> Result<(Vec<u8>, Vec<u8>), String> {
     let fields = fields(server_message)?;
-    let field = |name| fields.get(&name).copied().ok_or_else(|| format!("the broker's answer lacks the field {name}"));
+    let field =
+        |name| fields.get(&name).copied().ok_or_else(|| format!("the broker's SCRAM message lacks the field {name}"));
     let combined_nonce = field('r')?;
     let salt = decode_block(field('s')?).map_err(|error| error.to_string())?;
     let iterations =
         field('i')?.parse().ok().filter(|iterations| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(iterations));
-    let iterations = iterations.ok_or("the broker asks for an invalid number of rounds")?;
+    let iterations = iterations.ok_or("the broker requests an invalid SCRAM iteration count")?;
     if !combined_nonce.starts_with(nonce) || combined_nonce.len() == nonce.len() {
-        return Err("the broker's answer belongs to another login".to_owned());
+        return Err("the broker's SCRAM message has an unexpected nonce".to_owned());
     }
     let proofs = || {
         let mut salted_password = vec![0; digest.size()];

@@ -102,7 +102,7 @@ fn all_queries() -> Vec<(TopicPartition, OffsetQuery)> {
 fn assert_second_fails_alone(admin: &WireAdmin) {
     let begin = Instant::now();
     let found = admin.offsets(&all_queries()).unwrap();
-    time_limit::check("offsets of two brokers, asked at the same time", begin.elapsed(), 2 * READ_TIMEOUT);
+    time_limit::check("offsets of two brokers, requested at the same time", begin.elapsed(), 2 * READ_TIMEOUT);
     for ((partition, query), found) in all_queries().iter().zip(found) {
         let expected = if partition.partition.0 % 2 == 0 { Ok(NextOffset(0)) } else { Err(ErrorKind::Unreachable) };
         assert_eq!(found.map_err(|error| error.kind), expected, "{partition} {query:?}");

@@ -137,7 +137,7 @@ impl Query for DescribeClassic<'_> {
     type Request = DescribeGroupsRequest;
     /// `None` if the group does not exist or has another protocol.
     type Output = Option<ClassicGroup>;
-    const ACTION: &'static str = "asking for the members of";
+    const ACTION: &'static str = "describing the members of";
     const ACL_OPERATION: &'static str = "Describe";
 
     fn group(&self) -> &str {

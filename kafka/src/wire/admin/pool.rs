@@ -191,7 +191,7 @@ impl Pool {
         deadline: Instant,
     ) -> CallResult<R> {
         if Instant::now() >= deadline {
-            return Err(unreachable("no answer in time"));
+            return Err(unreachable("no response in time"));
         }
         let Some(link) = self.take(broker) else { return self.send_on_new(broker, requests, deadline).await };
         let mut on_idle = pin!(self.send(link, requests, deadline).fuse());
@@ -237,7 +237,7 @@ impl Pool {
             let responses = link.request_all(&requests(version), &self.settings).await?;
             Ok(Reply { responses, version })
         };
-        let outcome = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(unreachable("no answer in time")));
+        let outcome = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(unreachable("no response in time")));
         let mut idle = self.idle.lock();
         match outcome {
             Err(error) if error.kind != ErrorKind::Unsupported => {

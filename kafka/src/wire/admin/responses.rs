@@ -47,7 +47,7 @@ pub(super) fn in_order<K: Hash + Eq, T: Clone>(
 }
 
 pub(super) fn omitted_error() -> Error {
-    unreachable("the broker's answer leaves it out")
+    unreachable("the broker's response omits it")
 }
 
 /// The topic name and the partition index, as responses have them.

@@ -136,7 +136,7 @@ impl Leader {
 }
 
 fn decode(connection: &Connection, kind: LookupKind, response: Bytes) -> Result<LookupResult, String> {
-    const OMITTED: &str = "the broker's answer leaves the partition out";
+    const OMITTED: &str = "the broker's response omits the partition";
     if let LookupKind::EpochEndOffset(_) = kind {
         let response = connection.decode_response::<OffsetForLeaderEpochRequest>(response)?;
         let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(OMITTED)?;

@@ -146,7 +146,7 @@ impl Cluster {
 /// Fails the writes for which a response had no result.
 fn fail_omitted_writes(request_ids: RequestIds, events: &mut VecDeque<Event>) {
     if !request_ids.is_empty() {
-        let error = Error::new(ErrorKind::Protocol, "the broker did not say what became of a batch");
+        let error = Error::new(ErrorKind::Protocol, "the broker's response has no result for a batch");
         report_failed_writes(request_ids.into_values(), &error, events);
     }
 }
