@@ -576,8 +576,8 @@ fn world_at_sequence(sequence: i32) -> (BatchWorld, CommittedOffset) {
     world.run_until("it is claimed", |world| world.is_copied(0));
     let offset = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
     let mut committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
-    let mark = OffsetSync { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
-    committed.offset_syncs = committed.offset_syncs.map(|offset_syncs| OffsetSyncs::at(offset_syncs.producer, mark));
+    let sync = OffsetSync { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
+    committed.offset_syncs = committed.offset_syncs.map(|offset_syncs| OffsetSyncs::at(offset_syncs.producer, sync));
     world.source.set_group_offset(GROUP, "t", 0, committed.clone().into());
     world.start(1);
     (world, committed)

@@ -58,6 +58,6 @@ impl Outage {
     }
 
     pub(super) fn cause(&self) -> &str {
-        self.last_error.as_deref().unwrap_or("the target partition does not answer")
+        self.last_error.as_deref().unwrap_or("the target partition does not respond")
     }
 }

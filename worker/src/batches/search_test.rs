@@ -113,7 +113,7 @@ fn a_target_that_has_deleted_the_synced_offset_restarts_the_sequence() {
     let found = search_from(&offset_syncs, &log(&offset_syncs, &[(true, 0, 40), (true, 40, 10)]), 50);
     assert!(!found.restarts_sequence, "nothing that was written later is deleted");
     let found = search_from(&offset_syncs, &log(&offset_syncs, &[(true, 0, 40), (true, 40, 10), (true, 50, 3)]), 50);
-    assert_eq!((found.records_after_sync, found.restarts_sequence), (3, false), "the log starts at the mark");
+    assert_eq!((found.records_after_sync, found.restarts_sequence), (3, false), "the log starts at the offset sync");
 }
 
 #[test]
