@@ -238,6 +238,13 @@ fn a_target_that_loses_records_and_cannot_be_read_gets_the_next_ones() {
     world.target.truncate("t", 0, 0);
     fill(&world, 0, 50..60);
     world.run_until("everything is copied", |world| world.is_copied(0));
+    // Without Read, the worker cannot see that its first attempt has arrived, so duplicates can come first.
+    let source = world.source.records("t", 0);
+    let target = world.target.records("t", 0);
+    let copies = target.last_chunk::<10>().expect("the target has at least the ten new records");
+    for (copy, original) in copies.iter().zip(&source[50..]) {
+        assert!(copy.same_content(original), "found {copy:?}, expected {original:?}");
+    }
 }
 
 #[test]
