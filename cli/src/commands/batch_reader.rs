@@ -1,28 +1,29 @@
 //! Reads batches of partitions that consumers see, at a limited rate. Blocks.
 
-use std::collections::VecDeque;
+use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use common::config::ClusterConfig;
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged, Transactions};
+use kafka::batch::Batch;
 use kafka::client::Clients;
+use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
 use kafka::client::source::SourceBounds;
 use kafka::clients::KafkaClients;
-use kafka::error::{Error, ErrorKind};
+use kafka::error::Error;
 
-/// The size of a response with batches.
+/// The maximum size of a Fetch response.
 const READ_BYTES: usize = 4 << 20;
 /// How long one read may take. A quota can hold it back for many seconds.
 const READ_MAX: Duration = Duration::from_secs(30);
 
 /// Reads from both clusters of a route, and keeps to a rate.
 pub struct Throttled {
-    /// Each cluster is the source of a reader, because only a source tells which transactions were aborted.
+    /// Each cluster is the source of a reader, because only a source is read with `read_committed`.
     source: Reader,
     target: Reader,
     started: Instant,
@@ -64,41 +65,28 @@ impl Throttled {
 pub struct Span {
     side: Side,
     partition: TopicPartition,
-    next: i64,
-    end: i64,
+    cursor: BatchCursor,
     /// Whether records were removed before they could be read.
     pub has_gap: bool,
-    ready: VecDeque<Batch>,
 }
 
 impl Span {
-    pub fn new(side: Side, partition: TopicPartition, (next, end): (i64, i64)) -> Self {
-        Self { side, partition, next, end, has_gap: false, ready: VecDeque::new() }
+    pub fn new(side: Side, partition: TopicPartition, offsets: Range<i64>) -> Self {
+        Self { side, partition, cursor: BatchCursor::new(offsets), has_gap: false }
     }
 
     /// The next batch. `None` at the end.
     pub fn next(&mut self, throttled: &mut Throttled) -> Result<Option<Batch>, Error> {
-        loop {
-            if let Some(batch) = self.ready.pop_front() {
+        let mut fetch = |offset: i64| -> Result<Fetched, Error> {
+            let fetched = throttled.read(self.side, &self.partition, offset)?;
+            self.has_gap |= fetched.log_start_offset > offset;
+            Ok(fetched)
+        };
+        while let Some(LogBatch { batch, is_visible }) = self.cursor.next_batch(&mut fetch)? {
+            if is_visible && batch.header.records > 0 {
                 return Ok(Some(batch));
             }
-            if self.next >= self.end {
-                return Ok(None);
-            }
-            let before = self.next;
-            let mut fetched = throttled.read(self.side, &self.partition, before)?;
-            if fetched.log_start_offset > before {
-                (self.has_gap, self.next) = (true, fetched.log_start_offset);
-                continue;
-            }
-            let mut transactions = Transactions::new(fetched.aborted);
-            while let Some(batch) = Batch::take(&mut fetched.batches) {
-                let batch = batch.map_err(|error: Damaged| Error::new(ErrorKind::Corrupt, error))?;
-                self.next = self.next.max(batch.header.next_offset());
-                if transactions.shows(&batch) && batch.header.records > 0 && batch.header.base_offset < self.end {
-                    self.ready.push_back(batch);
-                }
-            }
         }
+        Ok(None)
     }
 }

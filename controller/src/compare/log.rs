@@ -3,7 +3,8 @@
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
 
-use kafka::batch::{Batch, Damaged, Transactions};
+use kafka::batch::{Batch, Damaged};
+use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::Fetched;
 use kafka::error::{Error, ErrorKind};
 
@@ -26,24 +27,18 @@ impl Log<'_> {
         mut visit: impl FnMut(&Batch, bool) -> Result<ControlFlow<()>, Damaged>,
     ) -> Result<ControlFlow<()>, Error> {
         let damaged = |error: Damaged| Error::new(ErrorKind::Corrupt, error);
-        let mut next = offsets.start.max(self.offsets.start);
-        let end = offsets.end.min(self.offsets.end);
-        while next < end {
-            let Fetched { mut batches, aborted, log_start_offset: start, .. } = (self.fetch)(next)?;
-            if start > next {
-                return Err(Error::new(ErrorKind::OffsetOutOfRange, format_args!("offset {next} was just deleted")));
+        let fetch = |offset: i64| -> Result<Fetched, Error> {
+            let fetched = (self.fetch)(offset)?;
+            if fetched.log_start_offset > offset {
+                return Err(Error::new(ErrorKind::OffsetOutOfRange, format_args!("offset {offset} was just deleted")));
             }
-            let mut transactions = Transactions::new(aborted);
-            while let Some(batch) = Batch::take(&mut batches) {
-                let batch = batch.map_err(damaged)?;
-                if batch.header.base_offset >= end {
-                    return Ok(ControlFlow::Continue(()));
-                }
-                let is_visible = transactions.shows(&batch);
-                if batch.header.next_offset() > next && visit(&batch, is_visible).map_err(damaged)?.is_break() {
-                    return Ok(ControlFlow::Break(()));
-                }
-                next = next.max(batch.header.next_offset());
+            Ok(fetched)
+        };
+        let mut cursor = BatchCursor::new(offsets.start.max(self.offsets.start)..offsets.end.min(self.offsets.end));
+        while let Some(LogBatch { batch, is_visible }) = cursor.next_batch(fetch)? {
+            let flow = visit(&batch, is_visible).map_err(damaged)?;
+            if flow.is_break() {
+                return Ok(flow);
             }
         }
         Ok(ControlFlow::Continue(()))

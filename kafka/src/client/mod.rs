@@ -2,6 +2,7 @@
 
 pub mod acl;
 pub mod admin;
+pub mod batch_cursor;
 pub mod batches;
 pub mod offsets;
 pub mod reader;

@@ -189,7 +189,7 @@ impl Target<'_> {
         for partition in (0..partitions).map(Partition) {
             let place = TopicPartition { topic: topic.clone(), partition };
             let offset = |query| Ok::<_, Error>(admin.offsets(&[(place.clone(), query)])?.remove(0)?.0);
-            let range = (offset(OffsetQuery::Earliest)?, offset(OffsetQuery::LastStable)?);
+            let range = offset(OffsetQuery::Earliest)?..offset(OffsetQuery::LastStable)?;
             let mut span = Span::new(Side::Target, place, range);
             while let Some(batch) = span.next(&mut throttled)? {
                 let damaged = |error| Error::new(ErrorKind::Corrupt, error);

@@ -383,8 +383,8 @@ fn skip_to_first_copy(partition: &CopiedPartition, deleted: Deleted, extent: &mu
 impl Extent {
     fn span(&self, side: Side, partition: &CopiedPartition) -> Span {
         match side {
-            Side::Source => Span::new(side, partition.source.clone(), (self.source.start, self.source.end)),
-            Side::Target => Span::new(side, partition.target.clone(), (self.target.start, self.target.end)),
+            Side::Source => Span::new(side, partition.source.clone(), self.source.start..self.source.end),
+            Side::Target => Span::new(side, partition.target.clone(), self.target.start..self.target.end),
         }
     }
 }

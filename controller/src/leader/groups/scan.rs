@@ -8,7 +8,8 @@ use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
 use common::offset_syncs::OffsetSync;
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord, Transactions};
+use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord};
+use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::{BatchClient, Fetched};
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
@@ -71,16 +72,27 @@ impl Scanner {
     ) -> Result<RecordCount, Error> {
         self.reader.bytes = 0;
         let mut count = RecordCount { records: 0, until: from, has_gaps: false };
-        while count.until < to && self.reader.bytes < BYTES_MAX {
-            let fetched = match self.read(Side::Source, partition, count.until) {
+        let mut cursor = BatchCursor::new(from..to);
+        while !cursor.is_at_end() && self.reader.bytes < BYTES_MAX {
+            let fetched = match self.read(Side::Source, partition, cursor.position()) {
                 Err(_) if deadline.is_some() && !count.has_gaps && count.until > from => break,
                 fetched => fetched?,
             };
-            if fetched.log_start_offset > count.until {
-                (count.has_gaps, count.until) = (true, fetched.log_start_offset);
-                continue;
+            cursor.load(fetched);
+            // Retention can have deleted the first offsets.
+            count.skip_gap(cursor.position());
+            let filter = self.filters.get(partition);
+            while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
+                let header = &batch.header;
+                let is_filtered = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
+                count.skip_gap(header.base_offset);
+                if is_visible && !is_filtered {
+                    count.add_records(&batch, to).map_err(damaged)?;
+                }
+                count.until = header.next_offset();
             }
-            count_in(fetched, self.filters.get(partition), to, &mut count).map_err(damaged)?;
+            // Compaction can have removed the last offsets of the range.
+            count.skip_gap(cursor.position());
             if !count.has_gaps && deadline.is_some_and(|deadline| Instant::now() > deadline) {
                 break;
             }
@@ -99,16 +111,15 @@ impl Scanner {
         let offset_by = |sync: OffsetSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
         // The first one is the place unless others write to the topic, too.
         let (first, last) = (offset_by(from), offset_by(to));
-        let mut next = first;
-        while next < to.target {
-            let mut fetched = self.read(Side::Target, partition, next)?;
-            next = next.max(fetched.log_start_offset);
-            while let Some(batch) = Batch::take(&mut fetched.batches) {
-                let batch = batch.map_err(damaged)?;
+        // The range is open, because a batch after the second offset sync also shows where the sequence is.
+        let mut cursor = BatchCursor::new(first..i64::MAX);
+        while cursor.position() < to.target {
+            let fetched = self.read(Side::Target, partition, cursor.position())?;
+            cursor.load(fetched);
+            while let Some(LogBatch { batch, .. }) = cursor.next_loaded()? {
                 if let Some(offset) = offset_of_sequence(&batch, wanted).filter(|offset| *offset >= first) {
                     return Ok(offset);
                 }
-                next = next.max(batch.header.next_offset());
             }
         }
         Ok(last.max(first))
@@ -123,12 +134,10 @@ impl Scanner {
         (from, to): (OffsetSync, OffsetSync),
     ) -> Result<i64, Error> {
         let last = to.target - to.sequence.abs_diff(wanted.sequence).cast_signed();
-        let mut fetched = self.read(Side::Target, partition, last)?;
-        while let Some(batch) = Batch::take(&mut fetched.batches) {
-            let batch = batch.map_err(damaged)?;
-            if batch.header.base_offset <= last && offset_of_sequence(&batch, wanted) == Some(last) {
-                return Ok(last);
-            }
+        let mut cursor = BatchCursor::new(last..last + 1);
+        let candidate = cursor.next_batch(|offset| self.read(Side::Target, partition, offset))?;
+        if candidate.is_some_and(|candidate| offset_of_sequence(&candidate.batch, wanted) == Some(last)) {
+            return Ok(last);
         }
         self.find_sequence(partition, wanted, (from, to))
     }
@@ -197,30 +206,31 @@ impl Scanner {
         &mut self,
         side: Side,
         partition: &TopicPartition,
-        mut offsets: Range<i64>,
+        offsets: Range<i64>,
         mut visit: impl FnMut(&RawRecord<'_>) -> bool,
     ) -> Result<bool, Error> {
-        while !offsets.is_empty() {
+        let mut cursor = BatchCursor::new(offsets.clone());
+        while !cursor.is_at_end() {
             if self.reader.bytes >= BYTES_MAX {
                 return Ok(false);
             }
-            let Fetched { mut batches, aborted, log_start_offset: start, .. } =
-                self.read(side, partition, offsets.start)?;
-            offsets.start = offsets.start.max(start);
-            let mut transactions = Transactions::new(aborted);
-            while !offsets.is_empty()
-                && let Some(batch) = Batch::take(&mut batches)
-            {
-                let batch = batch.map_err(damaged)?;
-                if transactions.shows(&batch) && batch.header.next_offset() > offsets.start {
-                    for record in batch.records().map_err(damaged)?.iter() {
-                        let record = record.map_err(damaged)?;
-                        if offsets.contains(&record.offset) && !visit(&record) {
-                            return Ok(true);
-                        }
+            let fetched = self.read(side, partition, cursor.position())?;
+            cursor.load(fetched);
+            let unvisited_offsets = cursor.position()..offsets.end;
+            while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
+                if !is_visible {
+                    continue;
+                }
+                for record in batch.records().map_err(damaged)?.iter() {
+                    let record = record.map_err(damaged)?;
+                    if !unvisited_offsets.contains(&record.offset) {
+                        continue;
+                    }
+                    let wants_more = visit(&record);
+                    if !wants_more {
+                        return Ok(true);
                     }
                 }
-                offsets.start = offsets.start.max(batch.header.next_offset());
             }
         }
         Ok(true)
@@ -243,37 +253,30 @@ impl Scanner {
     }
 }
 
-/// Counts the records of an answer below the offset `to`.
-fn count_in(fetched: Fetched, filter: Option<&BatchFilter>, to: i64, count: &mut RecordCount) -> Result<(), Damaged> {
-    let Fetched { mut batches, aborted, .. } = fetched;
-    let mut transactions = Transactions::new(aborted);
-    while let Some(batch) = Batch::take(&mut batches) {
-        let batch = batch?;
-        let header = &batch.header;
-        let is_left_out = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
-        let is_visible = transactions.shows(&batch) && !is_left_out;
-        let (from, end) = (header.base_offset.max(count.until), header.next_offset().min(to));
-        if end <= from {
-            if header.base_offset >= to {
-                (count.has_gaps, count.until) = (count.has_gaps || count.until < to, to);
-                break;
-            }
-            continue;
+impl RecordCount {
+    /// Advances to `offset`. Any offsets that this skips are missing in the log.
+    fn skip_gap(&mut self, offset: i64) {
+        if offset > self.until {
+            self.has_gaps = true;
+            self.until = offset;
         }
-        count.has_gaps |= header.base_offset > count.until;
-        if is_visible && header.is_gapless() {
-            count.records += (end - from).unsigned_abs();
-        } else if is_visible {
-            count.has_gaps = true;
-            let offsets = batch.records()?;
-            let offsets = offsets.iter().map(|record| record.map(|record| record.offset));
-            for offset in offsets {
-                count.records += u64::from((from..end).contains(&offset?));
-            }
-        }
-        count.until = header.next_offset();
     }
-    Ok(())
+
+    /// Adds the records of a batch that have offsets in `self.until..end`. Only a batch with gaps is decompressed.
+    fn add_records(&mut self, batch: &Batch, end: i64) -> Result<(), Damaged> {
+        let offsets = self.until..batch.header.next_offset().min(end);
+        if batch.header.is_gapless() {
+            self.records += u64::try_from(offsets.end - offsets.start).unwrap_or(0);
+            return Ok(());
+        }
+        self.has_gaps = true;
+        for record in batch.records()?.iter() {
+            if offsets.contains(&record?.offset) {
+                self.records += 1;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The offset of a numbered record by a batch that contains it or follows it.
