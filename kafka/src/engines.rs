@@ -5,6 +5,7 @@ use std::time::Duration;
 use common::config::{ClientProperties, Engine};
 use common::route_options::EngineChoice;
 
+use crate::error::{Error, ErrorKind};
 use crate::properties;
 
 /// Client properties that the engine `batches` ignores, each group with a note on what applies instead.
@@ -59,19 +60,52 @@ impl From<EngineChoice> for Wanted {
     }
 }
 
-/// Returns the engine and the reason for it. `obstacles` are the reasons why whole batches cannot be copied.
+/// The engine of a route, and the reason to show to the user.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct EngineDecision {
+    pub engine: Engine,
+    pub reason: String,
+}
+
+/// The route needs whole batches, but they cannot be copied.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum EngineConflict {
+    #[error("whole batches cannot be copied: {reason}")]
+    BatchesRequested { reason: String },
+    #[error("{flag} needs whole batches, which cannot be copied: {reason}")]
+    FlagNeedsBatches { flag: String, reason: String },
+}
+
+/// Chooses the engine for a route of a fleet or for a mirror. `batches_flag` is a flag of the route that needs whole
+/// batches. `obstacles` are the reasons why whole batches cannot be copied.
+pub fn choose(
+    wanted: Wanted,
+    batches_flag: Option<&str>,
+    obstacles: &[String],
+) -> Result<EngineDecision, EngineConflict> {
+    let reason = match wanted {
+        Wanted::Only(Engine::Records) => "it was chosen".to_owned(),
+        _ if obstacles.is_empty() => {
+            return Ok(EngineDecision { engine: Engine::Batches, reason: "both clusters support it".to_owned() });
+        }
+        Wanted::Only(Engine::Batches) => return Err(EngineConflict::BatchesRequested { reason: obstacles.join("; ") }),
+        Wanted::Auto => obstacles.join("; "),
+    };
+    match batches_flag {
+        Some(flag) => Err(EngineConflict::FlagNeedsBatches { flag: flag.to_owned(), reason }),
+        None => Ok(EngineDecision { engine: Engine::Records, reason }),
+    }
+}
+
+/// Turns the result of `ClusterAdmin::check_batches` into an obstacle that starts with `cluster`.
 ///
 /// # Errors
-/// If the user asked for whole batches and they cannot be copied.
-pub fn choose(wanted: Wanted, obstacles: &[String]) -> Result<(Engine, String), String> {
-    let obstacles = obstacles.join("; ");
-    match wanted {
-        Wanted::Only(Engine::Records) => Ok((Engine::Records, "it was chosen".to_owned())),
-        Wanted::Only(Engine::Batches) if !obstacles.is_empty() => {
-            Err(format!("whole batches cannot be copied: {obstacles}"))
-        }
-        Wanted::Auto if !obstacles.is_empty() => Ok((Engine::Records, obstacles)),
-        Wanted::Auto | Wanted::Only(Engine::Batches) => Ok((Engine::Batches, "both clusters support it".to_owned())),
+/// If the check has failed, so that it is unknown whether the cluster supports whole batches.
+pub fn cluster_obstacle(cluster: &str, check: Result<(), Error>) -> Result<Option<String>, Error> {
+    match check {
+        Ok(()) => Ok(None),
+        Err(error) if error.kind == ErrorKind::Unsupported => Ok(Some(format!("{cluster}: {error}"))),
+        Err(error) => Err(error),
     }
 }
 
@@ -123,11 +157,28 @@ mod tests {
     #[test]
     fn whole_batches_are_chosen_unless_something_is_in_the_way() {
         let obstacle = ["too old".to_owned()];
-        let engine = |wanted, obstacles: &[String]| choose(wanted, obstacles).map(|(engine, _)| engine);
+        let engine = |wanted, obstacles: &[String]| choose(wanted, None, obstacles).map(|choice| choice.engine);
         assert_eq!(engine(Wanted::Auto, &[]), Ok(Engine::Batches));
         assert_eq!(engine(Wanted::Auto, &obstacle), Ok(Engine::Records));
         assert_eq!(engine(Wanted::Only(Engine::Records), &[]), Ok(Engine::Records));
-        assert!(engine(Wanted::Only(Engine::Batches), &obstacle).is_err_and(|why| why.contains("too old")));
+        assert!(
+            engine(Wanted::Only(Engine::Batches), &obstacle).is_err_and(|error| error.to_string().contains("too old"))
+        );
+    }
+
+    #[test]
+    fn a_flag_that_needs_whole_batches_prevents_the_fallback_to_records() {
+        let flag = Some("--groups");
+        assert_eq!(choose(Wanted::Auto, flag, &[]).unwrap().engine, Engine::Batches);
+        let conflict = choose(Wanted::Auto, flag, &["too old".to_owned()]).unwrap_err();
+        assert_eq!(conflict.to_string(), "--groups needs whole batches, which cannot be copied: too old");
+    }
+
+    #[test]
+    fn an_unreachable_cluster_does_not_rule_whole_batches_out() {
+        let after_error = |kind| cluster_obstacle("cluster west", Err(Error::new(kind, "text")));
+        assert!(after_error(ErrorKind::Unsupported).unwrap().unwrap().starts_with("cluster west: "));
+        assert_eq!(after_error(ErrorKind::Unreachable).unwrap_err().kind, ErrorKind::Unreachable);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use controller::leader::topics::is_provisional;
 use kafka::client::Clients;
 use kafka::client::admin::OffsetQuery;
 use kafka::client::offsets::GroupOffset;
-use kafka::engines::{self, Wanted};
+use kafka::engines::{self, EngineConflict, EngineDecision, Wanted};
 use kafka::error::ErrorKind;
 use tokio::time::{Instant, sleep};
 
@@ -60,7 +60,7 @@ pub async fn check<C: Clients>(
     check_brokers(&source).await?;
     check_brokers(&target).await?;
     same_cluster::check(&source, &target).await?;
-    let (engine, engine_reason) = choose_engine(config, args, [&source, &target]).await?;
+    let EngineDecision { engine, reason: engine_reason } = choose_engine(config, args, [&source, &target]).await?;
     wait_for_members(&source, &config.settings.group).await?;
     let all = source.ask("listing topics", |admin| admin.topics()).await?.unwrap_or_default();
     let mut topics = all.clone();
@@ -115,28 +115,23 @@ async fn choose_engine(
     config: &MirrorConfig,
     args: &MirrorArgs,
     peers: [&Cluster; 2],
-) -> Result<(Engine, String), Failure> {
+) -> Result<EngineDecision, Failure> {
     let wanted = Wanted::from(args.engine);
     let mut obstacles: Vec<String> = engines::obstacle(&config.target.properties).into_iter().collect();
     if wanted != Wanted::Only(Engine::Records) && obstacles.is_empty() {
         for cluster in peers {
-            match cluster.check_batches().await {
-                Ok(()) => {}
-                Err(error) if error.kind == ErrorKind::Unsupported => {
-                    obstacles.push(format!("{} cluster: {error}", cluster.side));
-                }
-                Err(error) => return Err(cluster.failure("checking for whole batches", &error)),
-            }
+            let check = cluster.check_batches().await;
+            let obstacle = engines::cluster_obstacle(&format!("{} cluster", cluster.side), check)
+                .map_err(|error| cluster.failure("checking for whole batches", &error))?;
+            obstacles.extend(obstacle);
         }
     }
-    let chosen = engines::choose(wanted, &obstacles)
-        .map_err(|why| Failure::failed(format!("--engine batches: {why}; use --engine records")))?;
-    match (chosen, config.settings.needs_batches()) {
-        ((Engine::Records, why), Some(flag)) => {
-            Err(Failure::failed(format!("{flag} needs whole batches, which cannot be copied: {why}")))
+    engines::choose(wanted, config.settings.needs_batches(), &obstacles).map_err(|conflict| match conflict {
+        EngineConflict::BatchesRequested { .. } => {
+            Failure::failed(format!("--engine batches: {conflict}; use --engine records"))
         }
-        (chosen, _) => Ok(chosen),
-    }
+        EngineConflict::FlagNeedsBatches { .. } => Failure::failed(conflict.to_string()),
+    })
 }
 
 /// One of the topics that already have records at the target. With `must_know`, a partition without a response is an

@@ -9,7 +9,7 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
 use kafka::client::admin::ClusterAdmin;
-use kafka::engines::{Wanted, choose, obstacle};
+use kafka::engines::{EngineDecision, Wanted, choose, cluster_obstacle, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
@@ -92,13 +92,11 @@ pub async fn find(
             Err(error) => notes.push(read_unknown(target, &error)),
         }
     }
-    let (engine, why) = choose(wanted, &known).map_err(ApiError::Conflict)?;
-    match (engine, settings.needs_batches()) {
-        (Engine::Records, Some(flag)) => {
-            return Err(ApiError::Conflict(format!("{flag} needs whole batches, which cannot be copied: {why}")));
-        }
-        (Engine::Records, None) => notes.push(format!("records are copied one by one, and can arrive twice: {why}")),
-        (Engine::Batches, _) => notes.extend(unknown.iter().map(|unknown| {
+    let EngineDecision { engine, reason } = choose(wanted, settings.needs_batches(), &known)
+        .map_err(|conflict| ApiError::Conflict(conflict.to_string()))?;
+    match engine {
+        Engine::Records => notes.push(format!("records are copied one by one, and can arrive twice: {reason}")),
+        Engine::Batches => notes.extend(unknown.iter().map(|unknown| {
             format!("{unknown}; if it does not, the partitions wait until the route is updated with --engine records")
         })),
     }
@@ -214,12 +212,9 @@ async fn support(api: &Api, source: &ClusterConfig, target: &ClusterConfig, time
     };
     let (of_source, of_target) = tokio::join!(look(source, Side::Source), look(target, Side::Target));
     let mut obstacles = Obstacles::default();
-    for (ClusterConfig { name, .. }, answer) in [(source, of_source), (target, of_target)] {
-        match answer {
-            Ok(()) => {}
-            Err(error) if error.kind == ErrorKind::Unsupported => {
-                obstacles.known.push(format!("cluster {name}: {error}"))
-            }
+    for (ClusterConfig { name, .. }, check) in [(source, of_source), (target, of_target)] {
+        match cluster_obstacle(&format!("cluster {name}"), check) {
+            Ok(obstacle) => obstacles.known.extend(obstacle),
             Err(error) => {
                 obstacles
                     .unknown
