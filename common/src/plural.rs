@@ -17,12 +17,22 @@ pub fn counted_with(count: impl Display, noun: &str, [one, several]: [&str; 2]) 
 /// The first few names, and the number of the others.
 pub fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
     const SHOWN_MAX: usize = 10;
-    let mut names = names.into_iter();
-    let shown: Vec<String> = names.by_ref().take(SHOWN_MAX).map(|name| name.to_string()).collect();
-    match names.count() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
+    listed_up_to(SHOWN_MAX, names)
+}
+
+/// Like `listed`, with at most `shown_max` names: `a, b and 3 more`.
+pub fn listed_up_to(shown_max: usize, names: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut names = names.into_iter().fuse();
+    let shown: Vec<String> = names.by_ref().take(shown_max).map(|name| name.to_string()).collect();
+    match and_more(names.count()) {
+        Some(more) => format!("{} {more}", shown.join(", ")),
+        None => shown.join(", "),
     }
+}
+
+/// The end of a shortened list, such as `and 3 more`. `None` if no item was omitted.
+pub fn and_more(omitted: usize) -> Option<String> {
+    (omitted > 0).then(|| format!("and {omitted} more"))
 }
 
 /// A number with commas as thousands separators.
@@ -40,7 +50,13 @@ pub fn grouped(number: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::grouped;
+    use super::{grouped, listed_up_to};
+
+    #[test]
+    fn only_a_shortened_list_counts_the_other_names() {
+        let lists = [1, 2, 3].map(|shown_max| listed_up_to(shown_max, ["a", "b", "c"]));
+        assert_eq!(lists, ["a and 2 more", "a, b and 1 more", "a, b, c"]);
+    }
 
     #[test]
     fn numbers_have_thousands_separators() {

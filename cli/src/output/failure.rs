@@ -3,6 +3,7 @@
 use std::fmt;
 use std::process::ExitCode;
 
+use common::plural::and_more;
 use common::printable;
 
 /// More lines than this are counted, not shown. A file of the wrong kind has a mistake in each line.
@@ -72,9 +73,9 @@ impl Failure {
         for line in lines.by_ref().take(LINES_MAX) {
             self.text.push_str(&format!("\n  {}", printable::line(&line)));
         }
-        match lines.count() {
-            0 => self,
-            more => self.with_lines([format!("and {more} more")]),
+        match and_more(lines.count()) {
+            Some(more) => self.with_lines([more]),
+            None => self,
         }
     }
 

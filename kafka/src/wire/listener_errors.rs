@@ -1,5 +1,7 @@
 //! Errors for listeners that do not match the client's settings. Each names the property to change.
 
+use common::plural::and_more;
+
 use super::settings::Settings;
 use crate::error::{Error, ErrorKind};
 
@@ -58,9 +60,7 @@ pub(super) fn lacks_mechanism(offered: &[String]) -> Error {
 pub(super) fn combine(mut errors: Vec<Error>) -> Option<Error> {
     errors.sort_by_cached_key(|error| (error.kind == ErrorKind::Unreachable, error.text.clone()));
     let mut texts: Vec<String> = errors.iter().take(NAMED_MAX).map(Error::to_string).collect();
-    if errors.len() > NAMED_MAX {
-        texts.push(format!("and {} more", errors.len() - NAMED_MAX));
-    }
+    texts.extend(and_more(errors.len().saturating_sub(NAMED_MAX)));
     Some(Error::new(errors.first()?.kind, texts.join("; ")))
 }
 

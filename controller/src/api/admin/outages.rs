@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::command;
 use common::ids::{ClusterName, RouteName};
 use common::lag::{Basis, Lag};
+use common::plural::listed_up_to;
 use common::reason::{Reason, Side};
 use common::states::Severity;
 use kafka::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind};
@@ -201,12 +202,8 @@ impl Outage<'_> {
 
 /// `route a`, or `routes a, b`.
 fn named(routes: &[&Route]) -> String {
-    let names = Vec::from_iter(routes.iter().take(NAMES_MAX).map(|route| route.name.as_str())).join(", ");
-    match routes.len() {
-        1 => format!("route {names}"),
-        ..=NAMES_MAX => format!("routes {names}"),
-        count => format!("routes {names} and {} more", count - NAMES_MAX),
-    }
+    let noun = if routes.len() == 1 { "route" } else { "routes" };
+    format!("{noun} {}", listed_up_to(NAMES_MAX, routes.iter().map(|route| &route.name)))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use common::command;
 use common::ids::{
     ClusterName, FleetId, Partition, PoolName, RouteName, RoutePartition, SessionId, TopicName, WorkerId,
 };
-use common::plural::{counted, counted_with};
+use common::plural::{counted, counted_with, listed_up_to};
 use common::reason::{Reason, Side};
 use common::states::Severity;
 use kafka::error::{Error, ErrorKind};
@@ -250,13 +250,11 @@ pub fn of_flapping(flapping: Vec<WorkerId>) -> impl Iterator<Item = Problem> {
 
 /// Workers of another fleet that try to register here.
 pub fn of_foreign_workers(state: &State, foreign: &BTreeMap<WorkerId, FleetId>) -> Option<Problem> {
-    let (worker, fleet) = foreign.first_key_value()?;
-    let (others, verb) = match foreign.len() {
-        1 => (String::new(), "belongs"),
-        count => (format!(" and {} more", count - 1), "belong"),
-    };
+    let fleet = foreign.values().next()?;
+    let workers = listed_up_to(1, foreign.keys());
+    let verb = if foreign.len() == 1 { "belongs" } else { "belong" };
     let what = format!(
-        "worker {worker}{others} {verb} to fleet {fleet}, not to this one ({}), and cannot register here",
+        "worker {workers} {verb} to fleet {fleet}, not to this one ({}), and cannot register here",
         state.fleet()
     );
     Some(Problem::warning(

@@ -1,6 +1,7 @@
 //! Adds, removes, pauses, resumes and lists topics.
 
 use common::ids::{Partition, RouteName, TopicName};
+use common::plural::and_more;
 use common::reason::Reason;
 use common::states;
 use kafka::client::admin::ClusterAdmin;
@@ -222,9 +223,6 @@ fn describe(
 /// The reason of the first partition that is not copied; one that needs a decision comes before those that resume by themselves.
 fn of_partitions(standing: &[(Partition, Reason)]) -> Option<v1::Reason> {
     let (partition, reason) = standing.iter().min_by_key(|(_, reason)| reason.heals())?;
-    let others = match standing.len() - 1 {
-        0 => String::new(),
-        count => format!(" (and {count} more)"),
-    };
+    let others = and_more(standing.len() - 1).map(|more| format!(" ({more})")).unwrap_or_default();
     Some(v1::Reason { text: format!("partition {partition}{others}: {reason}"), ..reason.clone().into() })
 }
