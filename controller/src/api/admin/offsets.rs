@@ -10,7 +10,7 @@ use proto::v1;
 use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, parse};
-use crate::leader::groups::lookup::{InexactReason, Lookup, TargetOffset};
+use crate::leader::groups::lookup::{CopiedTopic, InexactReason, Lookup, TargetOffset};
 use crate::leader::groups::other_copies;
 
 const OFFSETS_MAX: usize = 100_000;
@@ -35,12 +35,11 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     let target_access = access.clone();
     // At the same time, because a lost source uses up the patience.
     let (found, estimated) = tokio::join!(
-        api.probes.ask_both(lookup.clusters.clone(), TIMEOUT, move |source, target| to_search
+        api.probes.ask_both((lookup.source.clone(), lookup.target.clone()), TIMEOUT, move |source, target| to_search
             .search(&*access, source, target)),
-        api.probes.ask(lookup.clusters.1.clone(), TIMEOUT, move |target| to_estimate.estimate(&*target_access, target))
+        api.probes.ask(lookup.target.clone(), TIMEOUT, move |target| to_estimate.estimate(&*target_access, target))
     );
-    let estimated =
-        estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.clusters.1.name)));
+    let estimated = estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.target.name)));
     let (answers, trouble) = match found {
         Ok(answers) => (answers, None),
         Err(error) => (estimated?, Some(error)),
@@ -97,9 +96,10 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
         is_running &= !row.paused;
         reached.extend(leading.handle.reached(&id, &state.slots()[&id]).map(|reached| (id.source(), reached)));
         offsets.push((id.source(), offset));
-        topics.insert(id.topic, (row.target.clone(), facts));
+        topics.insert(id.topic, CopiedTopic { target_name: row.target.clone(), facts });
     }
-    let clusters = (lookup::cluster(&state, &route.settings.source)?, lookup::cluster(&state, &route.settings.target)?);
+    let source = lookup::cluster(&state, &route.settings.source)?;
+    let target = lookup::cluster(&state, &route.settings.target)?;
     let filters = state.late_copies_of(&name);
-    Ok((Lookup { clusters, group: route.settings.group.clone(), offsets, topics, reached, filters }, is_running))
+    Ok((Lookup { source, target, group: route.settings.group.clone(), offsets, topics, reached, filters }, is_running))
 }

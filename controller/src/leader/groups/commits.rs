@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use common::bug::{self, Bug};
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
+use kafka::client::admin::GroupOffsets;
 use kafka::client::offsets::GroupOffset;
 
 use super::status::{GroupState, Position};
@@ -22,17 +23,24 @@ pub(super) struct TargetState<'a> {
     pub renews: bool,
 }
 
-/// The offsets to commit, and the state of the group after that.
-pub(super) fn plan(
-    positions: &[Position],
-    target: &TargetState<'_>,
-) -> (Vec<(TopicPartition, GroupOffset)>, GroupState) {
-    let (mut commits, mut is_ahead, mut is_in_use) = (Vec::new(), false, false);
+pub(super) struct CommitPlan {
+    pub offsets: GroupOffsets,
+    /// The state of the group if the commit succeeds.
+    pub state: GroupState,
+    /// Whether `offsets` includes the unchanged offsets.
+    pub renews: bool,
+}
+
+/// Decides for each partition of a group whether its translated offset replaces the one at the target.
+pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPlan {
+    let mut commits = Vec::new();
+    let mut is_ahead = false;
+    let mut is_in_use = false;
     for position in positions {
         let Some(next_offset) = position.next_at_target else { continue };
         let next_offset = NextOffset(next_offset + i64::from(bug::is(Bug::GroupAhead)));
-        let (current, last_committed) =
-            (target.current.get(&position.target), target.last_committed.get(&position.target));
+        let current = target.current.get(&position.target);
+        let last_committed = target.last_committed.get(&position.target);
         // Metadata describes all records before the offset. With an earlier offset, Kafka Streams would drop records as late.
         let metadata = match current {
             _ if position.is_exact => position.metadata.clone(),
@@ -40,30 +48,35 @@ pub(super) fn plan(
             None => String::new(),
         };
         let new_offset = GroupOffset { next_offset, leader_epoch: None, metadata };
-        let was_changed_by_others = |current: &GroupOffset, last_committed: &GroupOffset| {
-            current.next_offset < last_committed.next_offset
-                || *last_committed == new_offset && current.next_offset == next_offset
+        let Some(current) = current else {
+            commits.push((position.target.clone(), new_offset));
+            continue;
         };
-        match current {
-            Some(current) if (current.next_offset, &current.metadata) == (next_offset, &new_offset.metadata) => {
-                commits.extend(target.renews.then(|| (position.target.clone(), new_offset)));
+        let is_up_to_date = current.next_offset == next_offset && current.metadata == new_offset.metadata;
+        if is_up_to_date {
+            if target.renews {
+                commits.push((position.target.clone(), new_offset));
             }
-            Some(current) if !target.rewinds && current.next_offset > next_offset => is_ahead = true,
-            Some(current)
-                if !target.rewinds
-                    && last_committed.is_some_and(|last_committed| was_changed_by_others(current, last_committed)) =>
-            {
-                is_in_use = true
-            }
-            _ => commits.push((position.target.clone(), new_offset)),
+            continue;
+        }
+        let was_reset = last_committed.is_some_and(|last| current.next_offset < last.next_offset);
+        let was_metadata_replaced = current.next_offset == next_offset && last_committed == Some(&new_offset);
+        if !target.rewinds && current.next_offset > next_offset {
+            is_ahead = true;
+        } else if !target.rewinds && (was_reset || was_metadata_replaced) {
+            is_in_use = true;
+        } else {
+            commits.push((position.target.clone(), new_offset));
         }
     }
-    let state = match (is_ahead, is_in_use) {
-        (true, _) => GroupState::Ahead,
-        (false, true) => GroupState::InUse,
-        (false, false) => GroupState::Synced,
+    let state = if is_ahead {
+        GroupState::Ahead
+    } else if is_in_use {
+        GroupState::InUse
+    } else {
+        GroupState::Synced
     };
-    (commits, state)
+    CommitPlan { offsets: commits, state, renews: target.renews }
 }
 
 #[cfg(test)]
@@ -110,7 +123,7 @@ mod tests {
             rewinds,
             renews: false,
         };
-        let (mut commits, state) = plan(&[position], &target);
+        let CommitPlan { offsets: mut commits, state, .. } = plan(&[position], &target);
         (commits.pop().map(|(_, offset)| (offset.next_offset.0, offset.metadata)), state)
     }
 

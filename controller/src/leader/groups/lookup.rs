@@ -10,14 +10,15 @@ use std::time::{Duration, Instant};
 
 use common::config::ClusterConfig;
 use common::identity::CommittedOffset;
-use common::ids::{TopicId, TopicName, TopicPartition};
+use common::ids::{TopicName, TopicPartition};
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::plural::counted_with;
+use common::reason::Side;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
 
 use super::scan::{Filters, Scanner};
-use super::translate::{TranslationRequest, Translator};
+use super::translate::{CopyProgress, TranslationRequest, Translator};
 use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
 use crate::leader::observed::positions::Reached;
@@ -28,21 +29,25 @@ use crate::state::TopicFacts;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// How far partitions are copied, and where.
-type Copied = BTreeMap<TopicPartition, (i64, OffsetSyncs)>;
-
 /// Offsets of one route, and what the leader knows about them.
 pub(crate) struct Lookup {
-    pub clusters: (ClusterConfig, ClusterConfig),
+    pub source: ClusterConfig,
+    pub target: ClusterConfig,
     /// The group with the route's own offsets.
     pub group: String,
     pub offsets: Vec<(TopicPartition, i64)>,
     /// Their topics, with the names at the target.
-    pub topics: BTreeMap<TopicName, (TopicName, TopicFacts)>,
+    pub topics: BTreeMap<TopicName, CopiedTopic>,
     pub reached: BTreeMap<TopicPartition, Reached>,
     pub filters: Filters,
 }
 
+pub(crate) struct CopiedTopic {
+    pub target_name: TopicName,
+    pub facts: TopicFacts,
+}
+
+/// The translation of one offset.
 pub(crate) struct TargetOffset {
     pub target: TopicName,
     pub offset: i64,
@@ -73,75 +78,79 @@ impl Lookup {
         target: &dyn ClusterAdmin,
     ) -> Result<Vec<TargetOffset>, Error> {
         let deadline = Instant::now() + SEARCH_TIME_MAX;
-        self.check_ids(source, |name, _, facts| (name, facts.source_topic_id))?;
+        self.check_ids(source, Side::Source)?;
         let committed = source.group_offsets(&self.group)?;
         // The target first: each copy that it has then is before the end of the source.
         let requests = self.requests(target)?;
-        let target_ends = offsets(target, &requests, |it| &it.target, OffsetQuery::HighWatermark)?;
-        let source_ends = offsets(source, &requests, |it| &it.source, OffsetQuery::HighWatermark)?;
-        let source_starts = offsets(source, &requests, |it| &it.source, OffsetQuery::Earliest)?;
+        let target_ends = list_offsets(target, &requests, |request| &request.target, OffsetQuery::HighWatermark)?;
+        let source_ends = list_offsets(source, &requests, |request| &request.source, OffsetQuery::HighWatermark)?;
+        let source_starts = list_offsets(source, &requests, |request| &request.source, OffsetQuery::Earliest)?;
         let ends: BTreeMap<_, _> =
-            requests.iter().map(|it| &it.source).zip(source_ends.iter().copied().zip(target_ends)).collect();
-        let (mut copied, mut without_offset_syncs) = (Copied::new(), BTreeSet::new());
+            requests.iter().map(|request| &request.source).zip(source_ends.iter().copied().zip(target_ends)).collect();
+        let mut progress = BTreeMap::new();
+        let mut without_offset_syncs = BTreeSet::new();
         for (partition, offset) in &committed {
             let Some(&(source, target)) = ends.get(partition) else { continue };
             let offset_syncs =
                 CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).offset_syncs;
-            without_offset_syncs.extend(offset_syncs.is_none().then_some(partition));
+            if offset_syncs.is_none() {
+                without_offset_syncs.insert(partition);
+            }
             // Without a trail, records are compared.
             let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, OffsetSync { source, sequence: 0, target }));
-            copied.insert(partition.clone(), (offset.next_offset.0, offset_syncs));
+            progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs });
         }
         let mut translator = Translator::default();
-        translator.update(&copied);
-        // The last record before an offset, which can be followed by the end of its transaction.
-        let before = |request: &TranslationRequest| {
-            [1, 2].map(|back| TranslationRequest { source_offset: request.source_offset - back, ..request.clone() })
-        };
-        let to_search = requests.iter().zip(source_starts).flat_map(|(request, start)| {
-            let before = without_offset_syncs.contains(&request.source).then(|| before(request)).into_iter().flatten();
-            // A search in what is left of the source would pass the copies of deleted records.
-            before.chain([request.clone()]).filter(move |request| request.source_offset >= start)
-        });
-        let to_search: BTreeSet<TranslationRequest> = to_search.collect();
-        let connect = || Ok(Scanner::new(access.batch_client(&self.clusters.0, &self.clusters.1)?, FETCH_TIMEOUT));
+        translator.update(&progress);
+        let mut to_search: BTreeSet<TranslationRequest> = BTreeSet::new();
+        for (request, source_start) in requests.iter().zip(source_starts) {
+            let mut candidates = vec![request.clone()];
+            if without_offset_syncs.contains(&request.source) {
+                candidates.extend(preceding_offsets(request));
+            }
+            // A search for an offset that the source has deleted would skip the copies of the deleted records.
+            to_search.extend(candidates.into_iter().filter(|candidate| candidate.source_offset >= source_start));
+        }
+        let connect = || Ok(Scanner::new(access.batch_client(&self.source, &self.target)?, FETCH_TIMEOUT));
         translator.search(&to_search, target, &self.filters, connect)?;
         translator.compare_remaining(&to_search, target, deadline);
-        let target_offset = |request: &TranslationRequest| {
+        let mut results = Vec::new();
+        for request in &requests {
             let (source_end, target_end) = ends[&request.source];
-            let deleted = || InexactReason::Earlier("the source has deleted this offset".to_owned());
-            let mut found = target_offset(
-                &translator,
-                request,
-                if to_search.contains(request) { InexactReason::Searching } else { deleted() },
-            );
-            if found.offset == target_end && without_offset_syncs.contains(&request.source) {
-                // Other producers can have written behind the last copy.
-                let copies =
-                    before(request).map(|it| Some(translator.get(&it).ok()??.offset).filter(|at| *at < target_end));
-                found = found
-                    .limit_to_copies(copies.into_iter().flatten().max().map_or(request.target_start, |last| last + 1));
+            let fallback_reason = if to_search.contains(request) {
+                InexactReason::Searching
+            } else {
+                InexactReason::Earlier("the source has deleted this offset".to_owned())
+            };
+            let mut result = target_offset(&translator, request, fallback_reason);
+            if result.offset == target_end && without_offset_syncs.contains(&request.source) {
+                // Other producers may have written after the last copy, so the result is the offset after that copy.
+                let copies = preceding_offsets(request).map(|request| Some(translator.get(&request).ok()??.offset));
+                let last_copy = copies.into_iter().flatten().filter(|offset| *offset < target_end).max();
+                result = result.limit_to_copies(last_copy.map_or(request.target_start, |offset| offset + 1));
             }
-            let found = found.limit_to_log_end(target_end);
-            TargetOffset {
-                inexact: (request.source_offset > source_end).then_some(InexactReason::NoSuchOffset).or(found.inexact),
-                ..found
+            result = result.limit_to_log_end(target_end);
+            if request.source_offset > source_end {
+                result.inexact = Some(InexactReason::NoSuchOffset);
             }
-        };
-        Ok(requests.iter().map(target_offset).collect())
+            results.push(result);
+        }
+        Ok(results)
     }
 
     /// The answers without the source.
     pub fn estimate(&self, access: &dyn ClusterAccess, target: &dyn ClusterAdmin) -> Result<Vec<TargetOffset>, Error> {
         let requests = self.requests(target)?;
-        let ends = offsets(target, &requests, |it| &it.target, OffsetQuery::HighWatermark)?;
+        let ends = list_offsets(target, &requests, |request| &request.target, OffsetQuery::HighWatermark)?;
         let mut searches = Searches::new();
         for (request, &end) in requests.iter().zip(&ends) {
             let reached = self.reached.get(&request.source);
             let search = reached.and_then(|reached| Search::new(reached.checkpoint(), request.target_start..end));
-            searches.extend(search.map(|search| (request.target.clone(), search)));
+            if let Some(search) = search {
+                searches.insert(request.target.clone(), search);
+            }
         }
-        let mut client = access.target_reader(&self.clusters.1)?;
+        let mut client = access.target_reader(&self.target)?;
         let last_copies = last_copy::find(&mut *client, &mut searches, SEARCH_TIME_MAX);
         let confirmed = |request: &TranslationRequest| {
             let checkpoint = last_copies.get(&request.target)?.as_ref().ok()?.checkpoint;
@@ -149,13 +158,13 @@ impl Lookup {
             let mut offset_syncs = self.reached[&request.source].offset_syncs?;
             offset_syncs.go_back_to(sync);
             offset_syncs.reach(sync);
-            Some((request.source.clone(), (checkpoint.next_offset.0, offset_syncs)))
+            Some((request.source.clone(), CopyProgress { next_offset: checkpoint.next_offset.0, offset_syncs }))
         };
         let mut translator = Translator::default();
         translator.update(&requests.iter().filter_map(confirmed).collect());
         let estimate = |(request, end): (&TranslationRequest, i64)| {
             let last_copy = last_copies.get(&request.target);
-            let unknown = match last_copy {
+            let fallback_reason = match last_copy {
                 Some(Ok(_)) => InexactReason::Earlier("only the source has its exact place".to_owned()),
                 Some(Err(error)) => InexactReason::Earlier(format!("the target does not confirm its copies: {error}")),
                 None if searches.contains_key(&request.target) => InexactReason::Searching,
@@ -163,10 +172,10 @@ impl Lookup {
                     "only the source has its exact place: the fleet has no checkpoint of the engine batches".to_owned(),
                 ),
             };
-            let mut found = target_offset(&translator, request, unknown.clone()).limit_to_log_end(end);
+            let mut found = target_offset(&translator, request, fallback_reason.clone()).limit_to_log_end(end);
             let has_later_copies = matches!(last_copy, Some(Ok(last)) if last.checkpoint.records_beyond > 0);
             if has_later_copies && found.inexact == Some(InexactReason::NotCopied) {
-                found.inexact = Some(unknown);
+                found.inexact = Some(fallback_reason);
             }
             found
         };
@@ -174,9 +183,9 @@ impl Lookup {
     }
 
     fn requests(&self, target: &dyn ClusterAdmin) -> Result<Vec<TranslationRequest>, Error> {
-        self.check_ids(target, |_, name, facts| (name, facts.target_topic_id))?;
+        self.check_ids(target, Side::Target)?;
         let request = |(source, source_offset): &(TopicPartition, i64)| {
-            let target = TopicPartition::new(self.topics[&source.topic].0.clone(), source.partition);
+            let target = TopicPartition::new(self.topics[&source.topic].target_name.clone(), source.partition);
             TranslationRequest {
                 source: source.clone(),
                 source_offset: *source_offset,
@@ -186,7 +195,7 @@ impl Lookup {
             }
         };
         let requests: Vec<TranslationRequest> = self.offsets.iter().map(request).collect();
-        let starts = offsets(target, &requests, |it| &it.target, OffsetQuery::Earliest)?;
+        let starts = list_offsets(target, &requests, |request| &request.target, OffsetQuery::Earliest)?;
         Ok(requests
             .into_iter()
             .zip(starts)
@@ -195,13 +204,15 @@ impl Lookup {
     }
 
     /// Refuses a cluster whose topics are not those that were copied. `side` picks its name and its id of a topic.
-    fn check_ids(
-        &self,
-        cluster: &dyn ClusterAdmin,
-        side: for<'a> fn(&'a TopicName, &'a TopicName, TopicFacts) -> (&'a TopicName, TopicId),
-    ) -> Result<(), Error> {
-        let expected_ids: BTreeMap<_, _> =
-            self.topics.iter().map(|(name, (target, facts))| side(name, target, *facts)).collect();
+    fn check_ids(&self, cluster: &dyn ClusterAdmin, side: Side) -> Result<(), Error> {
+        let expected_ids: BTreeMap<_, _> = self
+            .topics
+            .iter()
+            .map(|(name, topic)| match side {
+                Side::Source => (name, topic.facts.source_topic_id),
+                Side::Target => (&topic.target_name, topic.facts.target_topic_id),
+            })
+            .collect();
         for (name, found) in describe(cluster, expected_ids.keys().copied())?.0 {
             if found?.is_none_or(|found| found.id.contradicts(expected_ids[&name])) {
                 return Err(Error::new(
@@ -217,10 +228,10 @@ impl Lookup {
 impl TargetOffset {
     /// The target can have lost its last records.
     fn limit_to_log_end(self, end: i64) -> Self {
-        match self.offset > end {
-            true => Self { offset: end, inexact: Some(InexactReason::Missing(self.offset.abs_diff(end))), ..self },
-            false => self,
+        if self.offset <= end {
+            return self;
         }
+        Self { offset: end, inexact: Some(InexactReason::Missing(self.offset.abs_diff(end))), ..self }
     }
 
     /// No copy is known from this offset on.
@@ -234,8 +245,12 @@ impl TargetOffset {
     }
 }
 
-/// `unknown` is the reason if only a search can tell.
-fn target_offset(translator: &Translator, request: &TranslationRequest, unknown: InexactReason) -> TargetOffset {
+/// `fallback_reason` is the reason if only a search can tell.
+fn target_offset(
+    translator: &Translator,
+    request: &TranslationRequest,
+    fallback_reason: InexactReason,
+) -> TargetOffset {
     let earlier = |reason| (translator.lower_bound(request).unwrap_or(0), Some(reason));
     let (offset, inexact) = match translator.get(request) {
         Ok(Some(found)) => {
@@ -247,13 +262,19 @@ fn target_offset(translator: &Translator, request: &TranslationRequest, unknown:
             ];
             (found.offset, reasons.into_iter().flatten().next())
         }
-        Ok(None) => earlier(unknown),
+        Ok(None) => earlier(fallback_reason),
         Err(error) => earlier(InexactReason::Earlier(error.text)),
     };
     TargetOffset { target: request.target.topic.clone(), offset: offset.max(request.target_start), inexact }
 }
 
-fn offsets(
+/// The two offsets at which the previous record can be: a transaction marker can follow it.
+fn preceding_offsets(request: &TranslationRequest) -> [TranslationRequest; 2] {
+    [1, 2].map(|distance| TranslationRequest { source_offset: request.source_offset - distance, ..request.clone() })
+}
+
+/// Sends ListOffsets for the partitions that `side` selects, and returns one offset for each request.
+fn list_offsets(
     cluster: &dyn ClusterAdmin,
     requests: &[TranslationRequest],
     side: fn(&TranslationRequest) -> &TopicPartition,

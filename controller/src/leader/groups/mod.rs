@@ -74,10 +74,10 @@ impl Results {
             None => self.errors.clear(route),
         }
         let mut routes = self.routes.lock();
-        let known = routes.entry(route.clone()).or_default();
+        let last_result = routes.entry(route.clone()).or_default();
         match result {
-            Ok(result) => *known = SyncResult { started_at: Some(started_at), ..result },
-            Err(error) => known.failure = Some(error),
+            Ok(result) => *last_result = SyncResult { started_at: Some(started_at), ..result },
+            Err(error) => last_result.failure = Some(error),
         }
     }
 
@@ -94,9 +94,10 @@ pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>
 
 /// Syncs one incarnation of a route.
 async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, incarnation: Incarnation) -> Option<End> {
-    let (route, access) = (&incarnation.0, pools.access());
+    let route = &incarnation.0;
+    let access = pools.access();
     let keeps_groups = view::current_route(&context.log.read(), &incarnation)?.settings.groups.is_some();
-    let mut known = None;
+    let mut cached_syncer = None;
     loop {
         if view::current_route(&context.log.read(), &incarnation).is_none() {
             if keeps_groups {
@@ -107,39 +108,46 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
         let may_have_work = keeps_groups || !results.shared.is_empty();
         let view = may_have_work.then(|| View::of(&context.log.read(), &incarnation)).flatten();
         let Some(view) = view else {
-            known = None;
+            cached_syncer = None;
             pools.release();
             sleep_until(pools.next_tick(INTERVAL, Duration::ZERO)).await;
             continue;
         };
-        let (clusters, started_at) = ([view.source.clone(), view.target.clone()], Instant::now());
-        let syncer = match known.take() {
-            Some((before, syncer)) if before == clusters => syncer,
+        let clusters = [view.source.clone(), view.target.clone()];
+        let started_at = Instant::now();
+        let syncer = match cached_syncer.take() {
+            Some((cached_clusters, syncer)) if cached_clusters == clusters => syncer,
             _ => Arc::new(OffRuntime::new(
                 access.clone(),
                 Mutex::new(Syncer::new(access.clone(), results.shared.clone())),
             )),
         };
-        let (announcing_syncer, running_syncer) = (syncer.clone(), syncer.clone());
-        let (route_group, log, id) = (view.route_group.clone(), context.log.clone(), incarnation.clone());
+        let announcing_syncer = syncer.clone();
+        let running_syncer = syncer.clone();
+        let route_group = view.route_group.clone();
+        let log = context.log.clone();
+        let synced_route = incarnation.clone();
         let result = pools.run(
             clusters.each_ref(),
             move |expected| announcing_syncer.lock().announce_requests(route_group, expected),
             move |clusters| {
                 // The route may have been paused or switched while it waited for a thread.
                 let is_current = started_at.elapsed() < REUSE_MAX
-                    || View::of(&log.read(), &id)
+                    || View::of(&log.read(), &synced_route)
                         .is_some_and(|now| now.rewinds == view.rewinds && now.shared == view.shared);
-                is_current.then(|| running_syncer.lock().sync(&view, clusters)).transpose()
+                if !is_current {
+                    return Ok(None);
+                }
+                running_syncer.lock().sync(&view, clusters).map(Some)
             },
         );
         let Some(result) = result.await.transpose() else {
-            known = Some((clusters, syncer));
+            cached_syncer = Some((clusters, syncer));
             continue;
         };
         // A new syncer has new clients, which read the secrets again.
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
-            known = Some((clusters, syncer));
+            cached_syncer = Some((clusters, syncer));
         }
         if keeps_groups {
             results.set(route, started_at, result);

@@ -42,7 +42,8 @@ impl OffsetMap {
         if !is_same_producer {
             *self = Self { producer: offset_syncs.producer, ..Self::default() };
         }
-        (self.committed_offset, self.identical) = (next_offset, offset_syncs.diverged.map(|_| *offset_syncs));
+        self.committed_offset = next_offset;
+        self.identical = offset_syncs.diverged.is_some().then_some(*offset_syncs);
         self.hides_sequences = offset_syncs.hides_sequences;
         // If the target has lost records, they were copied again to other places.
         let newest = offset_syncs.newest();
@@ -52,18 +53,20 @@ impl OffsetMap {
         };
         let all_were_valid = self.syncs.iter().all(is_valid);
         self.syncs.retain(|existing| existing.sequence < newest.sequence && is_valid(existing));
-        offset_syncs.entries().iter().for_each(|sync| self.add(*sync));
+        for sync in offset_syncs.entries() {
+            self.add(*sync);
+        }
         is_same_producer && all_were_valid
     }
 
     /// Adds a mark. Keeps none between two others that already tell everything between them.
     pub fn add(&mut self, sync: OffsetSync) {
-        let at =
+        let index =
             self.syncs.partition_point(|existing| (existing.source, existing.sequence) < (sync.source, sync.sequence));
-        if self.syncs.get(at) == Some(&sync) {
+        if self.syncs.get(index) == Some(&sync) {
             return;
         }
-        self.syncs.insert(at, sync);
+        self.syncs.insert(index, sync);
         let mut kept: Vec<OffsetSync> = Vec::with_capacity(self.syncs.len());
         for sync in self.syncs.drain(..) {
             if let [.., before, between] = kept[..]
@@ -75,9 +78,9 @@ impl OffsetMap {
             kept.push(sync);
         }
         if kept.len() > SYNCS_MAX {
-            let last = kept.len() - 1;
-            let mut number = 0..;
-            kept.retain(|_| number.next().is_some_and(|number| number % 2 == 0 || number == last));
+            // Every second offset sync is dropped. The first and the newest one stay.
+            let newest = kept.pop();
+            kept = kept.into_iter().step_by(2).chain(newest).collect();
         }
         self.syncs = kept;
     }
@@ -88,7 +91,7 @@ impl OffsetMap {
             return Mapping::At(source);
         }
         let after = self.syncs.partition_point(|sync| sync.source <= source);
-        let Some(before) = after.checked_sub(1).map(|at| self.syncs[at]) else {
+        let Some(before) = after.checked_sub(1).map(|index| self.syncs[index]) else {
             return self.syncs.first().map_or(Mapping::Unknown, |first| Mapping::Before(*first));
         };
         match self.syncs.get(after) {
@@ -114,9 +117,12 @@ impl OffsetMap {
         self.syncs.iter().find(|sync| sync.sequence > sequence).copied()
     }
 
-    /// The first and the newest mark.
-    pub fn first_and_newest(&self) -> Option<(OffsetSync, OffsetSync)> {
-        Some((*self.syncs.first()?, *self.syncs.last()?))
+    pub fn first_sync(&self) -> Option<OffsetSync> {
+        self.syncs.first().copied()
+    }
+
+    pub fn newest_sync(&self) -> Option<OffsetSync> {
+        self.syncs.last().copied()
     }
 
     /// A target offset that is not after that record, without a look at any records. `None` if the marks tell nothing.
@@ -155,14 +161,16 @@ mod tests {
 
     fn offset_map(syncs: &[OffsetSync]) -> OffsetMap {
         let mut offset_map = OffsetMap::default();
-        syncs.iter().for_each(|sync| offset_map.add(*sync));
+        for sync in syncs {
+            offset_map.add(*sync);
+        }
         offset_map
     }
 
     #[test]
     fn between_syncs_without_gaps_every_offset_is_computed() {
         let offset_map = offset_map(&[sync(10, 0, 100), sync(500, 490, 590), sync(1_000, 990, 1_090)]);
-        assert_eq!(offset_map.syncs.len(), 2, "the one in the middle tells nothing new");
+        assert_eq!(offset_map.syncs.len(), 2, "the one in the middle is redundant");
         for (source, expected) in [(10, 100), (11, 101), (500, 590), (999, 1_089), (1_000, 1_090), (2_000, 1_090)] {
             assert_eq!(offset_map.locate(source), Mapping::At(expected), "{source}");
         }
@@ -174,7 +182,8 @@ mod tests {
     fn between_syncs_with_gaps_records_must_be_counted() {
         // Each of them hides something: control records at the source, other records at the target, both.
         for (source, target) in [(120, 100), (100, 120), (120, 120)] {
-            let (from, to) = (sync(0, 0, 0), sync(source, 100, target));
+            let from = sync(0, 0, 0);
+            let to = sync(source, 100, target);
             let offset_map = offset_map(&[from, to]);
             assert_eq!(offset_map.locate(50), Mapping::Between(from, to));
             assert_eq!((offset_map.locate(0), offset_map.locate(source)), (Mapping::At(0), Mapping::At(target)));

@@ -49,9 +49,7 @@ impl SharedLogs {
         let mut requests = Vec::new();
         for log in self.0.values() {
             requests.push(log.request(log.first_offset(translator)));
-            requests.extend(
-                translator.first_and_newest_sync(&log.start.source).map(|(first, _)| log.request(first.source)),
-            );
+            requests.extend(translator.first_sync(&log.start.source).map(|first| log.request(first.source)));
         }
         requests
     }
@@ -65,12 +63,12 @@ impl SharedLogs {
         is_complete: bool,
     ) -> BTreeMap<TopicPartition, Limits> {
         let unreadable = groups.iter().filter(|group| group.positions.is_empty() && group.failure().is_some());
-        let unknown: BTreeMap<_, _> = unreadable.map(|group| (group.name.clone(), None)).collect();
+        let unknown_limits: BTreeMap<_, _> = unreadable.map(|group| (group.name.clone(), None)).collect();
         let mut all = BTreeMap::new();
         for log in self.0.values() {
             let first = log.limit(view, translator, log.first_offset(translator)).filter(|_| is_complete);
             let other_groups = first.map(|limit| Limit { read_until: 0, ..limit });
-            all.insert(log.start.target.clone(), Limits { groups: unknown.clone(), other_groups });
+            all.insert(log.start.target.clone(), Limits { groups: unknown_limits.clone(), other_groups });
         }
         for group in groups {
             for position in &group.positions {
@@ -91,16 +89,14 @@ impl SharedLog {
 
     /// The source offset of a group that has read nothing. The target can have records that the source has deleted.
     fn first_offset(&self, translator: &Translator) -> i64 {
-        translator
-            .first_and_newest_sync(&self.start.source)
-            .map_or(0, |(first, _)| first.source.min(self.start.source_offset))
+        translator.first_sync(&self.start.source).map_or(0, |first| first.source.min(self.start.source_offset))
     }
 
     /// The limit for a group with this source offset.
     fn limit(&self, view: &View, translator: &Translator, source_offset: i64) -> Option<Limit> {
         let source = &self.start.source;
         let has_read_source = source_offset >= self.source_end;
-        let Some((first, newest)) = translator.first_and_newest_sync(source) else {
+        let Some((first, newest)) = translator.first_sync(source).zip(translator.newest_sync(source)) else {
             if has_read_source {
                 return Some(Limit { offset: self.target_end, ..Limit::default() });
             }

@@ -25,9 +25,17 @@ pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
 pub(super) struct Scanner {
     reader: Reader,
     /// The last answer of each cluster, with the offsets that it covers. Many groups are close to each other.
-    last: [Option<(TopicPartition, Range<i64>, Fetched)>; 2],
+    source_cache: Option<CachedResponse>,
+    target_cache: Option<CachedResponse>,
     /// The source batches that the route does not copy, and so has not numbered.
     pub filters: Filters,
+}
+
+struct CachedResponse {
+    partition: TopicPartition,
+    /// The fetch offsets that this response can serve.
+    offsets: Range<i64>,
+    fetched: Fetched,
 }
 
 /// The result of a search for records of the source at the target.
@@ -54,12 +62,13 @@ pub(super) struct RecordCount {
 
 impl Scanner {
     pub fn new(client: Box<dyn BatchClient>, timeout: Duration) -> Self {
-        Self { reader: Reader::new(client, timeout), last: [None, None], filters: Filters::new() }
+        Self { reader: Reader::new(client, timeout), source_cache: None, target_cache: None, filters: Filters::new() }
     }
 
     /// Drops the last answers. The logs can change before the next sync.
     pub fn clear_cache(&mut self) {
-        self.last = [None, None];
+        self.source_cache = None;
+        self.target_cache = None;
     }
 
     /// Counts the records of a source partition from one offset up to another. A count without gaps can be continued later.
@@ -106,11 +115,13 @@ impl Scanner {
         &mut self,
         partition: &TopicPartition,
         wanted: ProducerSequence,
-        (from, to): (OffsetSync, OffsetSync),
+        from: OffsetSync,
+        to: OffsetSync,
     ) -> Result<i64, Error> {
         let offset_by = |sync: OffsetSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
         // The first one is the place unless others write to the topic, too.
-        let (first, last) = (offset_by(from), offset_by(to));
+        let first = offset_by(from);
+        let last = offset_by(to);
         // The range is open, because a batch after the second offset sync also shows where the sequence is.
         let mut cursor = BatchCursor::new(first..i64::MAX);
         while cursor.position() < to.target {
@@ -131,7 +142,8 @@ impl Scanner {
         &mut self,
         partition: &TopicPartition,
         wanted: ProducerSequence,
-        (from, to): (OffsetSync, OffsetSync),
+        from: OffsetSync,
+        to: OffsetSync,
     ) -> Result<i64, Error> {
         let last = to.target - to.sequence.abs_diff(wanted.sequence).cast_signed();
         let mut cursor = BatchCursor::new(last..last + 1);
@@ -139,14 +151,16 @@ impl Scanner {
         if candidate.is_some_and(|candidate| offset_of_sequence(&candidate.batch, wanted) == Some(last)) {
             return Ok(last);
         }
-        self.find_sequence(partition, wanted, (from, to))
+        self.find_sequence(partition, wanted, from, to)
     }
 
     /// Finds the first of some records of the source that the target also has. Both sides have them in the same order.
     pub fn find_record(
         &mut self,
-        (source, mut source_offsets): (&TopicPartition, Range<i64>),
-        (target, target_offsets): (&TopicPartition, Range<i64>),
+        source: &TopicPartition,
+        mut source_offsets: Range<i64>,
+        target: &TopicPartition,
+        target_offsets: Range<i64>,
     ) -> Result<Match, Error> {
         if target_offsets.is_empty() {
             return Ok(Match::None);
@@ -155,23 +169,23 @@ impl Scanner {
         let ignores_timestamps = self.has_append_time(target, target_offsets.clone())?;
         loop {
             let mut candidates = BTreeMap::new();
-            let is_read = self.each_record(Side::Source, source, source_offsets.clone(), |record| {
+            let source_fits_limit = self.each_record(Side::Source, source, source_offsets.clone(), |record| {
                 candidates.entry(record.fingerprint(ignores_timestamps)).or_insert(record.offset);
                 source_offsets.start = record.offset + 1;
                 candidates.len() < CANDIDATES_MAX
             })?;
-            if is_read && candidates.is_empty() {
+            if source_fits_limit && candidates.is_empty() {
                 return Ok(Match::None);
             }
             let mut found = None;
-            let is_searched = self.each_record(Side::Target, target, target_offsets.clone(), |record| {
+            let target_fits_limit = self.each_record(Side::Target, target, target_offsets.clone(), |record| {
                 let at = |source: &i64| Match::At { source: *source, target: record.offset };
                 found = candidates.get(&record.fingerprint(ignores_timestamps)).map(at);
                 found.is_none()
             })?;
             match found {
                 Some(found) => return Ok(found),
-                None if !is_read || !is_searched => return Ok(Match::Unknown),
+                None if !source_fits_limit || !target_fits_limit => return Ok(Match::Unknown),
                 None if candidates.len() < CANDIDATES_MAX => return Ok(Match::None),
                 None => {}
             }
@@ -238,17 +252,24 @@ impl Scanner {
 
     /// Like `Reader::read`, but the answer can begin with earlier batches.
     fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
-        let last = &mut self.last[usize::from(side == Side::Target)];
-        if let Some((known, offsets, fetched)) = last
-            && known == partition
-            && offsets.contains(&offset)
+        let cache = match side {
+            Side::Source => &mut self.source_cache,
+            Side::Target => &mut self.target_cache,
+        };
+        if let Some(response) = cache
+            && response.partition == *partition
+            && response.offsets.contains(&offset)
         {
-            return Ok(fetched.clone());
+            return Ok(response.fetched.clone());
         }
         let fetched = self.reader.read(side, partition, offset)?;
-        let mut rest = fetched.batches.clone();
-        let batches = std::iter::from_fn(|| Batch::take(&mut rest)?.ok());
-        *last = batches.last().map(|batch| (partition.clone(), offset..batch.header.next_offset(), fetched.clone()));
+        let mut bytes = fetched.batches.clone();
+        let last_batch = std::iter::from_fn(|| Batch::take(&mut bytes)?.ok()).last();
+        *cache = last_batch.map(|batch| CachedResponse {
+            partition: partition.clone(),
+            offsets: offset..batch.header.next_offset(),
+            fetched: fetched.clone(),
+        });
         Ok(fetched)
     }
 }

@@ -25,16 +25,16 @@ struct Logs {
 impl BatchClient for Logs {
     fn fetch(&mut self, request_id: RequestId, side: Side, _: &TopicPartition, from: FetchPosition) {
         let log = if side == Side::Source { &self.source } else { &self.target };
-        let (start, end) = (
-            log.first().map_or(0, |batch| batch.header.base_offset),
-            log.last().map_or(0, |batch| batch.header.next_offset()),
-        );
+        let start = log.first().map_or(0, |batch| batch.header.base_offset);
+        let end = log.last().map_or(0, |batch| batch.header.next_offset());
         let mut batches = BytesMut::new();
         if self.empty_responses > 0 {
             self.empty_responses -= 1;
         } else if (start..=end).contains(&from.offset) {
             let found = log.iter().filter(|batch| batch.header.next_offset() > from.offset);
-            found.take(2).for_each(|batch| batches.extend_from_slice(batch.bytes()));
+            for batch in found.take(2) {
+                batches.extend_from_slice(batch.bytes());
+            }
         }
         let fetched = Fetched {
             batches: batches.freeze(),
@@ -76,7 +76,10 @@ fn batch(offset: i64, values: &str, change: impl FnOnce(&mut kafka::batch::Heade
 }
 
 fn sequenced(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {
-    batch(offset, values, |header| (header.producer, header.base_sequence) = (producer, sequence))
+    batch(offset, values, |header| {
+        header.producer = producer;
+        header.base_sequence = sequence;
+    })
 }
 
 /// Each of its first answers is empty, which must change no result.
@@ -93,7 +96,10 @@ fn only_records_that_consumers_see_are_counted() {
     const TRANSACTIONAL: i16 = 1 << 4;
     const CONTROL: i16 = 1 << 5;
     let in_transaction = |offset, values: &str, more| {
-        batch(offset, values, |header| (header.producer, header.attributes) = (OTHER, TRANSACTIONAL | more))
+        batch(offset, values, |header| {
+            header.producer = OTHER;
+            header.attributes = TRANSACTIONAL | more;
+        })
     };
     let source = vec![
         batch(0, "abc", |_| ()),
@@ -126,16 +132,17 @@ fn a_sequence_is_found_between_records_of_others_and_after_compaction() {
         sequenced(15, "de", OURS, 3),
         sequenced(20, "h", OURS, 7),
     ];
-    let syncs = (OffsetSync { source: 0, sequence: 0, target: 10 }, OffsetSync { source: 8, sequence: 8, target: 21 });
+    let before = OffsetSync { source: 0, sequence: 0, target: 10 };
+    let after = OffsetSync { source: 8, sequence: 8, target: 21 };
     let find = |sequence| {
         let wanted = ProducerSequence { producer: OURS, sequence };
-        scanner(Vec::new(), target.clone()).find_sequence(&partition(), wanted, syncs).unwrap()
+        scanner(Vec::new(), target.clone()).find_sequence(&partition(), wanted, before, after).unwrap()
     };
     let found: Vec<i64> = (0..9).map(find).collect();
     assert_eq!(found, [10, 11, 12, 15, 16, 18, 19, 20, 21], "the records 5 and 6 are gone");
     for (sequence, expected) in (0..8).zip(found) {
         let wanted = ProducerSequence { producer: OURS, sequence };
-        let found = scanner(Vec::new(), target.clone()).find_sequence_in_shared(&partition(), wanted, syncs);
+        let found = scanner(Vec::new(), target.clone()).find_sequence_in_shared(&partition(), wanted, before, after);
         assert_eq!(found, Ok(expected));
     }
 }
@@ -146,12 +153,15 @@ fn the_next_record_that_both_sides_have_is_found() {
     let target = vec![batch(100, "xab", |_| ()), batch(103, "de", |_| ())];
     let find = |from| {
         let mut scanner = scanner(source.clone(), target.clone());
-        scanner.find_record((&partition(), from..5), (&partition(), 100..105)).unwrap()
+        scanner.find_record(&partition(), from..5, &partition(), 100..105).unwrap()
     };
     let at = |source, target| Match::At { source, target };
     assert_eq!([0, 1, 2, 3, 4, 5].map(find), [at(0, 101), at(1, 102), at(3, 103), at(3, 103), at(4, 104), Match::None]);
-    let target = vec![batch(100, "bcd", |header| (header.attributes, header.max_timestamp) = (1 << 3, 99))];
-    let found = scanner(source.clone(), target).find_record((&partition(), 2..5), (&partition(), 100..103));
+    let target = vec![batch(100, "bcd", |header| {
+        header.attributes = 1 << 3;
+        header.max_timestamp = 99;
+    })];
+    let found = scanner(source.clone(), target).find_record(&partition(), 2..5, &partition(), 100..103);
     assert_eq!(found, Ok(at(2, 101)), "the target has set other timestamps");
     assert_eq!(scanner(source, Vec::new()).min_timestamp(&partition(), 2..5), Ok(Some(7)));
 }
@@ -159,15 +169,16 @@ fn the_next_record_that_both_sides_have_is_found() {
 #[test]
 fn what_cannot_be_read_is_an_error_and_not_the_end() {
     let log = vec![sequenced(0, "abcde", OURS, 0)];
-    let syncs = (OffsetSync { source: 0, sequence: 0, target: 0 }, OffsetSync { source: 9, sequence: 9, target: 9 });
+    let before = OffsetSync { source: 0, sequence: 0, target: 0 };
+    let after = OffsetSync { source: 9, sequence: 9, target: 9 };
     for (empty_responses, why) in [(usize::MAX, "remote.fetch.max.wait.ms"), (0, "it now ends at offset 5")] {
         let logs = Logs { source: log.clone(), target: log.clone(), empty_responses, ..Logs::default() };
         let mut scanner = Scanner::new(Box::new(logs), Duration::from_millis(200));
         let wanted = ProducerSequence { producer: OURS, sequence: if empty_responses > 0 { 2 } else { 7 } };
         let errors = [
             scanner.count(&partition(), 0..9, None).unwrap_err(),
-            scanner.find_sequence(&partition(), wanted, syncs).unwrap_err(),
-            scanner.find_record((&partition(), 0..9), (&partition(), 0..9)).unwrap_err(),
+            scanner.find_sequence(&partition(), wanted, before, after).unwrap_err(),
+            scanner.find_record(&partition(), 0..9, &partition(), 0..9).unwrap_err(),
             scanner.min_timestamp(&partition(), 0..9).unwrap_err(),
         ];
         assert!(errors.iter().all(|error| error.text.contains(why)), "{errors:?}");

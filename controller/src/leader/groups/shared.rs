@@ -18,10 +18,16 @@ use crate::topology::ClusterTopic;
 
 /// The shared topics of all routes. A topic is forgotten when no route has it open.
 #[derive(Debug, Default)]
-pub(super) struct SharedTopics(Mutex<BTreeMap<Key, Weak<Mutex<SharedTopic>>>>);
+pub(super) struct SharedTopics(Mutex<BTreeMap<TopicKey, Weak<Mutex<SharedTopic>>>>);
 
 /// Two cluster names can mean one cluster, so the name counts only for a topic without an id.
-type Key = (TopicName, TopicId, Option<ClusterName>);
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct TopicKey {
+    name: TopicName,
+    id: TopicId,
+    cluster: Option<ClusterName>,
+}
+
 type SharedTopic = BTreeMap<Partition, SharedPartition>;
 
 #[derive(Debug, Default)]
@@ -59,7 +65,8 @@ impl SharedTopics {
         let mut open = OpenTopics::default();
         for shared in view.shared.values() {
             let ClusterTopic { cluster, topic, id } = shared.target.clone();
-            let entry = all.entry((topic.clone(), id, (id == TopicId::NONE).then_some(cluster))).or_default();
+            let key = TopicKey { name: topic.clone(), id, cluster: (id == TopicId::NONE).then_some(cluster) };
+            let entry = all.entry(key).or_default();
             let state = entry.upgrade().unwrap_or_default();
             *entry = Arc::downgrade(&state);
             open.0.insert(topic, state);

@@ -14,13 +14,13 @@ use kafka::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
-use super::commits::{self, Offsets, TargetState};
+use super::commits::{self, CommitPlan, Offsets, TargetState};
 use super::group_types::{self, CommittedOffsets};
 use super::route_limits::SharedLogs;
 use super::scan::Scanner;
 use super::shared::{LockedTopics, OpenTopics, SharedTopics};
 use super::status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
-use super::translate::{TranslationRequest, Translator};
+use super::translate::{CopyProgress, TranslationRequest, Translator};
 use super::view::View;
 use crate::leader::base::context::now_ms;
 use crate::leader::clusters::{Cluster, ClusterAccess, Expected};
@@ -43,13 +43,20 @@ pub(super) struct Syncer {
     /// Kept, so that their patterns are compiled only once.
     matchers: Vec<NameMatcher>,
     /// The groups and partitions that the last sync has asked for, at the source and at the target.
-    selected: Vec<String>,
-    partitions: (Vec<TopicPartition>, Vec<TopicPartition>),
+    source_groups: Vec<String>,
+    source_partitions: Vec<TopicPartition>,
+    target_partitions: Vec<TopicPartition>,
     translator: Translator,
     /// The groups of the last sync.
     tracked_groups: BTreeMap<String, TrackedGroup>,
-    /// The writer for the topics of MirrorMaker 2, and the current checkpoints in them.
-    checkpoints: Option<(CheckpointWriter, BTreeSet<Checkpoint>)>,
+    checkpoints: Option<Mm2Checkpoints>,
+}
+
+/// The writer for the checkpoint topics of MirrorMaker 2.
+struct Mm2Checkpoints {
+    writer: CheckpointWriter,
+    /// The checkpoints of the previous sync, which need not be written again.
+    written: BTreeSet<Checkpoint>,
 }
 
 /// What was last stored at the target for a group.
@@ -63,25 +70,39 @@ struct TrackedGroup {
 }
 
 /// The first available offsets of a partition at the source and at the target.
-type LogStarts = BTreeMap<TopicPartition, Result<(i64, i64), Error>>;
+#[derive(Clone, Copy)]
+struct LogStarts {
+    source: i64,
+    target: i64,
+}
 
 impl Syncer {
     pub fn new(access: Arc<dyn ClusterAccess>, all_shared: Arc<SharedTopics>) -> Self {
-        let (shared, matchers, selected, partitions, translator, tracked_groups, checkpoints) = Default::default();
-        Self { access, all_shared, shared, matchers, selected, partitions, translator, tracked_groups, checkpoints }
+        Self {
+            access,
+            all_shared,
+            shared: OpenTopics::default(),
+            matchers: Vec::new(),
+            source_groups: Vec::new(),
+            source_partitions: Vec::new(),
+            target_partitions: Vec::new(),
+            translator: Translator::default(),
+            tracked_groups: BTreeMap::new(),
+            checkpoints: None,
+        }
     }
 
     /// What the next sync will probably ask.
     pub fn announce_requests(&self, route_group: String, [source, target]: &mut [Expected; 2]) {
         source.route_groups.insert(route_group);
-        source.groups.extend(self.selected.iter().cloned());
+        source.groups.extend(self.source_groups.iter().cloned());
         let kept = self
             .tracked_groups
             .iter()
             .filter(|(_, tracked)| tracked.is_kept && tracked.group_type == GroupType::Consumer);
         target.groups.extend(kept.map(|(name, _)| name.clone()));
-        source.partitions.extend(self.partitions.0.iter().cloned());
-        target.partitions.extend(self.partitions.1.iter().cloned());
+        source.partitions.extend(self.source_partitions.iter().cloned());
+        target.partitions.extend(self.target_partitions.iter().cloned());
     }
 
     /// Brings the offsets of all groups to the target.
@@ -96,9 +117,9 @@ impl Syncer {
             }
             Err(error) => (&[][..], Some(error)),
         };
-        let mut groups = self.read(view, source, listed)?;
+        let mut groups = self.read_source_groups(view, source, listed)?;
         // Read after the offsets of the groups, so that it covers more of them.
-        self.update(&*source.offsets_of_route(&view.route_group)?);
+        self.update_progress(&*source.offsets_of_route(&view.route_group)?);
         let logs = SharedLogs::read(view, clusters)?;
         self.translate(view, clusters, &logs, &mut groups)?;
         let limits = logs.limits(view, &self.translator, &groups, list_error.is_none());
@@ -114,7 +135,12 @@ impl Syncer {
     }
 
     /// The groups that read topics of the route and that a route keeps there, with their offsets at the source.
-    fn read(&mut self, view: &View, source: &Cluster, listed: &[ListedGroup]) -> Result<Vec<GroupStatus>, Error> {
+    fn read_source_groups(
+        &mut self,
+        view: &View,
+        source: &Cluster,
+        listed: &[ListedGroup],
+    ) -> Result<Vec<GroupStatus>, Error> {
         let matchers: Result<_, _> = view.filter.iter().chain(&view.other_filters).map(NameMatcher::new).collect();
         self.matchers = matchers.map_err(|error| Error::new(ErrorKind::Config, error))?;
         // `import mm2` keeps the positions of MirrorMaker in such groups.
@@ -127,7 +153,7 @@ impl Syncer {
         types.retain(|name, _| self.matchers.iter().any(|matcher| matcher.selects(name) != Ok(false)));
         let selected = Vec::from_iter(types);
         let consumer_groups = selected.iter().filter(|(_, group_type)| **group_type == GroupType::Consumer);
-        self.selected = consumer_groups.map(|(name, _)| (*name).clone()).collect();
+        self.source_groups = consumer_groups.map(|(name, _)| (*name).clone()).collect();
         let committed = selected.iter().zip(group_types::read(source, Side::Source, &selected)?);
         let groups = committed.filter_map(|(&(name, group_type), found)| status_of(view, name, group_type, found));
         let mut groups: Vec<GroupStatus> = groups.collect();
@@ -152,11 +178,14 @@ impl Syncer {
     }
 
     /// Learns from the offsets of the route how far each partition is copied.
-    fn update(&mut self, own: &GroupOffsets) {
-        let trails = own.iter().filter_map(|(partition, offset)| {
-            Some((partition.clone(), (offset.next_offset.0, parse_metadata(offset).offset_syncs?)))
-        });
-        self.translator.update(&trails.collect());
+    fn update_progress(&mut self, route_offsets: &GroupOffsets) {
+        let mut progress = BTreeMap::new();
+        for (partition, offset) in route_offsets {
+            if let Some(offset_syncs) = parse_metadata(offset).offset_syncs {
+                progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs });
+            }
+        }
+        self.translator.update(&progress);
     }
 
     /// Finds the target offset of each position, and how many unread records the target lacks.
@@ -167,10 +196,10 @@ impl Syncer {
         logs: &SharedLogs,
         groups: &mut [GroupStatus],
     ) -> Result<(), Error> {
-        let starts = self.starts(view, clusters, groups)?;
+        let starts = self.read_log_starts(view, clusters, groups)?;
         // The offset of a group, and the first record that it can still read at the source.
         let requests = |Position { source, target, next_at_source, .. }: &Position| {
-            let (source_start, target_start) = starts[source].clone()?;
+            let LogStarts { source: source_start, target: target_start } = starts[source].clone()?;
             let is_shared = view.is_shared(target);
             let request = |source_offset| TranslationRequest {
                 source: source.clone(),
@@ -185,64 +214,77 @@ impl Syncer {
         let all = all.chain(logs.requests(&self.translator));
         let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, FETCH_TIMEOUT));
         self.translator.search(&all.collect(), clusters[1].admin(), &view.filters, connect)?;
-        let translate = |position: &mut Position| {
-            let [committed_request, readable_request] = requests(position)?;
-            let (Some(found), Some(unread)) =
-                (self.translator.get(&committed_request)?, self.translator.get(&readable_request)?)
-            else {
-                return Ok(());
-            };
-            // The target may have deleted more than the source.
-            position.next_at_target = Some(found.offset.max(committed_request.target_start));
-            position.target_start = committed_request.target_start;
-            let deleted_until = match self.translator.first_and_newest_sync(&committed_request.source) {
-                Some((_, newest)) if committed_request.is_shared => committed_request.target_start.min(newest.target),
-                _ => committed_request.target_start,
-            };
-            position.missing = unread.missing + u64::try_from(deleted_until - unread.offset).unwrap_or(0);
-            if self
-                .translator
-                .first_and_newest_sync(&committed_request.source)
-                .is_some_and(|(_, newest)| newest.target <= found.offset)
-            {
-                // The target has no further copy that it could read again.
-                position.repeats = None;
-            }
-            position.is_copied = self.translator.has_copied(&committed_request.source, committed_request.source_offset);
-            position.is_exact = position.is_copied && found.is_exact;
-            Ok(())
-        };
         for group in groups {
-            if let Some(error) = group.positions.iter_mut().map(translate).filter_map(Result::err).last() {
-                group.state = GroupState::Failing(error);
+            for position in &mut group.positions {
+                let result = requests(position)
+                    .and_then(|[committed, readable]| self.set_translation(position, &committed, &readable));
+                if let Err(error) = result {
+                    group.state = GroupState::Failing(error);
+                }
             }
         }
         Ok(())
     }
 
+    /// Fills in the target side of a position, once both requests are translated. `committed` has the group's offset,
+    /// and `readable` has the first offset from there on that the source has not deleted.
+    fn set_translation(
+        &self,
+        position: &mut Position,
+        committed: &TranslationRequest,
+        readable: &TranslationRequest,
+    ) -> Result<(), Error> {
+        let translation = self.translator.get(committed)?;
+        let first_unread = self.translator.get(readable)?;
+        let Some((translation, first_unread)) = translation.zip(first_unread) else { return Ok(()) };
+        // The target may have deleted more than the source.
+        position.next_at_target = Some(translation.offset.max(committed.target_start));
+        position.target_start = committed.target_start;
+        let newest_sync = self.translator.newest_sync(&committed.source);
+        let deleted_until = match newest_sync {
+            // Deleted records after this route's last copy were written by other routes.
+            Some(newest) if committed.is_shared => committed.target_start.min(newest.target),
+            _ => committed.target_start,
+        };
+        position.missing = first_unread.missing + u64::try_from(deleted_until - first_unread.offset).unwrap_or(0);
+        if newest_sync.is_some_and(|newest| newest.target <= translation.offset) {
+            // The target has no further copy that the group could read again.
+            position.repeats = None;
+        }
+        position.is_copied = self.translator.has_copied(&committed.source, committed.source_offset);
+        position.is_exact = position.is_copied && translation.is_exact;
+        Ok(())
+    }
+
     /// Reads where the partitions of these groups begin. The start at the source matters only where the target has deleted records.
-    fn starts(
+    fn read_log_starts(
         &mut self,
         view: &View,
         [source, target]: &[Cluster; 2],
         groups: &[GroupStatus],
-    ) -> Result<LogStarts, Error> {
+    ) -> Result<BTreeMap<TopicPartition, Result<LogStarts, Error>>, Error> {
         let positions = groups.iter().flat_map(|group| &group.positions);
         let partitions: BTreeSet<&TopicPartition> = positions.map(|position| &position.source).collect();
-        self.partitions.1 = partitions.iter().map(|partition| view.at_target(partition)).collect();
-        let there = partitions.into_iter().zip(target.starts(&self.partitions.1)?);
-        let mut starts: LogStarts =
-            there.map(|(partition, start)| (partition.clone(), start.map(|start| (0, start.0)))).collect();
-        let shortened: Vec<_> = starts.iter_mut().filter(|(_, starts)| matches!(starts, Ok((_, 1..)))).collect();
-        self.partitions.0 = shortened.iter().map(|(partition, _)| (*partition).clone()).collect();
-        for ((_, starts), here) in shortened.into_iter().zip(source.starts(&self.partitions.0)?) {
-            *starts = starts.clone().and_then(|(_, there)| Ok((here?.0, there)));
+        self.target_partitions = partitions.iter().map(|partition| view.at_target(partition)).collect();
+        let target_starts = target.starts(&self.target_partitions)?;
+        let mut starts = BTreeMap::new();
+        self.source_partitions.clear();
+        for (partition, target_start) in partitions.into_iter().zip(target_starts) {
+            if target_start.as_ref().is_ok_and(|start| start.0 > 0) {
+                self.source_partitions.push(partition.clone());
+            }
+            starts.insert(partition.clone(), target_start.map(|start| LogStarts { source: 0, target: start.0 }));
+        }
+        for (partition, source_start) in self.source_partitions.iter().zip(source.starts(&self.source_partitions)?) {
+            if let Some(&Ok(LogStarts { target, .. })) = starts.get(partition) {
+                starts.insert(partition.clone(), source_start.map(|start| LogStarts { source: start.0, target }));
+            }
         }
         Ok(starts)
     }
 
     /// The offsets of each group at the target. A commit must not replace a newer offset, so it never relies on a shared answer.
-    fn current(
+    fn read_target_offsets(
         &self,
         view: &View,
         target: &Cluster,
@@ -263,7 +305,7 @@ impl Syncer {
             .iter()
             .zip(&mut current)
             .filter(|(group, current)| {
-                current.as_ref().is_ok_and(|current| !self.plan(view, group, current, now).0.is_empty())
+                current.as_ref().is_ok_and(|current| !self.plan(view, group, current, now).offsets.is_empty())
             })
             .unzip();
         for (outdated, fresh) in outdated.into_iter().zip(read(&target.fresh(), changing)?) {
@@ -273,23 +315,13 @@ impl Syncer {
     }
 
     /// The offsets to commit for a group, its state after that, and whether they renew all its offsets.
-    fn plan(
-        &self,
-        view: &View,
-        group: &GroupStatus,
-        current: &Offsets,
-        now: Instant,
-    ) -> (GroupOffsets, GroupState, bool) {
+    fn plan(&self, view: &View, group: &GroupStatus, current: &Offsets, now: Instant) -> CommitPlan {
         let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
         let tracked = &self.tracked_groups[&group.name];
         // Start offsets do not expire, and setting one drops the acknowledgements after it.
         let expires = group.group_type == GroupType::Consumer;
         let renews = expires && tracked.renewed_at.is_none_or(|renewed_at| now - renewed_at >= RENEW_INTERVAL);
-        let (offsets, state) = commits::plan(
-            &group.positions,
-            &TargetState { current, last_committed: &tracked.offsets, rewinds, renews },
-        );
-        (offsets, state, renews)
+        commits::plan(&group.positions, &TargetState { current, last_committed: &tracked.offsets, rewinds, renews })
     }
 
     /// Stores the offsets at the target, and decides the state of each group.
@@ -302,7 +334,7 @@ impl Syncer {
     ) -> Result<(), Error> {
         let mut committing = Vec::new();
         let now = Instant::now();
-        let current = self.current(view, target, groups, now)?;
+        let current = self.read_target_offsets(view, target, groups, now)?;
         for (group, current) in groups.iter_mut().zip(current) {
             let last_committed = &mut self.tracked_groups.entry(group.name.clone()).or_default().offsets;
             shared.restrict(group, current.as_ref().unwrap_or(&Offsets::new()), last_committed);
@@ -316,7 +348,7 @@ impl Syncer {
             for position in &mut group.positions {
                 position.committed_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
             }
-            let (offsets, state, renews) = self.plan(view, group, &current, now);
+            let CommitPlan { offsets, state, renews } = self.plan(view, group, &current, now);
             group.worsen(state);
             if !group.positions.iter().all(|position| position.is_copied) {
                 group.worsen(GroupState::Copying);
@@ -342,7 +374,9 @@ impl Syncer {
                     shared.record_commit(&group.name, &offsets);
                     let tracked = self.tracked_groups.entry(group.name.clone()).or_default();
                     tracked.offsets.extend(offsets);
-                    tracked.renewed_at = renews.then(Instant::now).or(tracked.renewed_at);
+                    if renews {
+                        tracked.renewed_at = Some(Instant::now());
+                    }
                 }
             }
         }
@@ -353,11 +387,12 @@ impl Syncer {
 
     /// Writes the positions that have changed to the topics of MirrorMaker 2.
     fn write_checkpoints(&mut self, view: &View, target: &Cluster, groups: &[GroupStatus]) -> Result<(), Error> {
-        let (mut writer, written) = match self.checkpoints.take() {
-            Some(tracked) => tracked,
+        let Mm2Checkpoints { mut writer, written } = match self.checkpoints.take() {
+            Some(checkpoints) => checkpoints,
             None => {
                 let client = self.access.batch_client(&view.source, &view.target)?;
-                (CheckpointWriter::new(&view.source.name, target.admin(), client)?, BTreeSet::new())
+                let writer = CheckpointWriter::new(&view.source.name, target.admin(), client)?;
+                Mm2Checkpoints { writer, written: BTreeSet::new() }
             }
         };
         let mut current = BTreeSet::new();
@@ -369,20 +404,22 @@ impl Syncer {
             }
         }
         writer.write(&current.difference(&written).collect::<Vec<_>>(), now_ms())?;
-        self.checkpoints = Some((writer, current));
+        self.checkpoints = Some(Mm2Checkpoints { writer, written: current });
         Ok(())
     }
 }
 
 /// A group that is ahead and has members at the target has moved there. While that is unknown, it stays ahead.
 fn detect_moved_groups(target: &Cluster, groups: &mut [GroupStatus]) {
-    let mut ahead = groups.iter_mut().filter(|group| group.state == GroupState::Ahead).peekable();
-    if ahead.peek().is_some()
-        && let Ok(all) = target.list_groups()
-    {
-        let active_groups: BTreeSet<_> =
-            all.iter().filter(|group| group.has_members).map(|group| &group.name).collect();
-        ahead.filter(|group| active_groups.contains(&group.name)).for_each(|group| group.state = GroupState::InUse);
+    if !groups.iter().any(|group| group.state == GroupState::Ahead) {
+        return;
+    }
+    let Ok(listed) = target.list_groups() else { return };
+    let active_groups: BTreeSet<_> = listed.iter().filter(|group| group.has_members).map(|group| &group.name).collect();
+    for group in groups {
+        if group.state == GroupState::Ahead && active_groups.contains(&group.name) {
+            group.state = GroupState::InUse;
+        }
     }
 }
 

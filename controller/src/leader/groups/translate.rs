@@ -25,7 +25,18 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// An offset of a source partition.
-type Key = (TopicPartition, i64);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SourceOffset {
+    partition: TopicPartition,
+    offset: i64,
+}
+
+/// How far a route has copied a partition.
+pub(super) struct CopyProgress {
+    /// All records before this source offset are copied.
+    pub next_offset: i64,
+    pub offset_syncs: OffsetSyncs,
+}
 
 /// An offset to translate.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -55,22 +66,27 @@ pub(super) struct Translator {
     /// Has its own connections, so it exists only while a translation needs a search.
     scanner: Option<Scanner>,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
-    results: BTreeMap<Key, SearchResult>,
+    results: BTreeMap<SourceOffset, SearchResult>,
     /// The partitions whose last search has failed, and when.
-    failures: BTreeMap<TopicPartition, (Error, Instant)>,
+    failures: BTreeMap<TopicPartition, SearchFailure>,
     /// The partition at which the time of the last sync ran out. The next sync begins after it.
     interrupted_at: Option<TopicPartition>,
 }
 
+struct SearchFailure {
+    error: Error,
+    failed_at: Instant,
+}
+
 struct SearchResult {
-    found: Translation,
+    translation: Translation,
     /// When to search again. A count never changes.
-    due: Option<Instant>,
+    refresh_at: Option<Instant>,
 }
 
 impl TranslationRequest {
-    fn key(&self) -> Key {
-        (self.source.clone(), self.source_offset)
+    fn key(&self) -> SourceOffset {
+        SourceOffset { partition: self.source.clone(), offset: self.source_offset }
     }
 }
 
@@ -81,22 +97,24 @@ impl Translation {
 }
 
 impl SearchResult {
-    fn compared(found: Translation) -> Self {
-        Self { found, due: Some(Instant::now() + REFRESH_INTERVAL) }
+    fn compared(translation: Translation) -> Self {
+        Self { translation, refresh_at: Some(Instant::now() + REFRESH_INTERVAL) }
     }
 }
 
 impl Translator {
     /// Learns from the stored offsets of the route.
-    pub fn update(&mut self, progress: &BTreeMap<TopicPartition, (i64, OffsetSyncs)>) {
+    pub fn update(&mut self, progress: &BTreeMap<TopicPartition, CopyProgress>) {
         self.offset_maps.retain(|partition, _| progress.contains_key(partition));
-        let mut unchanged = BTreeSet::new();
-        for (partition, (next_offset, offset_syncs)) in progress {
-            if self.offset_maps.entry(partition.clone()).or_default().update(*next_offset, offset_syncs) {
-                unchanged.insert(partition);
+        let mut valid_partitions = BTreeSet::new();
+        for (partition, CopyProgress { next_offset, offset_syncs }) in progress {
+            let offset_map = self.offset_maps.entry(partition.clone()).or_default();
+            let results_stay_valid = offset_map.update(*next_offset, offset_syncs);
+            if results_stay_valid {
+                valid_partitions.insert(partition);
             }
         }
-        self.results.retain(|(partition, _), _| unchanged.contains(partition));
+        self.results.retain(|key, _| valid_partitions.contains(&key.partition));
     }
 
     /// Whether everything before this source offset is copied.
@@ -104,17 +122,20 @@ impl Translator {
         self.offset_maps.get(source).is_some_and(|offset_map| offset_map.has_copied(source_offset))
     }
 
-    /// The first and the newest mark of a partition.
-    pub fn first_and_newest_sync(&self, source: &TopicPartition) -> Option<(OffsetSync, OffsetSync)> {
-        self.offset_maps.get(source)?.first_and_newest()
+    pub fn first_sync(&self, source: &TopicPartition) -> Option<OffsetSync> {
+        self.offset_maps.get(source)?.first_sync()
+    }
+
+    pub fn newest_sync(&self, source: &TopicPartition) -> Option<OffsetSync> {
+        self.offset_maps.get(source)?.newest_sync()
     }
 
     /// The translation of an offset. `None` if it is not known yet.
     pub fn get(&self, request: &TranslationRequest) -> Result<Option<Translation>, Error> {
         match (self.locate(request), self.results.get(&request.key())) {
             (Mapping::At(offset), _) => Ok(Some(Translation::at(offset))),
-            (_, Some(result)) => Ok(Some(result.found)),
-            (_, None) => self.failures.get(&request.source).map_or(Ok(None), |(error, _)| Err(error.clone())),
+            (_, Some(result)) => Ok(Some(result.translation)),
+            (_, None) => self.failures.get(&request.source).map_or(Ok(None), |failure| Err(failure.error.clone())),
         }
     }
 
@@ -126,13 +147,13 @@ impl Translator {
         filters: &Filters,
         connect: impl FnOnce() -> Result<Scanner, Error>,
     ) -> Result<(), Error> {
-        let unresolved: BTreeMap<Key, &TranslationRequest> = requests
+        let unresolved: BTreeMap<SourceOffset, &TranslationRequest> = requests
             .iter()
             .filter(|request| matches!(self.locate(request), Mapping::Between(..) | Mapping::Before(_)))
             .map(|request| (request.key(), request))
             .collect();
         self.results.retain(|key, _| unresolved.contains_key(key));
-        self.failures.retain(|partition, _| unresolved.keys().any(|(source, _)| source == partition));
+        self.failures.retain(|partition, _| unresolved.keys().any(|key| key.partition == *partition));
         let scanner = self.scanner.take();
         if unresolved.is_empty() {
             return Ok(());
@@ -140,19 +161,27 @@ impl Translator {
         let mut search = Search { scanner: scanner.map_or_else(connect, Ok)?, admin };
         search.scanner.filters.clone_from(filters);
         let now = Instant::now();
-        let (mut new, mut due) = (Vec::new(), Vec::new());
+        let mut new_requests = Vec::new();
+        let mut refreshes = Vec::new();
         for (key, request) in unresolved {
-            match self.results.get(&key) {
-                None => new.push(request),
-                Some(result) => due.extend(result.due.filter(|due| *due <= now).map(|due| (due, request))),
+            let Some(result) = self.results.get(&key) else {
+                new_requests.push(request);
+                continue;
+            };
+            if let Some(refresh_at) = result.refresh_at
+                && refresh_at <= now
+            {
+                refreshes.push((refresh_at, request));
             }
         }
-        let served = new.partition_point(|request| Some(&request.source) <= self.interrupted_at.as_ref());
-        new.rotate_left(served);
-        due.sort();
-        self.interrupted_at = self.search_for(SEARCH_TIME_MAX, new, &mut search);
-        self.search_for(REFRESH_TIME_MAX, due.into_iter().map(|(_, request)| request).collect(), &mut search);
-        self.scanner.insert(search.scanner).clear_cache();
+        let resume_index =
+            new_requests.partition_point(|request| Some(&request.source) <= self.interrupted_at.as_ref());
+        new_requests.rotate_left(resume_index);
+        refreshes.sort();
+        self.interrupted_at = self.search_for(SEARCH_TIME_MAX, new_requests, &mut search);
+        self.search_for(REFRESH_TIME_MAX, refreshes.into_iter().map(|(_, request)| request).collect(), &mut search);
+        search.scanner.clear_cache();
+        self.scanner = Some(search.scanner);
         Ok(())
     }
 
@@ -169,8 +198,10 @@ impl Translator {
             let (Mapping::Between(_, after), Ok(None)) = (self.locate(request), self.get(request)) else { continue };
             let from = self.lower_bound(request).unwrap_or(request.target_start);
             match search.compare_between(request, from, after) {
-                Ok(found) => drop(self.results.insert(request.key(), SearchResult::compared(found))),
-                Err(error) => drop(self.failures.insert(request.source.clone(), (error, Instant::now()))),
+                Ok(translation) => {
+                    self.results.insert(request.key(), SearchResult::compared(translation));
+                }
+                Err(error) => self.record_failure(request, error),
             }
         }
     }
@@ -189,13 +220,13 @@ impl Translator {
     ) -> Option<TopicPartition> {
         let deadline = Instant::now() + time;
         for request in requests {
-            if self.failures.get(&request.source).is_some_and(|(_, at)| at.elapsed() < RETRY_BACKOFF) {
+            if self.failures.get(&request.source).is_some_and(|failure| failure.failed_at.elapsed() < RETRY_BACKOFF) {
                 continue;
             }
             let found = match self.locate(request) {
                 Mapping::Between(before, after) => {
-                    let offset_map = self.offset_maps.get_mut(&request.source).expect("the marks are from there");
-                    search.count(request, offset_map, (before, after), deadline)
+                    let offset_map = self.offset_maps.get_mut(&request.source).expect("`locate` has used this map");
+                    search.count(request, offset_map, before, after, deadline)
                 }
                 Mapping::Before(first) => search.compare_before(request, first).map(SearchResult::compared).map(Some),
                 Mapping::At(_) | Mapping::Unknown => Ok(None),
@@ -203,15 +234,21 @@ impl Translator {
             match found {
                 Ok(result) => {
                     self.failures.remove(&request.source);
-                    self.results.extend(result.map(|result| (request.key(), result)));
+                    if let Some(result) = result {
+                        self.results.insert(request.key(), result);
+                    }
                 }
-                Err(error) => drop(self.failures.insert(request.source.clone(), (error, Instant::now()))),
+                Err(error) => self.record_failure(request, error),
             }
             if Instant::now() > deadline {
                 return Some(request.source.clone());
             }
         }
         None
+    }
+
+    fn record_failure(&mut self, request: &TranslationRequest, error: Error) {
+        self.failures.insert(request.source.clone(), SearchFailure { error, failed_at: Instant::now() });
     }
 
     fn locate(&self, request: &TranslationRequest) -> Mapping {
@@ -236,7 +273,8 @@ impl Search<'_> {
         &mut self,
         request: &TranslationRequest,
         offset_map: &mut OffsetMap,
-        (before, after): (OffsetSync, OffsetSync),
+        before: OffsetSync,
+        after: OffsetSync,
         deadline: Instant,
     ) -> Result<Option<SearchResult>, Error> {
         let TranslationRequest { source, source_offset, target, .. } = request;
@@ -250,8 +288,8 @@ impl Search<'_> {
         let sequence = before.sequence + count.records;
         let producer_sequence = ProducerSequence { producer: offset_map.producer, sequence };
         let offset = match offset_map.sync_after(sequence) {
-            _ if !request.is_shared => self.scanner.find_sequence(target, producer_sequence, (before, after))?,
-            Some(after) => self.scanner.find_sequence_in_shared(target, producer_sequence, (before, after))?,
+            _ if !request.is_shared => self.scanner.find_sequence(target, producer_sequence, before, after)?,
+            Some(after) => self.scanner.find_sequence_in_shared(target, producer_sequence, before, after)?,
             None => {
                 // The next copy does not exist yet. Until then, this mark is the result.
                 offset_map.add(OffsetSync { source: count.until, sequence, target: after.target });
@@ -261,7 +299,8 @@ impl Search<'_> {
         if count.until > before.source {
             offset_map.add(OffsetSync { source: count.until, sequence, target: offset });
         }
-        Ok((count.until == *source_offset).then_some(SearchResult { found: Translation::at(offset), due: None }))
+        Ok((count.until == *source_offset)
+            .then_some(SearchResult { translation: Translation::at(offset), refresh_at: None }))
     }
 
     /// Searches for a record that this route has copied, from a target offset up to a mark.
@@ -277,7 +316,7 @@ impl Search<'_> {
             Match::None => (after.source, after.target),
             Match::Unknown => return Ok(Translation { is_exact: false, ..Translation::at(from) }),
         };
-        let unread = first_needed(request, (matched, offset), self.admin)?;
+        let unread = first_needed(request, matched, offset, self.admin)?;
         let missing = self.scanner.count(&request.source, unread..matched, None)?.records;
         Ok(Translation { missing, ..Translation::at(offset) })
     }
@@ -286,7 +325,7 @@ impl Search<'_> {
     fn compare_before(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<Translation, Error> {
         let found = self.find(request, request.target_start, first)?;
         let (unread, offset) = match found {
-            Match::At { source, target } => (first_needed(request, (source, target), self.admin)?, target),
+            Match::At { source, target } => (first_needed(request, source, target, self.admin)?, target),
             Match::None => (request.source_offset, first.target),
             Match::Unknown => (request.source_offset, request.target_start),
         };
@@ -300,22 +339,23 @@ impl Search<'_> {
     /// Finds the first unread record at the target, from an offset up to a mark. Its timestamp tells where to begin.
     fn find(&mut self, request: &TranslationRequest, from: i64, end: OffsetSync) -> Result<Match, Error> {
         let TranslationRequest { source, source_offset, target, .. } = request;
-        let unread = (source, *source_offset..end.source);
+        let unread_offsets = *source_offset..end.source;
         if from < end.target
-            && let Some(time @ 0..) = self.scanner.min_timestamp(source, *source_offset..end.source)?
-            && let Some(since) = self.admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
-            && since.0 > from
+            && let Some(time @ 0..) = self.scanner.min_timestamp(source, unread_offsets.clone())?
+            && let Some(by_time) =
+                self.admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
+            && by_time.0 > from
         {
-            let found = self.scanner.find_record(unread.clone(), (target, since.0..end.target))?;
+            let found = self.scanner.find_record(source, unread_offsets.clone(), target, by_time.0..end.target)?;
             // If the target sets the timestamps, earlier records can be before that time.
             if let Match::At { source: matched, .. } = found
-                && (!self.scanner.has_append_time(target, since.0..end.target)?
+                && (!self.scanner.has_append_time(target, by_time.0..end.target)?
                     || self.scanner.count(source, *source_offset..matched, None)?.records == 0)
             {
                 return Ok(found);
             }
         }
-        self.scanner.find_record(unread, (target, from..end.target))
+        self.scanner.find_record(source, unread_offsets, target, from..end.target)
     }
 }
 
@@ -323,7 +363,8 @@ impl Search<'_> {
 /// The group does not need the records before that one if compaction has replaced them.
 fn first_needed(
     request: &TranslationRequest,
-    (source, target): (i64, i64),
+    source: i64,
+    target: i64,
     admin: &dyn ClusterAdmin,
 ) -> Result<i64, Error> {
     let is_replaced = source > request.source_offset
