@@ -51,7 +51,7 @@ async fn default_target(api: &Api, route: &RouteName, topic: &TopicName) -> Resu
     parse::matcher(&route.settings.filter)?.renamed(route.settings.rename.as_deref(), topic).ok_or_else(invalid)
 }
 
-/// A topic's name; Kafka's own topics are nobody's to copy.
+/// Parses a topic name, and rejects Kafka's internal topics.
 fn copyable(name: &str) -> Result<TopicName, ApiError> {
     let topic: TopicName = parse::name(name)?;
     if topic.is_internal() {
@@ -111,7 +111,7 @@ pub async fn pause(api: &Api, asked: v1::PauseTopicRequest) -> Result<v1::Change
     api.change(parse::asked(asked.context)?, command, Vec::new()).await
 }
 
-/// Ends a pause, and what stands still until a person decides.
+/// Resumes paused partitions, and failed ones that wait for an operator's decision.
 pub async fn resume(api: &Api, asked: v1::ResumeTopicRequest) -> Result<v1::ChangeReply, ApiError> {
     let (route, topic): (RouteName, TopicName) = (parse::name(&asked.route)?, parse::name(&asked.topic)?);
     let resumed = (route.clone(), topic.clone());

@@ -32,7 +32,8 @@ pub(crate) struct Context {
 
 /// How often workers report progress. It serves display and rates. What needs a reaction comes at once, in an inventory.
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
-/// For each further so many sessions, the interval grows by `PROGRESS_EVERY`. This limits the load on the leader.
+/// The number of sessions for each step of the report interval. A step adds `PROGRESS_EVERY`, which limits the load on
+/// the leader.
 const PROGRESS_SESSIONS: u32 = 100;
 
 /// The actor of the leader's own commands.

@@ -12,14 +12,15 @@ use super::status::{GroupState, Position};
 
 pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
 
-/// What is known of a group at the target.
+/// A group's offsets at the target, and the rules for replacing them.
 pub(super) struct TargetState<'a> {
+    /// The committed offsets that the target has now.
     pub current: &'a Offsets,
-    /// What this leader has committed last.
+    /// The offsets that this leader has committed last. A difference from `current` shows a commit by someone else.
     pub last_committed: &'a Offsets,
     /// Whether offsets may go back, and replace what others have committed.
     pub rewinds: bool,
-    /// Whether unchanged offsets are committed, too.
+    /// Whether unchanged offsets are committed again, so that they do not expire.
     pub renews: bool,
 }
 
@@ -41,7 +42,8 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
         let next_offset = NextOffset(next_offset + i64::from(bug::is(Bug::GroupAhead)));
         let current = target.current.get(&position.target);
         let last_committed = target.last_committed.get(&position.target);
-        // Metadata describes all records before the offset. With an earlier offset, Kafka Streams would drop records as late.
+        // The metadata describes all records before the exact offset. If Kafka Streams got it with an earlier offset,
+        // it would drop records as late.
         let metadata = match current {
             _ if position.is_exact => position.metadata.clone(),
             Some(current) => current.metadata.clone(),

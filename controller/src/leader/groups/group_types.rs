@@ -1,4 +1,4 @@
-//! Reads and commits the offsets of groups with the requests of their types. Blocks.
+//! Reads and commits the offsets of consumer groups and share groups, which need different requests. Calls block.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::leader::clusters::Cluster;
 /// The offsets of a group in one cluster.
 pub(super) struct CommittedOffsets {
     pub offsets: Arc<GroupOffsets>,
-    /// The partitions in which it may have processed records after its offset.
+    /// The partitions in which a share group may have processed records after its start offset.
     pub inexact: BTreeSet<TopicPartition>,
 }
 
-/// One result for each of these different groups.
+/// Reads the offsets of groups with distinct names. Returns one result for each group, in the same order.
 pub(super) fn read(
     cluster: &Cluster,
     side: Side,
@@ -44,7 +44,7 @@ pub(super) fn read(
         .collect())
 }
 
-/// One outcome for each of these different groups.
+/// Commits the offsets of groups with distinct names. Returns one result for each group, in the same order.
 pub(super) fn commit(
     target: &Cluster,
     commits: &[(&GroupStatus, &GroupOffsets)],
@@ -72,8 +72,8 @@ fn of_share_group(starts: StartOffsets, side: Side) -> CommittedOffsets {
     let mut offsets = GroupOffsets::new();
     let mut inexact = BTreeSet::new();
     for (partition, start) in starts {
-        // Until the first acknowledgement, only the leader of the partition knows where the group has started. Without
-        // an offset, it would start at the end of the target.
+        // Until the first acknowledgement, only the partition leader knows where the group has started. The source
+        // offset then counts as 0, because a group without an offset would start at the end of the target.
         let Some(next_offset) = start.offset.or((side == Side::Source).then_some(NextOffset::ZERO)) else { continue };
         if !start.is_exact {
             inexact.insert(partition.clone());

@@ -16,7 +16,7 @@ use common::ids::RouteName;
 pub(super) struct Limit {
     /// No unread copy is before this offset.
     pub offset: i64,
-    /// Whether an unread copy is at that offset. If not, a greater offset can be right, too.
+    /// Whether an unread copy is at `offset`. If not, `offset` is only a lower bound, and a group may stay after it.
     pub is_unread: bool,
     /// The copies that the group has read are before this offset.
     pub read_until: i64,
@@ -29,10 +29,10 @@ pub(super) struct CombinedLimit<'a> {
     pub held_by: Option<&'a RouteName>,
 }
 
-/// The offset by the limits of all routes. `current` is the one that the group has at the target.
+/// Combines the limits of all routes into one offset. `current` is the group's committed offset at the target.
 pub(super) fn combine<'a>(limits: &[(&'a RouteName, Limit)], current: Option<i64>) -> Option<CombinedLimit<'a>> {
     let (route, lowest) = *limits.iter().min_by_key(|(_, limit)| limit.offset)?;
-    // The records after the last copy are from producers at the target.
+    // The records after the last copy are from producers at the target, so the group must not skip them.
     let read_until = limits.iter().map(|(_, limit)| limit.read_until).max()?;
     let skips = |current: &i64| limits.iter().any(|(_, limit)| limit.is_unread && limit.offset < *current);
     let safe_current = current.filter(|current| !skips(current)).unwrap_or(0);

@@ -1,8 +1,8 @@
-//! Translates the offsets that an operator names, as those of groups are translated. Blocks.
+//! Translates source offsets for `replisome offset translate`, in the same way as those of groups. Calls block.
 //!
 //! ```text
-//!   source answers ──> stored offsets of the route ──> marks, counted and compared records ──> exact
-//!   source is lost ──> reports, or checkpoints ──────> marks that the target confirms ─────> exact, or earlier
+//!   search:   the route's committed offsets ──> offset syncs, counts and comparisons ──> exact
+//!   estimate: worker reports or checkpoints ──> offset syncs that the target confirms ─> exact, or earlier
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,19 +25,21 @@ use crate::leader::observed::positions::Reached;
 use crate::leader::topics::selection::describe;
 use crate::state::TopicFacts;
 
-/// How long one read may take, and until when comparisons begin.
+/// The timeout of one fetch, including its retries.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
+/// No further search starts after this time.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Offsets of one route, and what the leader knows about them.
+/// The source offsets to translate, with the state of their route.
 pub(crate) struct Lookup {
     pub source: ClusterConfig,
     pub target: ClusterConfig,
-    /// The group with the route's own offsets.
+    /// The consumer group in which the route commits its own progress.
     pub group: String,
     pub offsets: Vec<(TopicPartition, i64)>,
-    /// Their topics, with the names at the target.
+    /// The topics of these offsets, by their names at the source.
     pub topics: BTreeMap<TopicName, CopiedTopic>,
+    /// The progress of each partition, from the last worker report or checkpoint.
     pub reached: BTreeMap<TopicPartition, Reached>,
     pub filters: Filters,
 }
@@ -70,7 +72,7 @@ pub(crate) enum InexactReason {
 }
 
 impl Lookup {
-    /// The answers by both clusters.
+    /// Translates the offsets with requests to both clusters. The results have the order of `offsets`.
     pub fn search(
         &self,
         access: &dyn ClusterAccess,
@@ -80,7 +82,7 @@ impl Lookup {
         let deadline = Instant::now() + SEARCH_TIME_MAX;
         self.check_ids(source, Side::Source)?;
         let committed = source.group_offsets(&self.group)?;
-        // The target first: each copy that it has then is before the end of the source.
+        // The target is read first, so each copy before its end offset is of a record before the source's end offset.
         let requests = self.requests(target)?;
         let target_ends = list_offsets(target, &requests, |request| &request.target, OffsetQuery::HighWatermark)?;
         let source_ends = list_offsets(source, &requests, |request| &request.source, OffsetQuery::HighWatermark)?;
@@ -96,7 +98,8 @@ impl Lookup {
             if offset_syncs.is_none() {
                 without_offset_syncs.insert(partition);
             }
-            // Without a trail, records are compared.
+            // The engine `records` commits no offset syncs. A substitute at the end of both logs makes the translator
+            // compare records for all earlier offsets.
             let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, OffsetSync { source, sequence: 0, target }));
             progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs });
         }
@@ -138,7 +141,7 @@ impl Lookup {
         Ok(results)
     }
 
-    /// The answers without the source.
+    /// Translates the offsets with requests to the target only, for the case that the source is lost.
     pub fn estimate(&self, access: &dyn ClusterAccess, target: &dyn ClusterAdmin) -> Result<Vec<TargetOffset>, Error> {
         let requests = self.requests(target)?;
         let ends = list_offsets(target, &requests, |request| &request.target, OffsetQuery::HighWatermark)?;
@@ -165,11 +168,12 @@ impl Lookup {
         let estimate = |(request, end): (&TranslationRequest, i64)| {
             let last_copy = last_copies.get(&request.target);
             let fallback_reason = match last_copy {
-                Some(Ok(_)) => InexactReason::Earlier("only the source has its exact place".to_owned()),
+                Some(Ok(_)) => InexactReason::Earlier("only the source has its exact offset".to_owned()),
                 Some(Err(error)) => InexactReason::Earlier(format!("the target does not confirm its copies: {error}")),
                 None if searches.contains_key(&request.target) => InexactReason::Searching,
                 None => InexactReason::Earlier(
-                    "only the source has its exact place: the fleet has no checkpoint of the engine batches".to_owned(),
+                    "only the source has its exact offset: the fleet has no checkpoint of the engine batches"
+                        .to_owned(),
                 ),
             };
             let mut found = target_offset(&translator, request, fallback_reason.clone()).limit_to_log_end(end);
@@ -203,7 +207,7 @@ impl Lookup {
             .collect())
     }
 
-    /// Refuses a cluster whose topics are not those that were copied. `side` picks its name and its id of a topic.
+    /// Fails if a topic of this cluster no longer has the topic id with which it was copied.
     fn check_ids(&self, cluster: &dyn ClusterAdmin, side: Side) -> Result<(), Error> {
         let expected_ids: BTreeMap<_, _> = self
             .topics
@@ -226,7 +230,7 @@ impl Lookup {
 }
 
 impl TargetOffset {
-    /// The target can have lost its last records.
+    /// Lowers the offset to the target's high watermark, because the target may have lost its last records.
     fn limit_to_log_end(self, end: i64) -> Self {
         if self.offset <= end {
             return self;
@@ -234,7 +238,7 @@ impl TargetOffset {
         Self { offset: end, inexact: Some(InexactReason::Missing(self.offset.abs_diff(end))), ..self }
     }
 
-    /// No copy is known from this offset on.
+    /// Lowers the result to `offset`, which follows the last known copy.
     fn limit_to_copies(self, offset: i64) -> Self {
         let reason = || InexactReason::Earlier("the end of the copies is not known".to_owned());
         if self.offset > offset {
@@ -245,7 +249,7 @@ impl TargetOffset {
     }
 }
 
-/// `fallback_reason` is the reason if only a search can tell.
+/// Returns the translator's result. If it has none yet, returns a lower bound with `fallback_reason`.
 fn target_offset(
     translator: &Translator,
     request: &TranslationRequest,

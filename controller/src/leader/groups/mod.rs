@@ -1,16 +1,17 @@
-//! Keeps the offsets of consumer groups at the target, so that their applications can continue there.
+//! Translates the committed offsets of consumer groups and commits them at the target, so that their applications can
+//! continue there. One such pass over a route's groups is a *sync*. `docs/design/groups.md` has a worked example.
 //!
 //! ```text
-//!  source: offsets of the groups ────────────┐
-//!  source: offsets of the route ──> marks ───┼─> translate ──> commits ──> target: offsets of the groups
-//!  both: records ─────────────────> scan ────┘
+//!  source: offsets of the groups ─────────────────┐
+//!  source: offsets of the route ──> offset syncs ─┼─> translate ──> commits ──> target: offsets of the groups
+//!  both: records ─────────────────> scan ─────────┘
 //! ```
 //!
 //! - The next record that a group reads at the target is the next one that it would read at the source.
 //! - If several routes write a partition, it is the first unread record of any of them: see `limits` and `shared`.
-//! - If the target lacks records that a group has not read, the group says how many.
-//! - A group that has members at the target is left alone, and offsets there go back only on request.
-//! - Nothing is stored in the table: a new leader finds out everything again.
+//! - If the target lacks records that a group has not read, the group's status counts them.
+//! - A group that has members at the target is not changed. Offsets there go back only with `--rewind-groups`.
+//! - Nothing is stored in the replicated table: a new leader reads everything from Kafka again.
 
 mod commits;
 mod group_types;
@@ -48,10 +49,10 @@ pub(crate) use view::other_copies;
 
 /// The interval of syncs.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// After a sync, a route rests at least twice as long as the sync took, up to this limit.
+/// After a sync, a route pauses for at least twice as long as the sync took, or for this time if that is shorter.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The results of all routes.
+/// The latest sync result of each route.
 #[derive(Debug, Default)]
 pub(crate) struct Results {
     pub errors: RouteErrors,
@@ -92,7 +93,7 @@ pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>
     each_route(&context, all, |route| watch(context.clone(), pools.clone(), results.clone(), route)).await
 }
 
-/// Syncs one incarnation of a route.
+/// Syncs a route until it is removed or switched. A route that is added again is a new incarnation, with a new task.
 async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, incarnation: Incarnation) -> Option<End> {
     let route = &incarnation.0;
     let access = pools.access();
@@ -145,7 +146,7 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
             cached_syncer = Some((clusters, syncer));
             continue;
         };
-        // A new syncer has new clients, which read the secrets again.
+        // After an authentication error, the syncer is dropped. The next one's clients read the secrets again.
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
             cached_syncer = Some((clusters, syncer));
         }

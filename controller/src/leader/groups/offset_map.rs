@@ -1,25 +1,25 @@
-//! Where the records of a partition are at the target. Pure.
+//! Maps source offsets of one partition to target offsets, as far as that is possible without reading records. Pure.
 //!
-//! The stored offset of a route contains marks: source offsets with their target offsets, and how many records were copied up to
-//! there. Between two marks, each offset had a record if their distances are equal at the source, at the target and in the count.
-//! Then all positions between them are known.
+//! The metadata of a route's committed offset contains offset syncs. Each has a source offset, its target offset, and a
+//! sequence, which counts the records copied before it. If all three grow by the same amount between two offset syncs,
+//! the range is *gapless*, and each target offset in it can be computed.
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 
-/// How many marks are kept for a partition.
+/// How many offset syncs are kept for a partition.
 const SYNCS_MAX: usize = 256;
 
-/// The known marks of a partition, the oldest one first.
+/// The collected offset syncs of a partition, the oldest one first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OffsetMap {
     /// The producer id under which the records were copied.
     pub producer: i64,
-    /// See `OffsetSyncs::hides_sequences`.
+    /// Whether the target returns batches without the producer id or the sequence with which they were written.
     pub hides_sequences: bool,
     /// The source offset up to which everything is copied.
     committed_offset: i64,
     syncs: Vec<OffsetSync>,
-    /// The last trail, if it keeps offsets identical.
+    /// The offset syncs of the last commit, if the route keeps offsets identical.
     identical: Option<OffsetSyncs>,
 }
 
@@ -27,16 +27,16 @@ pub struct OffsetMap {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mapping {
     At(i64),
-    /// It is between these marks. Records must be counted.
+    /// The offset is between these offset syncs, in a range with gaps. Records must be counted.
     Between(OffsetSync, OffsetSync),
-    /// It is before the first known mark.
+    /// The offset is before this offset sync, which is the first one. Records must be compared.
     Before(OffsetSync),
-    /// Nothing was copied in whole batches yet.
+    /// The partition has no offset syncs. Only the engine `batches` commits them.
     Unknown,
 }
 
 impl OffsetMap {
-    /// Learns from the stored offset of a route. Returns whether the places that were known before are still true.
+    /// Adds the offset syncs of a route's committed offset. Returns whether earlier translations are still valid.
     pub fn update(&mut self, next_offset: i64, offset_syncs: &OffsetSyncs) -> bool {
         let is_same_producer = self.producer == offset_syncs.producer;
         if !is_same_producer {
@@ -45,7 +45,7 @@ impl OffsetMap {
         self.committed_offset = next_offset;
         self.identical = offset_syncs.diverged.is_some().then_some(*offset_syncs);
         self.hides_sequences = offset_syncs.hides_sequences;
-        // If the target has lost records, they were copied again to other places.
+        // If the target has lost records, they were copied again, possibly to other offsets.
         let newest = offset_syncs.newest();
         let is_valid = |existing: &OffsetSync| {
             existing.sequence <= newest.sequence
@@ -59,7 +59,7 @@ impl OffsetMap {
         is_same_producer && all_were_valid
     }
 
-    /// Adds a mark. Keeps none between two others that already tell everything between them.
+    /// Adds an offset sync, and drops those in the middle of a gapless range, which are redundant.
     pub fn add(&mut self, sync: OffsetSync) {
         let index =
             self.syncs.partition_point(|existing| (existing.source, existing.sequence) < (sync.source, sync.sequence));
@@ -85,7 +85,7 @@ impl OffsetMap {
         self.syncs = kept;
     }
 
-    /// Where the first record from this source offset on is.
+    /// Locates the copy of the first record at or after this source offset.
     pub fn locate(&self, source: i64) -> Mapping {
         if self.identical.is_some_and(|offset_syncs| offset_syncs.is_identical_at(source, self.committed_offset)) {
             return Mapping::At(source);
@@ -98,12 +98,13 @@ impl OffsetMap {
             _ if before.source == source => Mapping::At(before.target),
             Some(after) if before.is_gapless_to(*after) => Mapping::At(before.target + (source - before.source)),
             Some(after) => Mapping::Between(before, *after),
-            // The records in between are not copied yet.
+            // The records after the newest offset sync are not copied yet.
             None => Mapping::At(before.target),
         }
     }
 
-    /// Like `locate`, but never before records of other routes, which can be between a mark and the next copy.
+    /// Like `locate`, for a partition that other routes write, too. Their records can be between an offset sync and
+    /// this route's next copy, so even the source offset of an offset sync can need a search.
     pub fn locate_next_copy(&self, source: i64) -> Mapping {
         let sync = self.syncs.iter().rfind(|sync| sync.source == source).filter(|_| self.identical.is_none());
         match sync.and_then(|sync| Some((*sync, self.sync_after(sync.sequence)?))) {
@@ -112,7 +113,7 @@ impl OffsetMap {
         }
     }
 
-    /// The first mark after the copy with this sequence.
+    /// The first offset sync after the copy with this sequence.
     pub fn sync_after(&self, sequence: u64) -> Option<OffsetSync> {
         self.syncs.iter().find(|sync| sync.sequence > sequence).copied()
     }
@@ -125,12 +126,12 @@ impl OffsetMap {
         self.syncs.last().copied()
     }
 
-    /// A target offset that is not after that record, without a look at any records. `None` if the marks tell nothing.
+    /// A target offset at or before the translation of `source`. `None` if no offset sync precedes `source`.
     pub fn lower_bound(&self, source: i64) -> Option<i64> {
         match self.locate(source) {
             Mapping::At(offset) => Some(offset),
             Mapping::Between(before, after) => {
-                // At most each of the offsets up to the next mark had a record.
+                // The bound assumes that each source offset from here to the next offset sync had a record.
                 let records = (after.sequence - before.sequence).saturating_sub(after.source.abs_diff(source));
                 Some(before.target + records.cast_signed())
             }
@@ -144,7 +145,7 @@ impl OffsetMap {
     }
 }
 
-/// Whether there are at least as many offsets between two marks as records.
+/// Whether both logs have enough offsets between two offset syncs for the records that were copied between them.
 fn are_consistent(one: OffsetSync, other: OffsetSync) -> bool {
     let (from, to) = if one.sequence <= other.sequence { (one, other) } else { (other, one) };
     let records = (to.sequence - from.sequence).cast_signed();
@@ -180,7 +181,7 @@ mod tests {
 
     #[test]
     fn between_syncs_with_gaps_records_must_be_counted() {
-        // Each of them hides something: control records at the source, other records at the target, both.
+        // The gaps are control records at the source, records of other producers at the target, or both.
         for (source, target) in [(120, 100), (100, 120), (120, 120)] {
             let from = sync(0, 0, 0);
             let to = sync(source, 100, target);
@@ -214,7 +215,7 @@ mod tests {
     fn syncs_from_before_a_loss_are_dropped_when_the_copy_has_passed_them() {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         let mut offset_map = OffsetMap::default();
-        // Fifty records of another producer precede this mark.
+        // Fifty records of another producer precede this offset sync.
         offset_syncs.reach(sync(1_000, 1_000, 1_050));
         offset_map.update(1_000, &offset_syncs);
         // The target has lost all of them, and has other records there now.

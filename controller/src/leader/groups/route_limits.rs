@@ -1,4 +1,5 @@
-//! Finds the limits of one route in the target partitions that it shares with others. Blocks.
+//! Computes the limits of one route in the target partitions that other routes write, too. A limit is the target offset
+//! up to which a group can advance without skipping an unread record of this route. Calls block.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use crate::leader::clusters::Cluster;
 pub(super) struct SharedLogs(BTreeMap<TopicPartition, SharedLog>);
 
 struct SharedLog {
-    /// The first available offset of the source.
+    /// The request to translate the log start offset of the source.
     start: TranslationRequest,
     source_end: i64,
     target_end: i64,
@@ -26,7 +27,7 @@ impl SharedLogs {
     pub fn read(view: &View, [source, target]: &[Cluster; 2]) -> Result<Self, Error> {
         let sources = view.shared_sources();
         let targets: Vec<_> = sources.iter().map(|source| view.at_target(source)).collect();
-        // The target first: each copy that it has then is before the end of the source.
+        // The target is read first, so each copy before its end offset is of a record before the source's end offset.
         let at_target = target.starts(&targets)?.into_iter().zip(target.ends(&targets)?);
         let at_source = source.starts(&sources)?.into_iter().zip(source.fresh().ends(&sources)?);
         let mut logs = BTreeMap::new();
@@ -44,7 +45,7 @@ impl SharedLogs {
         Ok(Self(logs))
     }
 
-    /// What `limits` needs translated besides the offsets of the groups.
+    /// The offsets that `limits` needs translated, besides those of the groups.
     pub fn requests(&self, translator: &Translator) -> Vec<TranslationRequest> {
         let mut requests = Vec::new();
         for log in self.0.values() {
@@ -54,7 +55,7 @@ impl SharedLogs {
         requests
     }
 
-    /// By target partition. `is_complete` tells whether the source has listed all its groups.
+    /// Returns the limits by target partition. `is_complete` is true if the source has listed all its groups.
     pub fn limits(
         &self,
         view: &View,
@@ -105,7 +106,7 @@ impl SharedLog {
         let translate = |source_offset| Some(translator.get(&self.request(source_offset)).ok()??.offset);
         let mut translated = translate(source_offset)?;
         if source_offset < first.source && translated == first.target {
-            // Records of other routes can be between that mark and the first copy.
+            // Records of other routes can be between the first offset sync and the first copy.
             translated = translate(first.source)?;
         }
         let translated = translated.max(self.start.target_start);

@@ -1,4 +1,4 @@
-//! Reads batches of a partition to find out where its records are at the target. Blocks.
+//! Fetches batches to count source records, and to find their copies at the target. Calls block.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,20 +14,22 @@ use kafka::client::batches::{BatchClient, Fetched};
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
 
-/// How much is read for one position in bytes. A greater distance is counted in several syncs.
+/// How many bytes one count or comparison may fetch. A longer count continues in the next sync.
 const BYTES_MAX: u64 = 64 << 20;
-/// How many records of the source are searched for at the target at a time. Compaction may have removed the first ones there.
+/// How many source records are searched for at the target at a time. One is not enough, because compaction may have
+/// removed its copy.
 const CANDIDATES_MAX: usize = 10_000;
 
+/// For a reverse route: the batches of each source partition that it must not copy back.
 pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
 
-/// Reads from both clusters of a route. All offsets that it gets must have existed.
+/// Reads from both clusters of a route. Callers must not pass offsets beyond the end of a log.
 pub(super) struct Scanner {
     reader: Reader,
-    /// The last answer of each cluster, with the offsets that it covers. Many groups are close to each other.
+    /// The last Fetch response of each cluster is cached, because many groups have offsets close to each other.
     source_cache: Option<CachedResponse>,
     target_cache: Option<CachedResponse>,
-    /// The source batches that the route does not copy, and so has not numbered.
+    /// The source batches that the route does not copy. Their records have no sequences, so a count skips them.
     pub filters: Filters,
 }
 
@@ -41,20 +43,20 @@ struct CachedResponse {
 /// The result of a search for records of the source at the target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Match {
-    /// The first record that both have is at these offsets.
+    /// The first record that both clusters have is at these offsets.
     At { source: i64, target: i64 },
-    /// The target has none of them.
+    /// The target has none of the records.
     None,
-    /// There is too much to read.
+    /// The search has reached `BYTES_MAX` without a match.
     Unknown,
 }
 
 /// The result of a count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct RecordCount {
-    /// The number of records that consumers see.
+    /// The number of records that a `read_committed` consumer receives.
     pub records: u64,
-    /// Where the count ended: at the requested offset, or before it if there is too much to read at once.
+    /// The offset at which the count ended. It is before the requested end if a limit on bytes or time was reached.
     pub until: i64,
     /// Whether offsets are missing: compaction or retention has removed records.
     pub has_gaps: bool,
@@ -65,14 +67,14 @@ impl Scanner {
         Self { reader: Reader::new(client, timeout), source_cache: None, target_cache: None, filters: Filters::new() }
     }
 
-    /// Drops the last answers. The logs can change before the next sync.
+    /// Drops the cached responses, because the logs can change before the next sync.
     pub fn clear_cache(&mut self) {
         self.source_cache = None;
         self.target_cache = None;
     }
 
-    /// Counts the records of a source partition from one offset up to another. A count without gaps can be continued later.
-    /// With a deadline, it also ends there, and at a read that fails after others have succeeded.
+    /// Counts the records in a range of source offsets. A caller that passes a deadline can continue a partial count
+    /// later, unless it has gaps. So such a count ends early at the deadline, or if a fetch after the first one fails.
     pub fn count(
         &mut self,
         partition: &TopicPartition,
@@ -110,7 +112,8 @@ impl Scanner {
         Ok(count)
     }
 
-    /// The offset at the target of the record with this number. If it is gone, the last offset that it can have had.
+    /// Finds the target offset of the record with this producer id and sequence, between two offset syncs. If the
+    /// record was deleted, returns the last offset that it can have had.
     pub fn find_sequence(
         &mut self,
         partition: &TopicPartition,
@@ -119,7 +122,7 @@ impl Scanner {
         to: OffsetSync,
     ) -> Result<i64, Error> {
         let offset_by = |sync: OffsetSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
-        // The first one is the place unless others write to the topic, too.
+        // The record is in `first..=last`. It is at `first` unless other producers have written to the partition.
         let first = offset_by(from);
         let last = offset_by(to);
         // The range is open, because a batch after the second offset sync also shows where the sequence is.
@@ -136,8 +139,8 @@ impl Scanner {
         Ok(last.max(first))
     }
 
-    /// The same for a record before the second mark. Tries the last possible offset first: while the route had nothing
-    /// to copy, others can have written any number of records.
+    /// Like `find_sequence`, for a record before `to` in a partition that other routes write. Tries the last possible
+    /// offset first: while this route had nothing to copy, the others may have written any number of records.
     pub fn find_sequence_in_shared(
         &mut self,
         partition: &TopicPartition,
@@ -154,7 +157,8 @@ impl Scanner {
         self.find_sequence(partition, wanted, from, to)
     }
 
-    /// Finds the first of some records of the source that the target also has. Both sides have them in the same order.
+    /// Finds the first record in `source_offsets` that has a copy in `target_offsets`, by comparing fingerprints. Both
+    /// clusters must have the records in the same order.
     pub fn find_record(
         &mut self,
         source: &TopicPartition,
@@ -192,7 +196,7 @@ impl Scanner {
         }
     }
 
-    /// The least timestamp of the first of these records of the source. `None` if it has found none.
+    /// The lowest timestamp of the first `CANDIDATES_MAX` source records in a range. `None` if no record was found.
     pub fn min_timestamp(&mut self, source: &TopicPartition, offsets: Range<i64>) -> Result<Option<i64>, Error> {
         self.reader.bytes = 0;
         let mut timestamps = Vec::new();
@@ -203,7 +207,7 @@ impl Scanner {
         Ok(timestamps.into_iter().min())
     }
 
-    /// Whether the target has set the timestamps of these records.
+    /// Whether the target has replaced the timestamps (`LogAppendTime`), judged by the first fetched batch.
     pub fn has_append_time(&mut self, target: &TopicPartition, mut offsets: Range<i64>) -> Result<bool, Error> {
         while !offsets.is_empty() {
             let mut fetched = self.read(Side::Target, target, offsets.start)?;
@@ -215,7 +219,8 @@ impl Scanner {
         Ok(false)
     }
 
-    /// Calls `visit` with each record that consumers see, until it returns `false`. Returns `false` if there is too much to read.
+    /// Calls `visit` with each record that consumers receive, until `visit` returns `false`. The result is `false` only
+    /// if `BYTES_MAX` has ended the scan.
     fn each_record(
         &mut self,
         side: Side,
@@ -250,7 +255,7 @@ impl Scanner {
         Ok(true)
     }
 
-    /// Like `Reader::read`, but the answer can begin with earlier batches.
+    /// Like `Reader::read`, but a cached response can begin with batches before `offset`.
     fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         let cache = match side {
             Side::Source => &mut self.source_cache,
@@ -300,7 +305,7 @@ impl RecordCount {
     }
 }
 
-/// The offset of a numbered record by a batch that contains it or follows it.
+/// Computes the offset of a sequence from a batch of the same producer that contains or follows that sequence.
 fn offset_of_sequence(batch: &Batch, wanted: ProducerSequence) -> Option<i64> {
     let header = &batch.header;
     if header.producer != wanted.producer || header.is_control() {

@@ -11,13 +11,13 @@ const OURS: i64 = 1 << 62;
 const OTHER: i64 = 5;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Both partitions. An answer has two batches.
+/// The source and the target partition. A Fetch response has two batches.
 #[derive(Default)]
 struct Logs {
     source: Vec<Batch>,
     target: Vec<Batch>,
     aborted: Vec<Aborted>,
-    /// How many of the next answers have no records, as if they were in a slow tiered storage.
+    /// How many of the next responses have no records, as with slow tiered storage.
     empty_responses: usize,
     responses: VecDeque<Event>,
 }
@@ -82,7 +82,7 @@ fn sequenced(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {
     })
 }
 
-/// Each of its first answers is empty, which must change no result.
+/// A scanner whose first three responses are empty, which must not change any result.
 fn scanner(source: Vec<Batch>, target: Vec<Batch>) -> Scanner {
     Scanner::new(Box::new(Logs { source, target, empty_responses: 3, ..Logs::default() }), TIMEOUT)
 }

@@ -1,4 +1,5 @@
-//! What the routes into one target topic tell each other: their limits, and their commits.
+//! The state that the routes into one target topic share: their last commits, and their limits. A limit is the target
+//! offset up to which a group can advance without skipping an unread record of that route.
 //!
 //! Each route reads only its own source, so a source that does not respond delays no other sync. A route holds the
 //! locks of its shared topics from reading the target's offsets until its commits have ended.
@@ -16,11 +17,11 @@ use super::status::{GroupStatus, Position, RereadReason};
 use super::view::{OtherWriter, View};
 use crate::topology::ClusterTopic;
 
-/// The shared topics of all routes. A topic is forgotten when no route has it open.
+/// The target topics that several routes write. The state of a topic is dropped when no route has it open.
 #[derive(Debug, Default)]
 pub(super) struct SharedTopics(Mutex<BTreeMap<TopicKey, Weak<Mutex<SharedTopic>>>>);
 
-/// Two cluster names can mean one cluster, so the name counts only for a topic without an id.
+/// Identifies a target topic. Two cluster names can mean one cluster, so `cluster` is set only without a topic id.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct TopicKey {
     name: TopicName,
@@ -37,11 +38,11 @@ struct SharedPartition {
     committed: BTreeMap<String, GroupOffset>,
 }
 
-/// The limits of one route in one partition. `None` is unknown.
+/// The limits of one route in one partition, by group. `None` means that the limit is unknown.
 #[derive(Debug, Default)]
 pub(super) struct Limits {
     pub groups: BTreeMap<String, Option<Limit>>,
-    /// For groups without an offset at its source.
+    /// The limit for groups that have no committed offset at the route's source.
     pub other_groups: Option<Limit>,
 }
 
@@ -49,6 +50,7 @@ pub(super) struct Limits {
 #[derive(Clone, Default)]
 pub(super) struct OpenTopics(BTreeMap<TopicName, Arc<Mutex<SharedTopic>>>);
 
+/// The shared topics of one route, while it holds their locks.
 pub(super) struct LockedTopics<'a> {
     view: &'a View,
     topics: BTreeMap<&'a TopicName, MutexGuard<'a, SharedTopic>>,
@@ -125,7 +127,7 @@ impl LockedTopics<'_> {
         }
     }
 
-    /// `None` unless another route writes it.
+    /// The shared state of a target partition. `None` unless another route writes it.
     fn partition(&mut self, target: &TopicPartition) -> Option<&mut SharedPartition> {
         if !self.view.is_shared(target) {
             return None;
@@ -135,6 +137,7 @@ impl LockedTopics<'_> {
 }
 
 impl SharedPartition {
+    /// Replaces the limits of a route. A group whose new limit is unknown keeps its previous one.
     fn publish(&mut self, route: &RouteName, mut limits: Limits, others: &[OtherWriter]) {
         let before = self.limits.remove(route).unwrap_or_default();
         for (group, limit) in &mut limits.groups {
@@ -145,7 +148,7 @@ impl SharedPartition {
         self.committed.retain(|group, _| self.limits.values().any(|limits| limits.groups.contains_key(group)));
     }
 
-    /// The limits of all routes for a group, or a route whose limit is unknown.
+    /// The limits of all routes for a group. The error names a route whose limit is unknown.
     fn limits_of<'a>(
         &self,
         group: &str,
@@ -171,6 +174,7 @@ impl SharedPartition {
     }
 }
 
+/// Replaces the translated offset of a position with the offset that the limits of all routes allow.
 fn apply(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position: &mut Position) {
     let combined = limits::combine(limits, current.map(|current| current.next_offset.0));
     let Some(combined) = combined.filter(|_| position.next_at_target.is_some()) else { return };

@@ -8,13 +8,13 @@ use kafka::client::admin::GroupType;
 use kafka::error::Error;
 use tokio::time::Instant;
 
-/// The groups of a route.
+/// The state of a route's groups after its latest sync.
 #[derive(Clone, Debug, Default)]
 pub struct SyncResult {
-    /// The result of the last successful sync, and when that began.
+    /// The groups as of the last successful sync, which began at `started_at`.
     pub groups: Arc<[GroupStatus]>,
     pub started_at: Option<Instant>,
-    /// Why that sync may have missed new groups.
+    /// The ListGroups error of that sync. If it is set, new groups may be missing.
     pub list_error: Option<Error>,
     /// Why the syncs since then have failed.
     pub failure: Option<Error>,
@@ -27,43 +27,45 @@ pub struct GroupStatus {
     pub group_type: GroupType,
     pub state: GroupState,
     pub positions: Vec<Position>,
-    /// The topics in which it has offsets, and which the route does not copy.
+    /// The topics in which the group has committed offsets, but which the route does not copy.
     pub uncopied_topics: BTreeSet<TopicName>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupState {
-    /// Its offsets are at the target.
+    /// The translated offsets are committed at the target.
     Synced,
-    /// The target lacks some of its unread records, or its offsets in a topic that is a copy from there.
+    /// The target lacks records that the group has not read. Or the group reads a topic that was copied from the
+    /// target, and its offsets in that topic are not translated back.
     Incomplete,
-    /// Some records before its offsets are not at the target yet, or their places there are not known yet.
+    /// Some records before the group's offsets are not copied yet, or the translation has not finished.
     Copying,
-    /// It has members at the target, or its offsets there were set back.
+    /// The group has members at the target, or someone else has reset its offsets there.
     InUse,
-    /// It has greater offsets at the target.
+    /// The group's offsets at the target are greater than the translated ones.
     Ahead,
     Failing(Error),
 }
 
-/// An offset of a group on both sides.
+/// The committed offset of a group in one partition, and its translation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Position {
     pub source: TopicPartition,
     pub target: TopicPartition,
-    /// The next record at the source.
+    /// The group's committed offset at the source.
     pub next_at_source: i64,
-    /// What the group has committed with it.
+    /// The metadata of that commit.
     pub metadata: String,
-    /// The first available offset of the target.
+    /// The log start offset of the target partition.
     pub target_start: i64,
-    /// The same record at the target, if it is known. In a shared partition, the first unread one of any route.
+    /// The translated offset, once it is known. If several routes write the partition, this is the offset of the first
+    /// unread record of any of them.
     pub next_at_target: Option<i64>,
-    /// Whether that is known, and all records before it are copied.
+    /// Whether the translation is known, and all records before `next_at_source` are copied.
     pub is_copied: bool,
-    /// Whether it is this very record, and not an earlier one.
+    /// Whether the translation is exact. Otherwise it is an earlier offset.
     pub is_exact: bool,
-    /// The offset that the group has at the target.
+    /// The group's committed offset at the target.
     pub committed_at_target: Option<i64>,
     /// How many unread records the target lacks and will not get.
     pub missing: u64,

@@ -1,6 +1,7 @@
-//! One sync at the consumer groups of a route. Blocks, so it runs outside of the runtime's threads.
+//! Runs one sync of a route's consumer groups: reads their committed offsets at the source, translates them, and
+//! commits them at the target. Calls block, so they run outside of the async runtime.
 //!
-//! Each step asks a cluster about all groups at once, so the number of round trips does not grow with the number of groups.
+//! Each step sends the requests for all groups together, so more groups need no more round trips.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,23 +27,24 @@ use crate::leader::base::context::now_ms;
 use crate::leader::clusters::{Cluster, ClusterAccess, Expected};
 use crate::leader::topics::NameMatcher;
 
-/// How often unchanged offsets are stored again. Kafka deletes the offsets of a group without members after a week
+/// How often unchanged offsets are committed again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
 const RENEW_INTERVAL: Duration = Duration::from_secs(3_600);
-/// How long one read of a search may take. All groups of the route wait meanwhile.
+/// The timeout of one fetch of a search. All groups of the route wait meanwhile.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The start of the names of the groups in which routes store their offsets. A copy that came back would move a route.
+/// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could
+/// copy such offsets back, and so change the position of a route.
 const ROUTE_GROUP_PREFIX: &str = "replisome.";
 
-/// What is known of one route.
+/// The state that one route keeps from one sync to the next.
 pub(super) struct Syncer {
     access: Arc<dyn ClusterAccess>,
     all_shared: Arc<SharedTopics>,
     shared: OpenTopics,
-    /// Kept, so that their patterns are compiled only once.
+    /// The compiled group filters. They are kept so that each pattern is compiled only once.
     matchers: Vec<NameMatcher>,
-    /// The groups and partitions that the last sync has asked for, at the source and at the target.
+    /// The groups and partitions whose offsets the last sync has requested, for `announce_requests`.
     source_groups: Vec<String>,
     source_partitions: Vec<TopicPartition>,
     target_partitions: Vec<TopicPartition>,
@@ -59,17 +61,17 @@ struct Mm2Checkpoints {
     written: BTreeSet<Checkpoint>,
 }
 
-/// What was last stored at the target for a group.
+/// A group of the last sync, with the offsets that this leader has committed for it at the target.
 #[derive(Default)]
 struct TrackedGroup {
     group_type: GroupType,
-    /// False if only another route keeps it.
+    /// Whether this route commits the group's offsets. If not, it only computes limits for another route that does.
     is_kept: bool,
     offsets: Offsets,
     renewed_at: Option<Instant>,
 }
 
-/// The first available offsets of a partition at the source and at the target.
+/// The log start offsets of a partition at the source and at the target.
 #[derive(Clone, Copy)]
 struct LogStarts {
     source: i64,
@@ -92,7 +94,7 @@ impl Syncer {
         }
     }
 
-    /// What the next sync will probably ask.
+    /// Lists the groups and partitions that the next sync will probably request, so that routes can share requests.
     pub fn announce_requests(&self, route_group: String, [source, target]: &mut [Expected; 2]) {
         source.route_groups.insert(route_group);
         source.groups.extend(self.source_groups.iter().cloned());
@@ -105,11 +107,11 @@ impl Syncer {
         target.partitions.extend(self.target_partitions.iter().cloned());
     }
 
-    /// Brings the offsets of all groups to the target.
+    /// Translates the offsets of all selected groups, and commits them at the target.
     pub fn sync(&mut self, view: &View, clusters: &[Cluster; 2]) -> Result<SyncResult, Error> {
         let [source, target] = clusters;
         self.shared = self.all_shared.open(view);
-        // The known groups do not wait for a broker that fails to list its own.
+        // If ListGroups fails at a broker, the groups of the last sync are still synced.
         let (listed, list_error) = match source.list_groups() {
             Ok(listed) => (listed, None),
             Err(error) if self.tracked_groups.is_empty() || error.kind == ErrorKind::Authentication => {
@@ -118,7 +120,7 @@ impl Syncer {
             Err(error) => (&[][..], Some(error)),
         };
         let mut groups = self.read_source_groups(view, source, listed)?;
-        // Read after the offsets of the groups, so that it covers more of them.
+        // The route's progress is read after the groups' offsets, so that it has passed more of them.
         self.update_progress(&*source.offsets_of_route(&view.route_group)?);
         let logs = SharedLogs::read(view, clusters)?;
         self.translate(view, clusters, &logs, &mut groups)?;
@@ -134,7 +136,7 @@ impl Syncer {
         Ok(SyncResult { groups: groups.into(), list_error, ..SyncResult::default() })
     }
 
-    /// The groups that read topics of the route and that a route keeps there, with their offsets at the source.
+    /// Reads the committed offsets of the selected groups at the source. Omits groups that read no topic of the route.
     fn read_source_groups(
         &mut self,
         view: &View,
@@ -145,7 +147,7 @@ impl Syncer {
         self.matchers = matchers.map_err(|error| Error::new(ErrorKind::Config, error))?;
         // `import mm2` keeps the positions of MirrorMaker in such groups.
         let imported = format!("mm2.{}-", view.source.name);
-        // No broker lists a group while its coordinator is replaced.
+        // The groups of the last sync stay, because no broker lists a group while its coordinator is replaced.
         let mut types: BTreeMap<_, _> =
             self.tracked_groups.iter().map(|(name, tracked)| (name, &tracked.group_type)).collect();
         types.extend(listed.iter().map(|group| (&group.name, &group.group_type)));
@@ -177,7 +179,7 @@ impl Syncer {
         Ok(groups)
     }
 
-    /// Learns from the offsets of the route how far each partition is copied.
+    /// Passes the route's committed offsets and their offset syncs to the translator.
     fn update_progress(&mut self, route_offsets: &GroupOffsets) {
         let mut progress = BTreeMap::new();
         for (partition, offset) in route_offsets {
@@ -197,7 +199,7 @@ impl Syncer {
         groups: &mut [GroupStatus],
     ) -> Result<(), Error> {
         let starts = self.read_log_starts(view, clusters, groups)?;
-        // The offset of a group, and the first record that it can still read at the source.
+        // Each position needs two translations: its committed offset, and the first offset that it can still read.
         let requests = |Position { source, target, next_at_source, .. }: &Position| {
             let LogStarts { source: source_start, target: target_start } = starts[source].clone()?;
             let is_shared = view.is_shared(target);
@@ -256,7 +258,8 @@ impl Syncer {
         Ok(())
     }
 
-    /// Reads where the partitions of these groups begin. The start at the source matters only where the target has deleted records.
+    /// Reads the log start offsets of the groups' partitions, by source partition. The source's offset matters only if
+    /// the target has deleted records; otherwise it is not requested, and is 0.
     fn read_log_starts(
         &mut self,
         view: &View,
@@ -283,7 +286,8 @@ impl Syncer {
         Ok(starts)
     }
 
-    /// The offsets of each group at the target. A commit must not replace a newer offset, so it never relies on a shared answer.
+    /// Reads the committed offsets of each group at the target. Routes share cached responses, but a commit must not
+    /// replace a newer offset. So the groups that need a commit are read again, without the cache.
     fn read_target_offsets(
         &self,
         view: &View,
@@ -314,17 +318,17 @@ impl Syncer {
         Ok(current)
     }
 
-    /// The offsets to commit for a group, its state after that, and whether they renew all its offsets.
+    /// Decides which offsets of a group to commit.
     fn plan(&self, view: &View, group: &GroupStatus, current: &Offsets, now: Instant) -> CommitPlan {
         let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
         let tracked = &self.tracked_groups[&group.name];
-        // Start offsets do not expire, and setting one drops the acknowledgements after it.
+        // The start offsets of a share group do not expire, and setting one drops the acknowledgements after it.
         let expires = group.group_type == GroupType::Consumer;
         let renews = expires && tracked.renewed_at.is_none_or(|renewed_at| now - renewed_at >= RENEW_INTERVAL);
         commits::plan(&group.positions, &TargetState { current, last_committed: &tracked.offsets, rewinds, renews })
     }
 
-    /// Stores the offsets at the target, and decides the state of each group.
+    /// Commits the translated offsets at the target, and decides the state of each group.
     fn commit(
         &mut self,
         view: &View,
@@ -409,7 +413,7 @@ impl Syncer {
     }
 }
 
-/// A group that is ahead and has members at the target has moved there. While that is unknown, it stays ahead.
+/// Changes `Ahead` to `InUse` for groups with members at the target. If ListGroups fails, they stay `Ahead`.
 fn detect_moved_groups(target: &Cluster, groups: &mut [GroupStatus]) {
     if !groups.iter().any(|group| group.state == GroupState::Ahead) {
         return;
@@ -439,7 +443,7 @@ fn status_of(
     let concerns = |topic| view.topics.contains_key(topic) || view.copies_of_target.contains(topic);
     let (mut state, offsets) = match committed.as_ref().map(|committed| &committed.offsets) {
         Ok(offsets) if !offsets.iter().any(|(partition, _)| concerns(&partition.topic)) => return None,
-        // The group of a mirror.
+        // An owner in the metadata shows that Replisome commits its own progress in this group, as a mirror does.
         Ok(offsets) if offsets.iter().any(|(_, offset)| parse_metadata(offset).owner().is_some()) => return None,
         Ok(offsets) => (GroupState::Synced, offsets.as_slice()),
         Err(error) => (GroupState::Failing(error.clone()), &[][..]),

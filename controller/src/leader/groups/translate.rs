@@ -1,7 +1,8 @@
-//! Translates offsets of the source to offsets of the target. Most are known from marks. The others need a search, which blocks.
+//! Translates source offsets to target offsets. Most follow from the offset syncs in an `OffsetMap`. The others need a
+//! blocking search: a *count* of source records, which gives the sequence of the copy, or a *comparison* of records.
 //!
-//! - A result is exact or earlier. What cannot be read is an error, and what does not fit into this sync is not known yet.
-//! - Searches get a limited time in each sync, so that a slow partition does not delay the groups of others for long.
+//! - A result is exact or too early, never too late. A failed fetch is an error. An unfinished search has no result.
+//! - Each sync has a time limit for searches, so that a slow partition does not delay the other groups for long.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,12 +17,13 @@ use super::offset_map::{Mapping, OffsetMap};
 use super::scan::{Filters, Match, Scanner};
 use crate::leader::topics::configs::is_compacted;
 
-/// For how long searches begin in one sync: first ones, and repeated ones.
+/// For how long one sync starts searches for new offsets.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
+/// For how long one sync starts to repeat earlier comparisons.
 const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
-/// When a comparison is repeated. Compaction can change its result.
+/// How often a comparison is repeated, because compaction can change its result.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
-/// For how long a partition is left alone after a failed search.
+/// How long a partition is not searched after a failed search.
 const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// An offset of a source partition.
@@ -44,7 +46,7 @@ pub(super) struct TranslationRequest {
     pub source: TopicPartition,
     pub source_offset: i64,
     pub target: TopicPartition,
-    /// The first available offset of the target partition.
+    /// The log start offset of the target partition.
     pub target_start: i64,
     /// Whether other routes write the target partition. The result is then after their records, at the next copy.
     pub is_shared: bool,
@@ -53,9 +55,9 @@ pub(super) struct TranslationRequest {
 /// The translation of an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Translation {
-    /// The place of the next record. The target may have deleted it.
+    /// The target offset of the next record to read. The target may have deleted that record.
     pub offset: i64,
-    /// False if there was too much to compare. The offset is then an earlier one.
+    /// False if the comparison has reached its byte limit. The offset is then an earlier one.
     pub is_exact: bool,
     /// How many unread records the target lacks, apart from those that it has deleted from this offset on.
     pub missing: u64,
@@ -63,11 +65,11 @@ pub(super) struct Translation {
 
 #[derive(Default)]
 pub(super) struct Translator {
-    /// Has its own connections, so it exists only while a translation needs a search.
+    /// The scanner has its own connections, so it exists only while a translation needs a search.
     scanner: Option<Scanner>,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
     results: BTreeMap<SourceOffset, SearchResult>,
-    /// The partitions whose last search has failed, and when.
+    /// The partitions whose last search has failed.
     failures: BTreeMap<TopicPartition, SearchFailure>,
     /// The partition at which the time of the last sync ran out. The next sync begins after it.
     interrupted_at: Option<TopicPartition>,
@@ -80,7 +82,7 @@ struct SearchFailure {
 
 struct SearchResult {
     translation: Translation,
-    /// When to search again. A count never changes.
+    /// When to repeat a comparison. `None` for a count, whose result never changes.
     refresh_at: Option<Instant>,
 }
 
@@ -103,7 +105,7 @@ impl SearchResult {
 }
 
 impl Translator {
-    /// Learns from the stored offsets of the route.
+    /// Adds the route's newest offset syncs, and drops the search results that they invalidate.
     pub fn update(&mut self, progress: &BTreeMap<TopicPartition, CopyProgress>) {
         self.offset_maps.retain(|partition, _| progress.contains_key(partition));
         let mut valid_partitions = BTreeSet::new();
@@ -139,7 +141,8 @@ impl Translator {
         }
     }
 
-    /// Searches for as many of these offsets as there is time for, and forgets all others.
+    /// Searches for as many of these offsets as the time limit allows. Drops the results for offsets that are no longer
+    /// requested. `admin` is the client of the target.
     pub fn search(
         &mut self,
         requests: &BTreeSet<TranslationRequest>,
@@ -185,7 +188,7 @@ impl Translator {
         Ok(())
     }
 
-    /// Finds the offsets for which too many records had to be counted, by their timestamps and their content. Call it after `search`.
+    /// Translates the offsets whose counts `search` has not finished, by comparing records instead.
     pub fn compare_remaining(
         &mut self,
         requests: &BTreeSet<TranslationRequest>,
@@ -206,7 +209,7 @@ impl Translator {
         }
     }
 
-    /// See `OffsetMap::lower_bound`.
+    /// A target offset at or before the translation, computed without a search.
     pub fn lower_bound(&self, request: &TranslationRequest) -> Option<i64> {
         self.offset_maps.get(&request.source)?.lower_bound(request.source_offset)
     }
@@ -263,12 +266,13 @@ impl Translator {
 /// Reads records of both clusters to translate an offset.
 struct Search<'a> {
     scanner: Scanner,
-    /// Of the target.
+    /// The admin client of the target.
     admin: &'a dyn ClusterAdmin,
 }
 
 impl Search<'_> {
-    /// Counts the records from a mark on. `None` if there is too much to count at once; the next count continues.
+    /// Counts the source records from `before` to the requested offset, and finds the resulting sequence at the target.
+    /// Returns `None` for a partial count, which adds an offset sync at which the next call continues.
     fn count(
         &mut self,
         request: &TranslationRequest,
@@ -280,8 +284,8 @@ impl Search<'_> {
         let TranslationRequest { source, source_offset, target, .. } = request;
         let count = self.scanner.count(source, before.source..*source_offset, Some(deadline))?;
         if count.has_gaps || offset_map.hides_sequences {
-            // The source had more records when they were copied, or the target does not show which are ours. The next
-            // one is behind those that were counted.
+            // Either the source has lost records since they were copied, or the target does not return sequences. So
+            // the count gives only a lower bound for a comparison.
             let first = before.target + count.records.cast_signed();
             return self.compare_between(request, first, after).map(SearchResult::compared).map(Some);
         }
@@ -291,7 +295,7 @@ impl Search<'_> {
             _ if !request.is_shared => self.scanner.find_sequence(target, producer_sequence, before, after)?,
             Some(after) => self.scanner.find_sequence_in_shared(target, producer_sequence, before, after)?,
             None => {
-                // The next copy does not exist yet. Until then, this mark is the result.
+                // The next copy does not exist yet. Until it does, this offset sync gives the result.
                 offset_map.add(OffsetSync { source: count.until, sequence, target: after.target });
                 return Ok(None);
             }
@@ -303,7 +307,7 @@ impl Search<'_> {
             .then_some(SearchResult { translation: Translation::at(offset), refresh_at: None }))
     }
 
-    /// Searches for a record that this route has copied, from a target offset up to a mark.
+    /// Compares records that this route has copied, from the target offset `from` up to an offset sync.
     fn compare_between(
         &mut self,
         request: &TranslationRequest,
@@ -321,7 +325,7 @@ impl Search<'_> {
         Ok(Translation { missing, ..Translation::at(offset) })
     }
 
-    /// Searches for a record before the first known mark. Another engine or tool may have copied it, or nobody.
+    /// Compares records before the first offset sync. Another engine or tool may have copied them, or nobody.
     fn compare_before(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<Translation, Error> {
         let found = self.find(request, request.target_start, first)?;
         let (unread, offset) = match found {
@@ -330,13 +334,14 @@ impl Search<'_> {
             Match::Unknown => (request.source_offset, request.target_start),
         };
         let count = self.scanner.count(&request.source, unread..first.source, None)?;
-        // If there is too much to count and no sign of a copy, each further offset counts as a record.
+        // If the count is partial and no copy was found, each uncounted offset is taken to be a record.
         let uncounted = if matches!(found, Match::At { .. }) { 0 } else { first.source.abs_diff(count.until) };
         let missing = (count.records + uncounted).saturating_sub(first.target.abs_diff(offset));
         Ok(Translation { offset, is_exact: found != Match::Unknown, missing })
     }
 
-    /// Finds the first unread record at the target, from an offset up to a mark. Its timestamp tells where to begin.
+    /// Finds the first unread record at the target, from the offset `from` up to an offset sync. A ListOffsets request
+    /// by timestamp narrows the range first.
     fn find(&mut self, request: &TranslationRequest, from: i64, end: OffsetSync) -> Result<Match, Error> {
         let TranslationRequest { source, source_offset, target, .. } = request;
         let unread_offsets = *source_offset..end.source;
@@ -347,7 +352,8 @@ impl Search<'_> {
             && by_time.0 > from
         {
             let found = self.scanner.find_record(source, unread_offsets.clone(), target, by_time.0..end.target)?;
-            // If the target sets the timestamps, earlier records can be before that time.
+            // With `LogAppendTime`, copies of earlier unread records can be before `by_time`. The match then counts
+            // only if no unread record precedes it at the source.
             if let Match::At { source: matched, .. } = found
                 && (!self.scanner.has_append_time(target, by_time.0..end.target)?
                     || self.scanner.count(source, *source_offset..matched, None)?.records == 0)
@@ -359,8 +365,8 @@ impl Search<'_> {
     }
 }
 
-/// The first source offset that a group needs. `source` and `target` are the offsets of its first unread record that the target has.
-/// The group does not need the records before that one if compaction has replaced them.
+/// The source offset from which records count as missing. `source` and `target` are the offsets of the group's first
+/// unread record that the target has. Unread records before it are not missing if compaction has replaced them.
 fn first_needed(
     request: &TranslationRequest,
     source: i64,

@@ -1,4 +1,4 @@
-//! The part of the table that the sync of a route's groups needs.
+//! A snapshot of the settings and topics that the sync of a route's groups needs from the replicated table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,23 +14,24 @@ pub(super) struct View {
     pub route: RouteName,
     pub source: ClusterConfig,
     pub target: ClusterConfig,
-    /// The group with the route's own offsets.
+    /// The consumer group in which the route commits its own progress.
     pub route_group: String,
-    /// The groups that the route keeps.
+    /// Selects the groups whose offsets the route commits at the target (`--groups`).
     pub filter: Option<NameFilter>,
-    /// The groups that other routes keep in its target topics. It reads them only for their limits.
+    /// The group filters of other routes into the same target topics. This route commits nothing for those groups, but
+    /// computes how far they can advance without skipping its records.
     pub other_filters: Vec<NameFilter>,
-    /// Whether offsets at the target may go back. Not while the route is paused, or another route into its topics is
-    /// switched: the groups may work there.
+    /// Whether offsets at the target may go back. This is false while the route is paused, or another route into its
+    /// topics is switched, because the groups may be consuming at the target then.
     pub rewinds: bool,
     pub mm2_checkpoints: bool,
-    /// Whether its engine commits where the copies are.
+    /// Whether the route's engine commits offset syncs.
     pub has_offset_syncs: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
     /// The target topics that other routes write, too.
     pub shared: BTreeMap<TopicName, SharedTarget>,
-    /// The topics that a route in the opposite direction writes.
+    /// The source topics that a route in the opposite direction writes.
     pub copies_of_target: BTreeSet<TopicName>,
     pub filters: Filters,
 }
@@ -39,6 +40,7 @@ pub(super) struct View {
 pub(super) struct SharedTarget {
     pub target: ClusterTopic,
     source_topic: TopicName,
+    /// The other routes that write each partition.
     writers: BTreeMap<Partition, Vec<OtherWriter>>,
 }
 
@@ -47,7 +49,7 @@ pub(super) struct SharedTarget {
 pub(super) struct OtherWriter {
     pub route: RouteName,
     pub is_switched: bool,
-    /// The target offset after its last copy, if it is switched and that is known.
+    /// The target offset after that route's last copy. It is known only for a switched route with a checkpoint.
     pub copies_end: Option<i64>,
 }
 
@@ -72,13 +74,13 @@ impl View {
             return None;
         }
         if settings.has_provenance() {
-            // Its offsets cannot be translated, so all its copies count as unread.
+            // The offsets of a route with a provenance header cannot be translated, so all its copies count as unread.
             other_filters.clear();
         }
         let cluster = |name| state.clusters().get(name).cloned();
         let copied =
             state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving && !topic.switched);
-        // While topics move one at a time, each of both routes has groups of its own.
+        // While topics are switched one at a time, the route and its reverse route each sync their own groups.
         let has_switched = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
         let opposite =
             topology.opposite_routes(settings).filter(|&(other, _)| !has_switched(name) && !has_switched(other));
@@ -125,12 +127,13 @@ impl View {
     }
 }
 
-/// `None` once this incarnation changes nothing at its target any more.
+/// Returns the route, or `None` if it is being removed, was switched, or was replaced by a route with the same name.
 pub(super) fn current_route<'a>(state: &'a State, (name, incarnation): &Incarnation) -> Option<&'a Route> {
     state.routes().get(name).filter(|route| route.incarnation == *incarnation && !route.leaving && !route.switched)
 }
 
-/// The flows whose copies are in the target topics of a route, and which the offsets of its source do not cover.
+/// Finds the other routes that have copied records into a route's target topics, with one link for each topic. Omits
+/// those whose records the route's own source has, too, because a group's offsets at that source cover them.
 pub(crate) fn other_copies(state: &State, route: &RouteName) -> Vec<Link> {
     let was_added_by_switch = state.routes().get(route).is_some_and(|route| route.settings.way_back_of.is_some());
     let topology = Topology::of(state);
