@@ -28,6 +28,8 @@ struct Row {
     /// From the last inventory; `None` if the progress arrived first.
     running: Option<(Epoch, Phase)>,
     progress: Option<CompactProgress>,
+    /// Whether the partition ran before the session's first report, so possibly under an earlier leader.
+    is_inherited: bool,
 }
 
 /// A partition's progress without its name.
@@ -63,8 +65,10 @@ impl Reports {
         let mut before = std::mem::take(&mut self.rows).into_iter().peekable();
         let row = |Running { partition, epoch, phase }: Running| {
             while before.next_if(|row| row.partition < partition).is_some() {}
-            let progress = before.next_if(|row| row.partition == partition).and_then(|row| row.progress);
-            Row { partition, running: Some((epoch, phase)), progress }
+            let previous = before.next_if(|row| row.partition == partition);
+            let is_inherited = !self.has_counted || previous.as_ref().is_some_and(|row| row.is_inherited);
+            let progress = previous.and_then(|row| row.progress);
+            Row { partition, running: Some((epoch, phase)), progress, is_inherited }
         };
         self.rows = running.into_iter().map(row).collect();
         (self.applied, self.unclean) = (applied, unclean);
@@ -81,10 +85,13 @@ impl Reports {
     pub fn count(&mut self, report: &[Progress]) -> BTreeMap<RouteName, Copied> {
         let mut routes = BTreeMap::<RouteName, Copied>::new();
         for &Progress { ref partition, epoch, records, bytes, .. } in report {
-            let known = self.row(partition).and_then(|row| row.progress.as_ref()).filter(|known| known.epoch == epoch);
+            let row = self.row(partition);
+            // A large report arrives in parts, so the first counters of a partition can come after the first message.
+            let is_baseline = !self.has_counted || row.is_some_and(|row| row.is_inherited && row.progress.is_none());
+            let known = row.and_then(|row| row.progress.as_ref()).filter(|known| known.epoch == epoch);
             let before = known.map(|known| Copied { records: known.records, bytes: known.bytes });
             let sum = routes.entry(partition.route.clone()).or_default();
-            if self.has_counted {
+            if !is_baseline {
                 *sum = *sum + Copied { records, bytes }.since(before.unwrap_or_default());
             }
         }
@@ -101,7 +108,8 @@ impl Reports {
                 before.is_none_or(|before| before.epoch != epoch)
             }
             Err(place) => {
-                let row = Row { partition: progress.partition, running: None, progress: Some(compact) };
+                let row =
+                    Row { partition: progress.partition, running: None, progress: Some(compact), is_inherited: false };
                 self.rows.insert(place, row);
                 true
             }
@@ -226,5 +234,35 @@ impl CompactProgress {
             // See `Positions`.
             offset_syncs: None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::state_test::id;
+
+    fn inventory(partitions: u32) -> Inventory {
+        let running = |partition| Running { partition: id(partition), epoch: Epoch(1), phase: Phase::Copying };
+        Inventory { running: (0..partitions).map(running).collect(), ..Inventory::default() }
+    }
+
+    /// Reports the record counter of one partition, and returns how many records count as newly copied.
+    fn report(reports: &mut Reports, partition: u32, records: u64) -> u64 {
+        let progress = Progress { records, ..Progress::unknown(id(partition), Epoch(1)) };
+        let copied = reports.count(std::slice::from_ref(&progress));
+        reports.add_progress(progress);
+        copied.values().map(|copied| copied.records).sum()
+    }
+
+    #[test]
+    fn no_part_of_the_first_report_counts_as_throughput() {
+        let mut reports = Reports::default();
+        reports.set_inventory(inventory(2));
+        assert_eq!(report(&mut reports, 0, 1_000_000), 0);
+        reports.set_inventory(inventory(3));
+        assert_eq!(report(&mut reports, 1, 1_000_000), 0);
+        assert_eq!(report(&mut reports, 1, 1_000_050), 50);
+        assert_eq!(report(&mut reports, 2, 30), 30, "this partition has started under this leader");
     }
 }
