@@ -307,7 +307,8 @@ pub fn of_routes(state: &State, troubles: &RouteErrors) -> Vec<Problem> {
 }
 
 /// Topics and partitions that are not copied.
-pub fn of_stalls(stalls: Vec<Stall>) -> Vec<Problem> {
+pub fn of_stalls(mut stalls: Vec<Stall>) -> Vec<Problem> {
+    drop_partitions_of_recreated_topics(&mut stalls);
     let mut alike = BTreeMap::<StallKey, Vec<Stall>>::new();
     for stall in stalls {
         let key = (stall.reason.heals(), stall.reason.kind(), stall.partition.is_none());
@@ -508,4 +509,16 @@ fn remedy(stall: &Stall) -> String {
         ),
         _ => "correct the cause; copying then continues by itself".to_owned(),
     }
+}
+
+/// The leader reports a re-created topic, and workers report each of its partitions. The topic's remedy covers both.
+fn drop_partitions_of_recreated_topics(stalls: &mut Vec<Stall>) {
+    let recreated_topic = |stall: &Stall| {
+        matches!(stall.reason, Reason::TopicRecreated { .. }).then(|| (stall.route.clone(), stall.topic.clone()))
+    };
+    let topics: BTreeSet<_> =
+        stalls.iter().filter(|stall| stall.partition.is_none()).filter_map(recreated_topic).collect();
+    stalls.retain(|stall| {
+        stall.partition.is_none() || recreated_topic(stall).is_none_or(|topic| !topics.contains(&topic))
+    });
 }

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use common::ids::{Partition, PoolName, Revision, RouteName, TopicName};
+use common::ids::{Partition, PoolName, Revision, RouteName, TopicId, TopicName};
 use common::offsets::NextOffset;
 use common::reason::{Reason, Side};
 use common::states::Severity;
@@ -182,4 +182,13 @@ fn a_missing_topic_can_be_created_or_removed_and_similar_names_are_shown() {
     let remedy = &of_stalls(vec![missing])[0].remedy;
     assert!(remedy.contains("create it") && remedy.contains("replisome topic remove --route r t"), "{remedy}");
     assert!(remedy.ends_with("source: tt"), "{remedy}");
+}
+
+#[test]
+fn a_recreated_topic_is_one_problem() {
+    let reason = Reason::TopicRecreated { side: Side::Target, expected: TopicId::NONE, found: TopicId::NONE };
+    let recreated = |partition| stall(partition, reason.clone());
+    assert_eq!(of_stalls(vec![recreated(Some(0)), recreated(None)]), of_stalls(vec![recreated(None)]));
+    let of_other_topic = Stall { topic: TopicName::new("other").unwrap(), ..recreated(Some(0)) };
+    assert_eq!(of_stalls(vec![recreated(None), of_other_topic]).len(), 2, "only a worker has noticed the other topic");
 }
