@@ -19,9 +19,12 @@ fn the_plan_suggests_an_expiry_only_where_one_helps() {
         "kafka-configs --bootstrap-server {target} --alter --entity-type brokers --entity-default --add-config \
          producer.id.expiration.ms=691200000"
     );
-    for (hours, start, is_suggested) in
-        [(23, "earliest", false), (7 * 24, "earliest", true), (7 * 24, "latest", false), (99 * 24, "earliest", false)]
-    {
+    for (hours, start, advice) in [
+        (23, "earliest", None),
+        (7 * 24, "earliest", Some(command.as_str())),
+        (7 * 24, "latest", None),
+        (40 * 24, "earliest", Some("does not help")),
+    ] {
         let topic = &format!("expiry-{hours}-{start}");
         Admin::new(source).create_topic(topic, 1, &[]);
         let timestamp = Some(millis_ago(Duration::from_hours(hours)));
@@ -32,7 +35,10 @@ fn the_plan_suggests_an_expiry_only_where_one_helps() {
             (!rows.to_string().contains("old records may slow down")).then_some(rows)
         });
         let row = rows.as_array().expect("rows").iter().find(|row| row["action"] == "slow");
-        let is_complete = |detail: &str| detail.starts_with("at least 50 records") && detail.contains(&command);
-        assert_eq!(row.and_then(|row| row["detail"].as_str()).map(is_complete), is_suggested.then_some(true), "{rows}");
+        assert_eq!(row.is_some(), advice.is_some(), "{rows}");
+        if let Some((row, advice)) = row.zip(advice) {
+            let detail = row["detail"].as_str().expect("text");
+            assert!(detail.starts_with("at least 50 records") && detail.contains(advice), "{detail}");
+        }
     }
 }

@@ -23,7 +23,7 @@ const PARTITIONS_MAX: usize = 500;
 /// Fewer offsets take no noticeable time.
 const OFFSETS_MIN: u64 = 10;
 
-/// What to change at the target, if the route would write records of these topics one batch at a time.
+/// The advice for a route that would write records of these topics one batch at a time.
 pub(crate) fn advice(
     view: &RouteView,
     (source, target): (&dyn ClusterAdmin, &dyn ClusterAdmin),
@@ -51,8 +51,23 @@ pub(crate) fn advice(
     for longer in EXPIRY_DAYS.map(|days| Duration::from_hours(24 * days)) {
         candidates.push((old_offsets(Some(longer))?, longer));
     }
-    let best = candidates.into_iter().min().filter(|(still_old, _)| still_old + OFFSETS_MIN <= old);
-    Ok(best.map(|(still_old, longer)| describe(view, old - still_old, expiry, longer)))
+    let (still_old, longer) = candidates.into_iter().min().expect("each of EXPIRY_DAYS is a candidate");
+    if still_old + OFFSETS_MIN <= old {
+        return Ok(Some(describe(view, old - still_old, expiry, longer)));
+    }
+    Ok(describe_beyond_any_expiry(still_old.min(old)))
+}
+
+/// The note on records that are old even with the longest expiry. `None` if they are too few to matter.
+fn describe_beyond_any_expiry(offsets: u64) -> Option<String> {
+    let [.., days_max] = EXPIRY_DAYS;
+    (offsets >= OFFSETS_MIN).then(|| {
+        format!(
+            "{}; a longer producer.id.expiration.ms at the target does not help, because they are older than the \
+             {days_max} days that Kafka allows; run the workers close to the target",
+            slow_copy(offsets)
+        )
+    })
 }
 
 /// Where the route would continue in a sample of the partitions.
@@ -81,10 +96,7 @@ fn positions(
 }
 
 fn describe(view: &RouteView, offsets: u64, expiry: Option<Duration>, longer: Duration) -> String {
-    let slow = format!(
-        "at least {} would be written one batch at a time, which is slow over a long link",
-        counted(offsets, "record")
-    );
+    let slow = slow_copy(offsets);
     let Some(expiry) = expiry else {
         return format!(
             "{slow}, because producer.id.expiration.ms of the target is unknown; grant DescribeConfigs on that cluster"
@@ -100,4 +112,23 @@ fn describe(view: &RouteView, offsets: u64, expiry: Option<Duration>, longer: Du
          brokers remember all producers for as long: {raise}",
         expiry.as_millis()
     )
+}
+
+fn slow_copy(offsets: u64) -> String {
+    format!(
+        "at least {} would be written one batch at a time, which is slow over a long link",
+        counted(offsets, "record")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_beyond_any_expiry_get_advice_unless_they_are_few() {
+        let advice = describe_beyond_any_expiry(50).unwrap();
+        assert!(advice.starts_with("at least 50 records") && advice.contains("older than the 24 days"), "{advice}");
+        assert_eq!(describe_beyond_any_expiry(9), None);
+    }
 }
