@@ -281,7 +281,7 @@ impl Abilities {
     };
 
     /// Returns the flag of a route option that a worker with these abilities would ignore.
-    pub fn lack_of(self, options: &RouteOptions) -> Option<&'static str> {
+    pub fn unsupported_flag(self, options: &RouteOptions) -> Option<&'static str> {
         let flags = [
             (options.provenance == Provenance::Header && !self.provenance, "--provenance header"),
             (options.keeps_offsets() && !self.identical_offsets, "--offsets identical"),

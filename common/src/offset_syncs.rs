@@ -123,7 +123,7 @@ impl OffsetSyncs {
     }
 
     /// Starts again at sequence 0, at other offsets and with a new producer id.
-    pub fn begin_again(&self, source: i64, target: i64) -> Self {
+    pub fn restart_at(&self, source: i64, target: i64) -> Self {
         Self::begin(&self.producer.to_string(), source, target)
     }
 
@@ -153,14 +153,14 @@ impl OffsetSyncs {
     }
 
     /// Whether both are equal apart from their older offset syncs.
-    pub fn ends_like(&self, other: &Self) -> bool {
+    pub fn has_same_newest(&self, other: &Self) -> bool {
         (self.producer, self.newest(), self.diverged) == (other.producer, other.newest(), other.diverged)
             && self.hides_sequences == other.hides_sequences
     }
 
     /// Sets or clears `diverged`, depending on whether the route keeps offsets identical. If the route did not do so
     /// before, the range is derived from what was copied so far.
-    pub fn keeping_offsets(self, identical_offsets: bool) -> Self {
+    pub fn with_identical_offsets(self, identical_offsets: bool) -> Self {
         let first = self.first();
         let OffsetSync { source, sequence, target } = self.newest();
         let initial_range = match sequence {
@@ -233,7 +233,7 @@ impl OffsetSyncs {
     }
 
     /// Discards the offset syncs that are newer than the given one.
-    pub fn go_back_to(&mut self, sync: OffsetSync) {
+    pub fn rewind_to(&mut self, sync: OffsetSync) {
         for newer in self.entries.iter_mut().take_while(|newer| newer.sequence > sync.sequence) {
             *newer = sync;
         }
@@ -390,14 +390,14 @@ mod tests {
 
     #[test]
     fn offsets_are_identical_from_the_start_to_the_last_filled_gap_except_those_that_differ() {
-        let mut offset_syncs = OffsetSyncs::begin("a", 10, 0).keeping_offsets(true);
+        let mut offset_syncs = OffsetSyncs::begin("a", 10, 0).with_identical_offsets(true);
         assert!(!offset_syncs.is_identical_at(10, 10), "the target is not prepared yet");
         offset_syncs.reach(OffsetSync { source: 50, sequence: 30, target: 50 });
         offset_syncs.diverged = Some(DivergedRange::default().with(20..22).with(28..30));
         let identical = Vec::from_iter((0..60).filter(|offset| offset_syncs.is_identical_at(*offset, 52)));
         assert_eq!(identical, Vec::from_iter((10..20).chain(30..=52)));
         assert_eq!(OffsetSyncs::parse(&offset_syncs.to_text()).map(|read| read.diverged), Some(offset_syncs.diverged));
-        assert!(!offset_syncs.keeping_offsets(false).is_identical_at(10, 52));
+        assert!(!offset_syncs.with_identical_offsets(false).is_identical_at(10, 52));
     }
 
     #[test]
@@ -412,7 +412,7 @@ mod tests {
             let mut offset_syncs = OffsetSyncs::begin("a", first.0, first.1);
             offset_syncs.reach(OffsetSync { source: newest.0, sequence: newest.1, target: newest.2 });
             assert_eq!(
-                offset_syncs.keeping_offsets(true).diverged,
+                offset_syncs.with_identical_offsets(true).diverged,
                 Some(DivergedRange { from: 0, until }),
                 "{offset_syncs:?}"
             );
@@ -428,7 +428,7 @@ mod tests {
         }
         let older = offset_syncs.entries()[3];
         let oldest = offset_syncs.entries()[4];
-        offset_syncs.go_back_to(older);
+        offset_syncs.rewind_to(older);
         assert_eq!(offset_syncs.entries(), [older, older, older, older, oldest]);
     }
 }

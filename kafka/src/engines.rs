@@ -124,7 +124,7 @@ pub fn obstacle(target: &ClientProperties) -> Option<String> {
 
 /// Returns the greatest record age at which a target with this `producer.id.expiration.ms` certainly still has the
 /// producer's state. Brokers count the expiry from the timestamp of the producer's last record.
-pub fn remembered_for(producer_expiry: Option<Duration>) -> Duration {
+pub fn producer_state_retention(producer_expiry: Option<Duration>) -> Duration {
     /// The expiry of a target that does not report it. Kafka's default is a day, but operators lower it to save memory.
     const ASSUMED_EXPIRY: Duration = Duration::from_secs(600);
     /// The margin allows for the time in transit and for clock skew.
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn the_producer_expiry_is_used_with_a_margin() {
         let seconds = [Some(86_400), Some(600), Some(40), Some(1), None];
-        let remembered = seconds.map(|seconds| remembered_for(seconds.map(Duration::from_secs)).as_secs());
+        let remembered = seconds.map(|seconds| producer_state_retention(seconds.map(Duration::from_secs)).as_secs());
         assert_eq!(remembered, [84_600, 300, 10, 0, 300]);
     }
 

@@ -84,7 +84,7 @@ impl Error {
     }
 
     /// Adds the missing ACL operation, by its name in `kafka-acls`, to an authorization error.
-    pub fn needing(mut self, operation: &str) -> Self {
+    pub fn with_acl_hint(mut self, operation: &str) -> Self {
         let resource = match self.kind {
             ErrorKind::TopicDenied => "topic",
             ErrorKind::GroupDenied => "group",

@@ -6,7 +6,7 @@ use std::io;
 use common::config::ClusterConfig;
 use common::file::{self, VALUE_MIB_MAX};
 
-use crate::auth::tls::{self, Parties};
+use crate::auth::tls::{self, LocalCertificates};
 use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
 use crate::properties::{Role, client_config, client_tls};
@@ -28,19 +28,19 @@ const PARTITION_FETCH_BYTES: usize = 4 << 20;
 pub struct Settings {
     /// The user's properties, the defaults, and the values that correctness depends on.
     pub values: BTreeMap<String, String>,
-    pub parties: Option<Parties>,
+    pub local_certificates: Option<LocalCertificates>,
 }
 
 #[cfg(any(test, feature = "fuzz"))]
 impl From<&BTreeMap<String, String>> for Settings {
     fn from(values: &BTreeMap<String, String>) -> Self {
-        Self { values: values.clone(), parties: None }
+        Self { values: values.clone(), local_certificates: None }
     }
 }
 
 impl Settings {
     pub fn of(cluster: &ClusterConfig, role: Role) -> Result<Self, Error> {
-        let mut settings = Self { values: client_config(cluster, role)?, parties: None };
+        let mut settings = Self { values: client_config(cluster, role)?, local_certificates: None };
         let uses_tls = settings.values.get("security.protocol").is_some_and(|protocol| protocol.ends_with("ssl"));
         // OpenSSL reads the revocation list without a size limit, and gives no reason if it fails. So check the files
         // first.
@@ -58,9 +58,9 @@ impl Settings {
         }
         if uses_tls {
             let config_error = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
-            let (config, parties) = tls::load(&client_tls(cluster)?).map_err(config_error)?;
+            let (config, local_certificates) = tls::load(&client_tls(cluster)?).map_err(config_error)?;
             settings.values.extend(config);
-            settings.parties = Some(parties);
+            settings.local_certificates = Some(local_certificates);
         }
         settings.default("client.id", "replisome");
         settings.default_reconnect_backoff();

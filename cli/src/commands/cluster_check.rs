@@ -13,7 +13,7 @@ use kafka::check::conclusions::AT_LEAST_ONCE;
 use kafka::check::findings::{Outcome, Probe};
 use kafka::client::Clients;
 use kafka::clients::KafkaClients;
-use kafka::engines::remembered_for;
+use kafka::engines::producer_state_retention;
 use kafka::error::ErrorKind;
 use proto::v1::{CheckClusterReply, CheckClusterRequest, ClusterFinding};
 use serde::Serialize;
@@ -159,7 +159,7 @@ impl Report {
         let expiry = format!(
             "{}; records older than {} are sent one batch at a time",
             expiry.map_or("unknown".to_owned(), time),
-            time(remembered_for(expiry))
+            time(producer_state_retention(expiry))
         );
         let summary = print::page(&[
             ("Delivery", self.delivery.as_deref().unwrap_or("none confirmed").to_owned()),

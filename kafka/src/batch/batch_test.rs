@@ -193,7 +193,7 @@ fn aborted_transactions_and_control_batches_are_not_shown() {
     let aborted = [(18, 2), (8, 1)].map(|(first_offset, producer)| Aborted { first_offset, producer });
     let mut transactions = Transactions::new(aborted.to_vec());
     for (batch, is_shown) in &log {
-        assert_eq!(transactions.shows(batch), *is_shown, "{}", batch.header.base_offset);
+        assert_eq!(transactions.is_visible(batch), *is_shown, "{}", batch.header.base_offset);
     }
 }
 

@@ -85,7 +85,7 @@ impl SequencedBatch {
 impl Batch {
     /// Whether the batch is a marker at its intended offset. The value of a marker consists of a version and the
     /// coordinator epoch (`EndTransactionMarker`), which encodes that offset.
-    pub fn is_marker_in_place(&self) -> bool {
+    pub fn is_marker_at_intended_offset(&self) -> bool {
         if !self.header.is_control() {
             return false;
         }

@@ -40,7 +40,7 @@ impl Footprint {
         while next < offsets.end
             && let Some(Ok(batch)) = Batch::take(&mut batches)
         {
-            let is_visible = transactions.shows(&batch);
+            let is_visible = transactions.is_visible(&batch);
             if batch.header.next_offset() <= next {
                 continue;
             }

@@ -14,7 +14,7 @@ use crate::record::Record;
 pub fn answer(mut bytes: Bytes) {
     let mut transactions = Transactions::new(Vec::new());
     while let Some(Ok(batch)) = Batch::take(&mut bytes) {
-        let _ = (transactions.shows(&batch), batch.header.next_offset(), batch.header.is_forwardable());
+        let _ = (transactions.is_visible(&batch), batch.header.next_offset(), batch.header.is_forwardable());
         let records = batch.records();
         let found = records.as_ref().map(|records| records.iter().map_while(Result::ok).collect());
         let found: Vec<RawRecord<'_>> = found.unwrap_or_default();

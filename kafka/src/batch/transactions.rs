@@ -31,7 +31,7 @@ impl Transactions {
 
     /// Returns whether the batch has committed records of an application. Call it for each batch in order, because it
     /// also tracks where aborted transactions begin and end.
-    pub fn shows(&mut self, batch: &Batch) -> bool {
+    pub fn is_visible(&mut self, batch: &Batch) -> bool {
         let header = &batch.header;
         while let Some(Aborted { producer, .. }) =
             self.upcoming.pop_if(|transaction| transaction.first_offset < header.next_offset())
@@ -77,6 +77,6 @@ mod tests {
         };
         let mut transactions = Transactions::new(vec![Aborted { first_offset: 0, producer: 7 }]);
         let batches = [batch(0, TRANSACTIONAL), batch(1, TRANSACTIONAL | CONTROL), batch(2, TRANSACTIONAL)];
-        assert_eq!(batches.map(|batch| transactions.shows(&batch)), [false, false, true]);
+        assert_eq!(batches.map(|batch| transactions.is_visible(&batch)), [false, false, true]);
     }
 }

@@ -170,7 +170,7 @@ impl Check<'_> {
         let before = offset.saturating_add(1);
         let deleted = match self.scratch.send_log_operation(LogOperation::Delete { before }) {
             Ok(start) => Finding::yes_if(start == before, "the partition does not start at the requested offset"),
-            Err(error) => Finding::of_error(&error.needing("Delete")),
+            Err(error) => Finding::of_error(&error.with_acl_hint("Delete")),
         };
         self.findings.set(Probe::DeleteRecords, deleted);
     }
@@ -252,11 +252,11 @@ impl Check<'_> {
         let gap = record.saturating_add(1)..record.saturating_add(3);
         let markers = LogOperation::Markers { producer: first.producer, producer_epoch: 0, offsets: gap.clone() };
         match self.scratch.send_log_operation(markers).and_then(|_| self.scratch.write(batch.with_sequence(second))) {
-            Err(error) => Ok(Finding::of_error(&error.needing("Alter (ClusterAction on older brokers)"))),
+            Err(error) => Ok(Finding::of_error(&error.with_acl_hint("Alter (ClusterAction on older brokers)"))),
             Ok(next) if next.offset != gap.end => Ok(Finding::no("a marker does not take up one offset")),
             Ok(_) => {
                 let marker = self.scratch.read(gap.start)?;
-                Ok(Finding::yes_if(marker.is_marker_in_place(), "a marker is not returned as it was written"))
+                Ok(Finding::yes_if(marker.is_marker_at_intended_offset(), "a marker is not returned as it was written"))
             }
         }
     }

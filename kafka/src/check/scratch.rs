@@ -53,7 +53,7 @@ impl<'a> Scratch<'a> {
     pub(super) fn write(&mut self, batch: SequencedBatch) -> Result<Written, Error> {
         let id = self.next_id()?;
         self.client.write(id, self.partition, batch);
-        self.wait_for_ack().map_err(|error| error.needing("Write"))
+        self.wait_for_ack().map_err(|error| error.with_acl_hint("Write"))
     }
 
     /// Returns the new log start offset or log end offset.
@@ -65,7 +65,7 @@ impl<'a> Scratch<'a> {
 
     /// Fetches the batch that contains an acknowledged offset.
     pub(super) fn read(&mut self, offset: i64) -> Result<Batch, Error> {
-        self.retry(|scratch| scratch.read_once(offset)).map_err(|error| error.needing("Read"))
+        self.retry(|scratch| scratch.read_once(offset)).map_err(|error| error.with_acl_hint("Read"))
     }
 
     fn read_once(&mut self, offset: i64) -> Result<Batch, Error> {

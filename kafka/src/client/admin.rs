@@ -177,7 +177,7 @@ pub struct TopicDescription {
     /// Whether the client may write to the topic; true if that is unknown.
     pub may_write: bool,
     /// Whether the cluster has reported the authorized operations.
-    pub tells_rights: bool,
+    pub reports_authorized_operations: bool,
 }
 
 /// A topic's settings.

@@ -73,7 +73,7 @@ impl BatchCursor {
                 break;
             }
             // A batch before the position can be the marker that ends an aborted transaction, so it is tracked, too.
-            let is_visible = self.transactions.shows(&batch);
+            let is_visible = self.transactions.is_visible(&batch);
             if batch.header.next_offset() > self.remaining.start {
                 self.remaining.start = batch.header.next_offset();
                 return Ok(Some(LogBatch { batch, is_visible }));

@@ -66,7 +66,7 @@ pub trait BatchClient: Send {
     }
 
     /// Whether the round-trip time to the target is high.
-    fn is_target_far(&self) -> bool {
+    fn has_high_target_latency(&self) -> bool {
         false
     }
 

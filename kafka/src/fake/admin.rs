@@ -59,7 +59,7 @@ impl ClusterAdmin for FakeAdmin {
                 partitions: partitions(topic),
                 may_read: !state.read_denied.contains(name),
                 may_write: !state.write_denied.contains(name),
-                tells_rights: true,
+                reports_authorized_operations: true,
             })
         };
         Ok(topics.iter().map(describe).collect())

@@ -85,7 +85,7 @@ pub(super) fn producer_settings(cluster: &ClusterConfig, bounds: SinkBounds) -> 
 }
 
 pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaType) -> Result<Client, Error> {
-    let Settings { values, parties } = settings;
+    let Settings { values, local_certificates } = settings;
     let config_error = |why: String| Error::new(ErrorKind::Config, format_args!("cluster {}: {why}", cluster.name));
     let invalid = |name: &str, why: &str| config_error(format!("property {name} is not valid: {why}"));
     let mut config = ClientConfig::new();
@@ -96,7 +96,7 @@ pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaT
         }
         config.set(name, value);
     }
-    Client::new(&config, kind, Context::new(parties, Provider::of(&values))).map_err(|error| match error {
+    Client::new(&config, kind, Context::new(local_certificates, Provider::of(&values))).map_err(|error| match error {
         // The text of these errors contains the value, which may be a secret.
         KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, _, name, _) => {
             invalid(&name, "the client does not know it")

@@ -94,7 +94,7 @@ impl LibrdkafkaSink {
 
     fn on_error(&mut self, ErrorEvent { failure, is_fatal, .. }: &ErrorEvent) {
         // InitProducerId is the only request of a producer that needs a permission on the cluster.
-        let error = Error::new(failure.code.kind(), errors::text(failure)).needing("IdempotentWrite");
+        let error = Error::new(failure.code.kind(), errors::text(failure)).with_acl_hint("IdempotentWrite");
         if *is_fatal || error.kind == ErrorKind::ProducerFatal {
             warn!(%error, "a producer cannot go on");
             self.fail(failure);

@@ -204,7 +204,7 @@ impl BatchClient for WireBatchClient {
         self.source.at_end_as_of(request_id, now)
     }
 
-    fn is_target_far(&self) -> bool {
+    fn has_high_target_latency(&self) -> bool {
         self.target.selector.is_far()
     }
 

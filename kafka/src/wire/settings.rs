@@ -56,7 +56,7 @@ impl Settings {
     pub(super) fn of(settings: crate::settings::Settings) -> Result<Self, Error> {
         let mut read = Self::read(&settings.values)?;
         if let Some(tls) = &mut read.tls {
-            tls.parties = settings.parties.map(Arc::new);
+            tls.local_certificates = settings.local_certificates.map(Arc::new);
         }
         Ok(read)
     }

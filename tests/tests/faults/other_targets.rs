@@ -160,5 +160,5 @@ fn a_far_target_behind_a_near_proxy_counts_as_far() {
         FetchPosition { offset: 0, leader_epoch: None, returns_at_end: true },
     );
     assert!(client.poll(TIMEOUT).is_some());
-    assert!(client.is_target_far());
+    assert!(client.has_high_target_latency());
 }

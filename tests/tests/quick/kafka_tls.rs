@@ -183,11 +183,7 @@ fn certificate_errors_name_the_property_the_file_and_the_fix() {
             "MUTUAL",
             &[TRUSTED, ("ssl.certificate.location", "client-certificate.pem"), ("ssl.key.location", "client-key.pem")],
             FAILED,
-            &[
-                "refuses the certificate",
-                "its CA, CN=Test Issuer",
-                "client-certificate.pem if it is an intermediate",
-            ],
+            &["refuses the certificate", "its CA, CN=Test Issuer", "client-certificate.pem if it is an intermediate"],
         ),
     ];
     std::thread::scope(|scope| {

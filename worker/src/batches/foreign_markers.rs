@@ -47,7 +47,7 @@ impl ForeignMarkers {
             && let Some(Ok(batch)) = Batch::take(&mut fetched.batches)
         {
             let header = batch.header;
-            let fills_gap = is_computed(header.producer) && batch.is_marker_in_place();
+            let fills_gap = is_computed(header.producer) && batch.is_marker_at_intended_offset();
             if header.next_offset() > offsets.start && header.producer != producer && !fills_gap {
                 self.markers += u64::from(header.is_control());
                 *count = count.saturating_sub(header.records.unsigned_abs().into());

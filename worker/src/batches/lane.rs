@@ -83,13 +83,13 @@ impl<C: BatchClient> BatchLane<C> {
         let usage_before = partition.usage(now);
         self.memory.observe(usage_before, now);
         let budget = self.memory.budget(now);
-        let is_target_far = self.client.is_target_far();
+        let has_high_target_latency = self.client.has_high_target_latency();
         let permit = granted_permit.unwrap_or_else(|| self.scheduler.permit(partition.route()));
         let mut cx = Context {
             index,
             now,
             budget,
-            is_target_far,
+            has_high_target_latency,
             permit,
             requests: &mut self.requests,
             topics_with_sequences: &mut self.topics_with_sequences,

@@ -169,7 +169,7 @@ pub(super) struct Context<'a> {
     pub now: Now,
     pub budget: MemoryBudget,
     /// Whether the round-trip time to the target is high.
-    pub is_target_far: bool,
+    pub has_high_target_latency: bool,
     pub permit: Permit,
     pub requests: &'a mut Requests,
     /// The target topics that are known to return sequences. Their other partitions skip the `SequenceCheck`.
@@ -662,7 +662,7 @@ impl Partition {
         }
         while !self.awaits_filling() {
             let base_sequence = self.writer.next_sequence().sequence;
-            let Some(batch) = self.writer.next_batch(cx.next_id(), cx.is_target_far, cx.now) else { break };
+            let Some(batch) = self.writer.next_batch(cx.next_id(), cx.has_high_target_latency, cx.now) else { break };
             let records = self.writer.next_sequence().sequence - base_sequence;
             self.notify_gaps(Observation::BatchSent { records }, cx.now);
             if self.recovery.reads_back() {
@@ -727,7 +727,7 @@ impl Partition {
     /// Handles the final result of a batch, which comes from its Produce response or from reading it back.
     fn on_write_result(&mut self, id: RequestId, result: WriteResult, cx: &mut Context<'_>) {
         self.writer.on_response(id, result);
-        while let Some(acked) = self.writer.take_acked(cx.is_target_far, cx.now) {
+        while let Some(acked) = self.writer.take_acked(cx.has_high_target_latency, cx.now) {
             let leader_epoch = acked.leader_epoch.or(self.acked_offset.leader_epoch);
             self.acked_offset = Position { next_offset: NextOffset(acked.offset_sync.source), leader_epoch };
             self.recovery.on_acked(acked.offset_sync, self.writer.next_sequence().producer);

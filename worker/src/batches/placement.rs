@@ -126,7 +126,7 @@ impl Placement {
         if header.base_offset < self.verified_until {
             return;
         }
-        if batch.is_marker_in_place() {
+        if batch.is_marker_at_intended_offset() {
             self.marker_count += 1;
             self.markers_end = header.next_offset();
             return;

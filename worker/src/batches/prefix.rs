@@ -175,7 +175,7 @@ impl PrefixComparison {
             && let Some(batch) = Batch::take(&mut fetched.batches)
         {
             let batch = batch?;
-            if transactions.shows(&batch) && batch.header.records > 0 {
+            if transactions.is_visible(&batch) && batch.header.records > 0 {
                 batch.each_record(|record| self.compare(&record))?;
             }
             self.skip_source_gap(batch.header.next_offset().min(self.window_end))?;

@@ -117,7 +117,7 @@ impl Reader {
         let header = batch.header;
         let next_offset = self.position.next_offset.0;
         result.bytes += batch.size();
-        let is_visible = transactions.shows(&batch);
+        let is_visible = transactions.is_visible(&batch);
         let is_filtered =
             self.filter.as_ref().is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
         let is_wanted = is_visible && !is_filtered && header.records > 0 && header.next_offset() > next_offset;

@@ -155,13 +155,13 @@ impl Recovery {
         if restarts_sequence {
             return self.copy_again("the target does not show which records it has", report);
         }
-        self.offset_syncs.go_back_to(sync);
+        self.offset_syncs.rewind_to(sync);
         // With identical offsets, a search can return a newer offset sync than it started from.
         if (sync.sequence, sync.target) > (newest.sequence, newest.target) {
             self.offset_syncs.reach(sync);
         }
         if bug::is(Bug::NewProducer) {
-            self.offset_syncs.producer = self.offset_syncs.begin_again(acked_offset.next_offset.0, end).producer;
+            self.offset_syncs.producer = self.offset_syncs.restart_at(acked_offset.next_offset.0, end).producer;
             next_sequence.producer = self.offset_syncs.producer;
         }
         let refusals_max = if is_complete { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
@@ -231,7 +231,7 @@ impl Recovery {
 
     fn restart_sequence(&mut self, recopy_reason: Option<String>) -> ResumePoint {
         let LastSearch { source, target_end, .. } = self.last_search;
-        self.offset_syncs = self.offset_syncs.begin_again(source, target_end);
+        self.offset_syncs = self.offset_syncs.restart_at(source, target_end);
         self.recopy_reason = recopy_reason;
         self.source_behind_since = None;
         let reader = Reader::new(Position::at(NextOffset(source)), None);
@@ -244,13 +244,13 @@ impl Recovery {
 
     /// Restarts the offset syncs at a later source offset. Nothing was written yet, and the target ends at `target`.
     pub(super) fn start_at(&mut self, source: i64, target: i64) {
-        self.offset_syncs = self.offset_syncs.begin_again(source, target);
+        self.offset_syncs = self.offset_syncs.restart_at(source, target);
     }
 
     /// Discards the offset syncs, because the records at these offsets are compared with the source instead.
     pub(super) fn start_comparison(&mut self, offsets: Range<i64>) {
         self.offset_syncs =
-            OffsetSyncs::comparing(self.offset_syncs.begin_again(offsets.start, offsets.end).producer, offsets);
+            OffsetSyncs::comparing(self.offset_syncs.restart_at(offsets.start, offsets.end).producer, offsets);
     }
 
     pub(super) fn take_recopy_reason(&mut self) -> Option<String> {

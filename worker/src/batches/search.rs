@@ -273,7 +273,8 @@ impl Search {
             self.is_sync_confirmed = true;
             if must_confirm_sync {
                 let has_expected_sequence = is_ours && first_sequence == wire_sequence(sequence);
-                let confirms_sync = has_expected_sequence || batch.is_marker_in_place() || header.is_emptied_marker();
+                let confirms_sync =
+                    has_expected_sequence || batch.is_marker_at_intended_offset() || header.is_emptied_marker();
                 if !confirms_sync {
                     return Verdict::Truncated;
                 }

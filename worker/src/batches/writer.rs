@@ -18,7 +18,7 @@ use common::offset_syncs::{OffsetSync, successor};
 use common::offsets::LeaderEpoch;
 use kafka::batch::{Batch, Builder, Codec, Header, ProducerSequence, SequencedBatch};
 use kafka::client::batches::RequestId;
-use kafka::engines::remembered_for;
+use kafka::engines::producer_state_retention;
 use kafka::error::ErrorKind;
 use tokio::time::Instant;
 
@@ -247,7 +247,12 @@ impl Writer {
     }
 
     /// The next batch to send with this id, if one may be sent.
-    pub(super) fn next_batch(&mut self, id: RequestId, is_target_far: bool, now: Now) -> Option<SequencedBatch> {
+    pub(super) fn next_batch(
+        &mut self,
+        id: RequestId,
+        has_high_target_latency: bool,
+        now: Now,
+    ) -> Option<SequencedBatch> {
         let first = self.unsent.front()?;
         if self.first_error().is_some() || EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence) {
             return None;
@@ -262,7 +267,7 @@ impl Writer {
             return None;
         }
         // If a long round trip carries only this batch, the batch should be as large as possible.
-        let prefers_large_batch = is_target_far && !has_producer_state;
+        let prefers_large_batch = has_high_target_latency && !has_producer_state;
         let small_batch_bytes = if prefers_large_batch { UNCOMPRESSED_BYTES_MAX / 2 } else { SMALL_BATCH_BYTES };
         let merged_bytes_max = if prefers_large_batch { UNCOMPRESSED_BYTES_MAX } else { MERGED_BYTES_MAX };
         let merged = if self.unsent.len() > window_space && first.batch.size() < small_batch_bytes {
@@ -302,12 +307,13 @@ impl Writer {
     }
 
     /// Removes the first batch, if the target has accepted it.
-    pub(super) fn take_acked(&mut self, is_target_far: bool, now: Now) -> Option<AckedBatch> {
+    pub(super) fn take_acked(&mut self, has_high_target_latency: bool, now: Now) -> Option<AckedBatch> {
         let written = self.in_flight.front()?.result?.ok()?;
         let is_window_used = self.in_flight.len() > self.window.batches() / 2;
         let InFlightBatch { sent_at, base_sequence, header, last_offset, source_bytes, .. } =
             self.in_flight.pop_front()?;
-        self.window.on_acked(now.instant - sent_at, is_target_far && is_window_used && !self.unsent.is_empty());
+        self.window
+            .on_acked(now.instant - sent_at, has_high_target_latency && is_window_used && !self.unsent.is_empty());
         let records = header.records.unsigned_abs();
         self.last_acked_timestamp_ms = Some(header.max_timestamp);
         self.limits.records = self.limits.records.saturating_mul(2);
@@ -391,7 +397,7 @@ impl Writer {
 /// Whether a broker certainly still has the state of a producer whose last record has this timestamp.
 fn is_recent(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> bool {
     let age_ms = now.wall_ms.saturating_sub(timestamp_ms).max(0);
-    timestamp_ms >= 0 && Duration::from_millis(age_ms.unsigned_abs()) < remembered_for(producer_expiry)
+    timestamp_ms >= 0 && Duration::from_millis(age_ms.unsigned_abs()) < producer_state_retention(producer_expiry)
 }
 
 /// Merges as many of the first batches as fit into `limits` and `UNCOMPRESSED_BYTES_MAX`. Returns `None` if fewer than

@@ -253,7 +253,7 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
     let is_outdated =
         committed.zip(history.offset_syncs_to_commit(*offset_syncs, now)).is_some_and(|(committed, offset_syncs)| {
             committed.position.next_offset == position.next_offset
-                && !committed.offset_syncs.is_some_and(|it| it.ends_like(&offset_syncs))
+                && !committed.offset_syncs.is_some_and(|it| it.has_same_newest(&offset_syncs))
         });
     let when = if is_recommit_due || is_outdated {
         CommitWhen::Always
@@ -287,7 +287,8 @@ fn begin_offset_syncs(job: &mut Job) {
         OffsetSyncs::begin(&name, position(job).next_offset.0, end)
     };
     let offset_syncs = job.target_end.map(|end| job.request.offset_syncs.unwrap_or_else(|| begin(end.0)));
-    let mut offset_syncs = offset_syncs.map(|offset_syncs| offset_syncs.keeping_offsets(route.options.keeps_offsets()));
+    let mut offset_syncs =
+        offset_syncs.map(|offset_syncs| offset_syncs.with_identical_offsets(route.options.keeps_offsets()));
     if let Some(diverged) = offset_syncs.as_mut().and_then(|offset_syncs| offset_syncs.diverged.as_mut())
         && let Some(until) = unknown_offsets_until(job)
     {

@@ -243,7 +243,7 @@ async fn unreadable(api: &Api, cluster: &ClusterConfig, written: TargetTopics) -
         for (topic, found) in topics.iter().zip(admin.describe_topics(&topics)?) {
             match found {
                 Ok(found) if !found.may_read => return Ok(Some(topic.clone())),
-                Ok(found) if !found.tells_rights => {
+                Ok(found) if !found.reports_authorized_operations => {
                     return Err(Error::new(ErrorKind::Unsupported, "it does not name the permissions of a user"));
                 }
                 Err(error) if error.kind != ErrorKind::UnknownTopic => return Err(error),

@@ -113,8 +113,9 @@ pub async fn check_new(
 async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
     route_settings::check_engine(route, settings)?;
     let options = settings.options.clone();
-    if let Some(flag) = Abilities::default().lack_of(&options)
-        && let Some(older) = engines::older_workers(api, move |worker| worker.lack_of(&options).is_none()).await?
+    if let Some(flag) = Abilities::default().unsupported_flag(&options)
+        && let Some(older) =
+            engines::older_workers(api, move |worker| worker.unsupported_flag(&options).is_none()).await?
     {
         return Err(ApiError::Conflict(format!("{flag}: {older}")));
     }

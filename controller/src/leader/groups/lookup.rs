@@ -159,7 +159,7 @@ impl Lookup {
             let checkpoint = last_copies.get(&request.target)?.as_ref().ok()?.checkpoint;
             let sync = checkpoint.offset_syncs?.newest;
             let mut offset_syncs = self.reached[&request.source].offset_syncs?;
-            offset_syncs.go_back_to(sync);
+            offset_syncs.rewind_to(sync);
             offset_syncs.reach(sync);
             Some((request.source.clone(), CopyProgress { next_offset: checkpoint.next_offset.0, offset_syncs }))
         };

@@ -203,7 +203,7 @@ mod tests {
         assert!(offset_map.syncs.len() > 90, "{offset_map:?}");
         assert!(offset_map.has_copied(1_101) && !offset_map.has_copied(1_102));
         assert!(offset_map.update(1_101, &offset_syncs));
-        offset_syncs.go_back_to(offset_syncs.entries()[2]);
+        offset_syncs.rewind_to(offset_syncs.entries()[2]);
         assert!(!offset_map.update(0, &offset_syncs));
         assert_eq!(offset_map.syncs.last(), Some(&offset_syncs.newest()));
         let other = OffsetSyncs::begin("b", 7, 9);

@@ -130,7 +130,7 @@ impl Search {
         let header = &batch.header;
         let mark = self.offset_syncs.newest;
         let own = self.own_end(batch);
-        let is_marker = batch.is_marker_in_place() || header.is_emptied_marker();
+        let is_marker = batch.is_marker_at_intended_offset() || header.is_emptied_marker();
         let fits_mark = own.is_some_and(|own| {
             own.offset >= mark.target
                 && own.offset - mark.target == own.sequence.cast_signed() - mark.sequence.cast_signed()

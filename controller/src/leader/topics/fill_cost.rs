@@ -78,7 +78,7 @@ pub(super) fn rows(
         let offset_syncs = stored
             .get(place)
             .and_then(|it| CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata).offset_syncs);
-        let differs = match offset_syncs.and_then(|offset_syncs| offset_syncs.keeping_offsets(true).diverged) {
+        let differs = match offset_syncs.and_then(|offset_syncs| offset_syncs.with_identical_offsets(true).diverged) {
             Some(diverged) => !diverged.is_empty(),
             None => start != end && end < Some(next),
         };

@@ -9,7 +9,7 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::plural::counted;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::engines::remembered_for;
+use kafka::engines::producer_state_retention;
 use kafka::error::Error;
 use kafka::properties::bootstrap;
 
@@ -39,7 +39,8 @@ pub(crate) fn advice(
     };
     let positions = positions(view, source, topics)?;
     let old_offsets = |expiry: Option<Duration>| -> Result<u64, Error> {
-        let query = OffsetQuery::Time(now_ms.saturating_sub(remembered_for(expiry).as_millis() as i64).max(0));
+        let query =
+            OffsetQuery::Time(now_ms.saturating_sub(producer_state_retention(expiry).as_millis() as i64).max(0));
         let first_recent = offsets(source, positions.keys().cloned(), query)?;
         first_recent.into_iter().map(|(partition, offset)| Ok(positions[&partition].lag_to(offset?))).sum()
     };

@@ -124,7 +124,7 @@ fn describe_with(
                     partitions,
                     may_read: true,
                     may_write: true,
-                    tells_rights: false,
+                    reports_authorized_operations: false,
                 })
             };
             Ok((names.into_iter().map(|name| (name.clone(), Ok(found(&name)))).collect(), true))

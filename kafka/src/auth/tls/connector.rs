@@ -16,7 +16,7 @@ use tokio::io::{BufStream, BufWriter};
 use tokio::net::TcpStream;
 use tokio_openssl::SslStream;
 
-use super::refusal::{Parties, RejectedCertificate, explain_broker_certificate, explain_client_certificate};
+use super::refusal::{LocalCertificates, RejectedCertificate, explain_broker_certificate, explain_client_certificate};
 use crate::error::{Error, ErrorKind};
 
 /// OpenSSL's reasons if the peer closes the connection or responds in another protocol.
@@ -54,7 +54,7 @@ pub struct Connector {
     context: SslContext,
     checks_host: bool,
     /// With these, errors name the certificate, the property and the remedy.
-    pub parties: Option<Arc<Parties>>,
+    pub local_certificates: Option<Arc<LocalCertificates>>,
 }
 
 impl fmt::Debug for Connector {
@@ -78,7 +78,7 @@ impl Connector {
             applied.map_err(|error| error.context(format_args!("property {name}={value}")))?;
         }
         let checks_host = values.get("ssl.endpoint.identification.algorithm").is_none_or(|value| value != "none");
-        Ok(Self { context: builder.build(), checks_host, parties: None })
+        Ok(Self { context: builder.build(), checks_host, local_certificates: None })
     }
 
     /// Encrypts a connection.
@@ -113,7 +113,7 @@ impl Connector {
     /// Explains an error if it is the broker's refusal of this client's certificate. With TLS 1.3, that comes after the
     /// handshake.
     pub fn refusal_of_client(&self, error: &str) -> Option<Error> {
-        Some(Error::new(ErrorKind::Protocol, explain_client_certificate(self.parties.as_ref()?, error)?))
+        Some(Error::new(ErrorKind::Protocol, explain_client_certificate(self.local_certificates.as_ref()?, error)?))
     }
 
     /// The state of one connection. It sets `refusal` if it rejects a certificate of the peer.
@@ -130,7 +130,9 @@ impl Connector {
                 None => ssl.param_mut().set_host(host)?,
             }
         }
-        let Some(parties) = self.parties.clone().filter(|_| ssl.verify_mode() != SslVerifyMode::NONE) else {
+        let Some(local_certificates) =
+            self.local_certificates.clone().filter(|_| ssl.verify_mode() != SslVerifyMode::NONE)
+        else {
             return Ok(ssl);
         };
         ssl.set_verify_callback(SslVerifyMode::PEER, move |is_valid, chain| {
@@ -143,7 +145,7 @@ impl Connector {
             let text = error.error_string();
             let error = error.as_raw();
             let refused = RejectedCertificate { broker: &peer, error, text, depth, certificate: &certificate };
-            let Some(why) = explain_broker_certificate(&parties, &refused) else {
+            let Some(why) = explain_broker_certificate(&local_certificates, &refused) else {
                 chain.set_error(X509VerifyResult::OK);
                 return true;
             };

@@ -26,7 +26,7 @@ use crate::properties::{Identity, Location, Source, Tls, Trust};
 use stores::Password;
 
 pub use connector::Connector;
-pub use refusal::{Parties, RejectedCertificate, explain_broker_certificate, explain_client_certificate};
+pub use refusal::{LocalCertificates, RejectedCertificate, explain_broker_certificate, explain_client_certificate};
 
 /// Variables that replace OpenSSL's default trust store.
 const OPENSSL_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
@@ -35,23 +35,27 @@ const OPENSSL_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
 ///
 /// # Errors
 /// The property, the reason and the remedy; no password and no key.
-pub fn load(tls: &Tls) -> Result<(BTreeMap<String, String>, Parties), String> {
+pub fn load(tls: &Tls) -> Result<(BTreeMap<String, String>, LocalCertificates), String> {
     let mut config = BTreeMap::new();
-    let mut parties = Parties::default();
-    load_trusted(&tls.trust, &mut config, &mut parties)?;
+    let mut local_certificates = LocalCertificates::default();
+    load_trusted(&tls.trust, &mut config, &mut local_certificates)?;
     if let Some(identity) = &tls.identity {
-        load_client_certificate(identity, &mut config, &mut parties)?;
+        load_client_certificate(identity, &mut config, &mut local_certificates)?;
     }
-    Ok((config, parties))
+    Ok((config, local_certificates))
 }
 
-fn load_trusted(trust: &Trust, config: &mut BTreeMap<String, String>, parties: &mut Parties) -> Result<(), String> {
+fn load_trusted(
+    trust: &Trust,
+    config: &mut BTreeMap<String, String>,
+    local_certificates: &mut LocalCertificates,
+) -> Result<(), String> {
     if trust.sources.is_empty() {
         // Without "probe", OpenSSL only searches its build directory, which does not exist on users' machines.
         if OPENSSL_VARIABLES.iter().all(|name| env::var_os(name).is_none_or(|value| value.is_empty())) {
             config.insert("ssl.ca.location".to_owned(), "probe".to_owned());
         }
-        parties.trusted_by = "the trust store of this system".to_owned();
+        local_certificates.trusted_by = "the trust store of this system".to_owned();
         return Ok(());
     }
     for source in &trust.sources {
@@ -63,20 +67,20 @@ fn load_trusted(trust: &Trust, config: &mut BTreeMap<String, String>, parties: &
         }
         let password = Password { property: "ssl.truststore.password", value: trust.password.as_deref() };
         let certificates = read(source).and_then(|bytes| stores::certificates(&bytes, password));
-        parties.trusted.extend(certificates.map_err(|why| source.error_text(&why))?);
+        local_certificates.trusted.extend(certificates.map_err(|why| source.error_text(&why))?);
     }
-    if !parties.trusted.is_empty() {
-        config.insert("ssl.ca.pem".to_owned(), stores::pem(&parties.trusted)?);
+    if !local_certificates.trusted.is_empty() {
+        config.insert("ssl.ca.pem".to_owned(), stores::pem(&local_certificates.trusted)?);
     }
     let shown: Vec<&str> = trust.sources.iter().map(|source| source.shown.as_str()).collect();
-    parties.trusted_by = shown.join(" and ");
+    local_certificates.trusted_by = shown.join(" and ");
     Ok(())
 }
 
 fn load_client_certificate(
     identity: &Identity,
     config: &mut BTreeMap<String, String>,
-    parties: &mut Parties,
+    local_certificates: &mut LocalCertificates,
 ) -> Result<(), String> {
     let Identity { certificate, key, store_password, key_password } = identity;
     let of_store = Password { property: "ssl.keystore.password", value: store_password.as_deref() };
@@ -94,7 +98,7 @@ fn load_client_certificate(
     })?;
     config.insert("ssl.certificate.pem".to_owned(), stores::pem(&chosen.chain)?);
     config.insert("ssl.key.pem".to_owned(), chosen.key_pem()?);
-    parties.own =
+    local_certificates.own =
         Some(refusal::ClientCertificate { property: certificate.shown.clone(), certificate: chosen.chain[0].clone() });
     Ok(())
 }

@@ -11,7 +11,7 @@ use super::stores;
 
 /// The certificates on this side of a connection.
 #[derive(Clone, Default)]
-pub struct Parties {
+pub struct LocalCertificates {
     /// The properties that name the trusted certificates.
     pub trusted_by: String,
     /// The trusted certificates; empty for the system's trust store.
@@ -27,7 +27,7 @@ pub struct ClientCertificate {
     pub certificate: X509,
 }
 
-impl fmt::Debug for Parties {
+impl fmt::Debug for LocalCertificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Parties").field("trusted_by", &self.trusted_by).finish_non_exhaustive()
     }
@@ -49,7 +49,10 @@ pub struct RejectedCertificate<'a> {
 
 /// Why the certificate is rejected. `None` if Java would accept it: Java ignores the dates and the type of CA
 /// certificates that are in the trust store.
-pub fn explain_broker_certificate(parties: &Parties, refused: &RejectedCertificate<'_>) -> Option<String> {
+pub fn explain_broker_certificate(
+    local_certificates: &LocalCertificates,
+    refused: &RejectedCertificate<'_>,
+) -> Option<String> {
     let RejectedCertificate { broker, error, text, depth, certificate } = *refused;
     let Ok(certificate) = X509::from_der(certificate) else {
         return Some(format!("the certificate of broker {broker} is damaged"));
@@ -57,7 +60,7 @@ pub fn explain_broker_certificate(parties: &Parties, refused: &RejectedCertifica
     let is_ca = depth > 0;
     let tolerated_ca_errors =
         [code::X509_V_ERR_CERT_HAS_EXPIRED, code::X509_V_ERR_CERT_NOT_YET_VALID, code::X509_V_ERR_INVALID_CA];
-    if is_ca && tolerated_ca_errors.contains(&error) && parties.trusted.contains(&certificate) {
+    if is_ca && tolerated_ca_errors.contains(&error) && local_certificates.trusted.contains(&certificate) {
         return None;
     }
     let subject = name(certificate.subject_name());
@@ -66,7 +69,7 @@ pub fn explain_broker_certificate(parties: &Parties, refused: &RejectedCertifica
     } else {
         format!("the certificate of broker {broker}")
     };
-    let trusted_by = &parties.trusted_by;
+    let trusted_by = &local_certificates.trusted_by;
     Some(match error {
         code::X509_V_ERR_CERT_HAS_EXPIRED => {
             format!("{which} expired on {}: renew it on the broker", date(certificate.not_after()))
@@ -106,12 +109,12 @@ const ALERTS: [&str; 7] = [
 ];
 
 /// Why a broker rejected the certificate of this client. `None` if the failure has another cause.
-pub fn explain_client_certificate(parties: &Parties, failure: &str) -> Option<String> {
+pub fn explain_client_certificate(local_certificates: &LocalCertificates, failure: &str) -> Option<String> {
     let alert = ALERTS.iter().find(|alert| failure.contains(**alert))?;
     // librdkafka begins with "ssl://ADDRESS/ID: "
     let broker = failure.strip_prefix("ssl://").or(failure.strip_prefix("sasl_ssl://"));
     let broker = broker.and_then(|text| text.split(['/', ' ']).next()).map_or(String::new(), |name| format!(" {name}"));
-    Some(match &parties.own {
+    Some(match &local_certificates.own {
         None => format!(
             "broker{broker} asks for a certificate of this client, and none is set: set ssl.keystore.location to a file \
              with the certificate and its key"

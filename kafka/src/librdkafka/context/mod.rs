@@ -10,7 +10,7 @@ use rdkafka::ClientContext;
 use tokio::sync::Notify;
 
 use crate::auth::oauth::Provider;
-use crate::auth::tls::{self, Parties, RejectedCertificate};
+use crate::auth::tls::{self, LocalCertificates, RejectedCertificate};
 pub use sockets::Sockets;
 
 /// The state that the threads of one client share.
@@ -18,7 +18,7 @@ pub use sockets::Sockets;
 pub struct Context {
     pub sockets: Sockets,
     /// The certificates, if the client uses TLS.
-    pub parties: Option<Parties>,
+    pub local_certificates: Option<LocalCertificates>,
     /// Why the last certificate of a broker was rejected. librdkafka's error does not say that.
     rejection: Mutex<Option<String>>,
     /// The token provider, if the client uses SASL/OAUTHBEARER.
@@ -30,25 +30,25 @@ pub struct Context {
 impl ClientContext for Context {}
 
 impl Context {
-    pub fn new(parties: Option<Parties>, provider: Option<Arc<Provider>>) -> Self {
-        Self { parties, provider, ..Self::default() }
+    pub fn new(local_certificates: Option<LocalCertificates>, provider: Option<Arc<Provider>>) -> Self {
+        Self { local_certificates, provider, ..Self::default() }
     }
 
     /// Whether to accept a certificate that OpenSSL rejects. If not, stores the reason.
     pub fn accepts(&self, refused: &RejectedCertificate<'_>) -> bool {
-        let Some(parties) = &self.parties else { return false };
-        let Some(rejection) = tls::explain_broker_certificate(parties, refused) else { return true };
+        let Some(local_certificates) = &self.local_certificates else { return false };
+        let Some(rejection) = tls::explain_broker_certificate(local_certificates, refused) else { return true };
         *self.rejection.lock() = Some(rejection);
         false
     }
 
     /// The cause and the remedy, if an error of the client is about a certificate.
     pub fn explain_certificate(&self, error: &str) -> Option<String> {
-        let parties = self.parties.as_ref()?;
+        let local_certificates = self.local_certificates.as_ref()?;
         if error.contains("certificate verify failed") {
             return self.rejection.lock().clone();
         }
-        tls::explain_client_certificate(parties, error)
+        tls::explain_client_certificate(local_certificates, error)
     }
 
     /// Interrupts all callbacks that wait, because the client joins its threads when it is destroyed.

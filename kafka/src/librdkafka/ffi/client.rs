@@ -49,7 +49,7 @@ impl Client {
         tls::start_openssl();
         let native_config = config.create_native_config()?;
         callbacks::register(&native_config, &context);
-        if context.parties.is_some() {
+        if context.local_certificates.is_some() {
             tls::register(&native_config);
         }
         let inner = Arc::new(rdkafka::client::Client::new(config, native_config, kind, context)?);

@@ -67,8 +67,9 @@ pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant)
             // new lookup is down.
             let group = queries[index].group();
             let may_retry = attempt.is_ok() || retries == 0;
-            let with_context =
-                |error: Error| error.context(format_args!("{} group {group}", Q::ACTION)).needing(Q::ACL_OPERATION);
+            let with_context = |error: Error| {
+                error.context(format_args!("{} group {group}", Q::ACTION)).with_acl_hint(Q::ACL_OPERATION)
+            };
             results[index] = attempt.and_then(|result| result.map_err(with_context));
             if is_unreachable(&results[index]) {
                 pool.coordinators.lock().remove(group);

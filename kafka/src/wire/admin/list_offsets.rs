@@ -108,7 +108,7 @@ fn leaders<'a>(pool: &Pool, queries: &[&'a Query], deadline: Instant) -> Result<
 }
 
 fn with_context(error: Error, partition: &TopicPartition) -> Error {
-    error.context(format_args!("looking up an offset of {partition}")).needing("Describe")
+    error.context(format_args!("looking up an offset of {partition}")).with_acl_hint("Describe")
 }
 
 /// The requests to one leader. A request has one isolation level, and each partition at most once.

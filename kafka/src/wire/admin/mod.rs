@@ -129,7 +129,7 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
-        acls::read(&self.0).map_err(|error| error.context("listing ACLs").needing("Describe"))
+        acls::read(&self.0).map_err(|error| error.context("listing ACLs").with_acl_hint("Describe"))
     }
 
     fn add_acls(&self, acls: &[Acl]) -> Result<(), Error> {
@@ -141,7 +141,7 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn scram_users(&self) -> Result<BTreeSet<ScramUser>, Error> {
-        acls::users(&self.0).map_err(|error| error.context("listing SCRAM users").needing("Describe"))
+        acls::users(&self.0).map_err(|error| error.context("listing SCRAM users").with_acl_hint("Describe"))
     }
 
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error> {
@@ -192,7 +192,7 @@ fn for_topics<T>(
     let mut results = Vec::with_capacity(topics.len());
     for chunk in topics.chunks(TOPICS_MAX) {
         results.extend(query(chunk)?.into_iter().zip(chunk).map(|(result, topic)| {
-            result.map_err(|error| error.context(format_args!("{action} topic {topic}")).needing(operation))
+            result.map_err(|error| error.context(format_args!("{action} topic {topic}")).with_acl_hint(operation))
         }));
     }
     Ok(results)

@@ -203,7 +203,7 @@ macro_rules! offsets_in {
                         Err(error) => {
                             let action =
                                 format_args!("reading the offset of {}/{index} of group {}", topic.name.0, $name);
-                            Err(error.context(action).needing("Describe"))
+                            Err(error.context(action).with_acl_hint("Describe"))
                         }
                     };
                     fetched.push(FetchedOffset { topic: topic.name.clone(), index, offset });
@@ -302,7 +302,7 @@ impl Query for OffsetCommit<'_> {
         }
         let named = results.into_iter().zip(queries[0].0).map(|(result, (group, partition, _))| {
             let action = format_args!("committing the offset of {partition} of group {group}");
-            result.map_err(|error| error.context(action).needing("Read"))
+            result.map_err(|error| error.context(action).with_acl_hint("Read"))
         });
         vec![Ok(named.collect())]
     }

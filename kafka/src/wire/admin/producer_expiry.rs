@@ -40,7 +40,7 @@ fn request(broker: i32) -> DescribeConfigsRequest {
 fn expiry(response: &DescribeConfigsResponse) -> Result<Option<Duration>, Error> {
     let result = response.results.first().ok_or_else(omitted_error)?;
     check_code_and_message(result.error_code, &result.error_message)
-        .map_err(|error| error.context("describing the settings of a broker").needing("DescribeConfigs"))?;
+        .map_err(|error| error.context("describing the settings of a broker").with_acl_hint("DescribeConfigs"))?;
     let value = |key| result.configs.iter().find(|config| config.name.as_str() == key)?.value.as_deref();
     Ok(KEYS.into_iter().find_map(value).and_then(|value| value.parse().ok()).map(Duration::from_millis))
 }

@@ -142,7 +142,7 @@ fn topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
         partitions: leaders.len() as u32,
         may_read: is_authorized(READ),
         may_write: is_authorized(WRITE),
-        tells_rights: operations.is_some(),
+        reports_authorized_operations: operations.is_some(),
     };
     Ok(Topic { description, leaders: leaders.into() })
 }
@@ -156,7 +156,7 @@ pub(super) fn configs(pool: &Pool, topics: &[TopicName]) -> Result<Vec<Result<To
 pub(super) fn broker_configs(pool: &Pool, timeout: Duration) -> Result<TopicConfigs, Error> {
     let broker = controller(pool)?;
     let configs = describe_configs(pool, Some(&broker), BROKER, &[&broker.id.to_string()], timeout)?.remove(0);
-    configs.map_err(|error| error.context("describing the settings of a broker").needing("DescribeConfigs"))
+    configs.map_err(|error| error.context("describing the settings of a broker").with_acl_hint("DescribeConfigs"))
 }
 
 fn describe_configs(
@@ -203,7 +203,7 @@ pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> R
     let found = response.topics.iter().map(|topic| {
         let result = check_change(topic.error_code, &topic.error_message);
         let action = format_args!("creating topic {}", topic.name.0);
-        (topic.name.as_str(), result.map_err(|error| error.context(action).needing("Create")))
+        (topic.name.as_str(), result.map_err(|error| error.context(action).with_acl_hint("Create")))
     });
     Ok(in_order(topics.iter().map(|topic| topic.name.as_str()), found))
 }
@@ -214,7 +214,7 @@ pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<()
     let request = CreatePartitionsRequest::default().with_topics(vec![growth]).with_timeout_ms(CONTROLLER_TIMEOUT_MS);
     let result = send_to_controller(pool, request)?.results.pop().ok_or_else(omitted_error)?;
     check_change(result.error_code, &result.error_message).map_err(|error| {
-        error.context(format_args!("growing topic {topic} to {partitions} partitions")).needing("Alter")
+        error.context(format_args!("growing topic {topic} to {partitions} partitions")).with_acl_hint("Alter")
     })
 }
 
@@ -231,7 +231,7 @@ pub(super) fn configure(pool: &Pool, topic: &TopicName, configs: &BTreeMap<Strin
         IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(configs.collect())]);
     let result = send_to_controller(pool, request)?.responses.pop().ok_or_else(omitted_error)?;
     check_change(result.error_code, &result.error_message)
-        .map_err(|error| error.context(format_args!("setting up topic {topic}")).needing("AlterConfigs"))
+        .map_err(|error| error.context(format_args!("setting up topic {topic}")).with_acl_hint("AlterConfigs"))
 }
 
 pub(super) fn delete(pool: &Pool, topic: &TopicName) -> Result<(), Error> {
@@ -241,7 +241,7 @@ pub(super) fn delete(pool: &Pool, topic: &TopicName) -> Result<(), Error> {
         .pop()
         .ok_or_else(omitted_error)?;
     check_code(result.error_code)
-        .map_err(|error| error.context(format_args!("deleting topic {topic}")).needing("Delete"))
+        .map_err(|error| error.context(format_args!("deleting topic {topic}")).with_acl_hint("Delete"))
 }
 
 /// Sends a request to the controller.

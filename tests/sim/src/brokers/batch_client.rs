@@ -134,7 +134,7 @@ impl BatchClient for ViewedBatchClient {
     }
 
     /// For some of the workers, so that both ways of writing meet all faults.
-    fn is_target_far(&self) -> bool {
+    fn has_high_target_latency(&self) -> bool {
         self.view.process.host.as_str().ends_with(['1', '3'])
     }
 }

@@ -271,6 +271,6 @@ fn a_broker_refuses_markers_with_lower_epochs_and_a_compacted_topic_deletes_noth
     let mut bytes = line.fetch(Side::Target, topic, 0).expect("the topic is there").batches;
     let markers = Vec::from_iter(std::iter::from_fn(|| Batch::take(&mut bytes)).flatten());
     assert!(markers.iter().all(|marker| marker.header.max_timestamp >= began));
-    assert_eq!(markers.iter().position(|marker| !marker.is_marker_in_place()), Some(10));
+    assert_eq!(markers.iter().position(|marker| !marker.is_marker_at_intended_offset()), Some(10));
     assert_eq!(line.send_log_operation(topic, LogOperation::Delete { before: 0 }), Err(ErrorKind::InvalidRecord));
 }
