@@ -3,6 +3,9 @@
 //!
 //! A call for several topics, partitions or groups returns one result for each, in the order of its argument. The outer
 //! error means that the whole request has failed.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster, which are its two *sides*. Its engine
+//! `batches` copies record batches whole. A `NextOffset` is the offset of the next record to read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -57,7 +60,8 @@ pub trait ClusterAdmin: Send + Sync {
     /// Returns the configs of topics. A missing or unauthorized topic fails only its own entry.
     fn topic_configs(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error>;
 
-    /// Returns the known broker defaults for new topics, under the names of the topic configs.
+    /// Returns a broker's defaults for new topics, under the names of the topic configs. The result has only the
+    /// configs whose broker synonyms this client knows.
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error>;
 
     /// Returns the smallest `producer.id.expiration.ms` of the brokers, or `None` if a broker does not report it.
@@ -127,7 +131,8 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(groups.iter().map(|_| Err(no_share_groups())).collect())
     }
 
-    /// Like `set_offsets_of_groups`, for share groups. A group fails with `Unsupported` if the cluster cannot have it.
+    /// Like `set_offsets_of_groups`, for share groups. A group fails with `Unsupported` if the cluster does not support
+    /// share groups, or if a group of another type has its name.
     fn set_start_offsets(&self, groups: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
         Ok(groups.iter().map(|_| Err(no_share_groups())).collect())
     }
@@ -247,7 +252,8 @@ pub enum OffsetQuery {
 pub struct ListedGroup {
     pub name: String,
     pub group_type: GroupType,
-    /// False if the broker does not report group states, as before Kafka 2.6.
+    /// Whether the group's state is neither `Empty` nor `Dead`. It is false if the broker reports no group states, as
+    /// before Kafka 2.6.
     pub has_members: bool,
 }
 
@@ -277,7 +283,7 @@ impl GroupType {
 pub struct StartOffset {
     /// The group has processed all records before this offset. `None` until its first acknowledgement.
     pub offset: Option<NextOffset>,
-    /// Whether the group has certainly processed no later record.
+    /// False if the group has finished records after `offset` out of order, or if that is unknown.
     pub is_exact: bool,
 }
 

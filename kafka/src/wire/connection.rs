@@ -1,5 +1,8 @@
 //! One connection of the batch client. A task sends its requests over a link and reports the responses, in the same
 //! order.
+//!
+//! The batch client fetches and produces whole record batches. A `Link` is a socket after its TLS, ApiVersions and SASL
+//! handshakes. `Side` is the source or the target cluster. `unreachable` builds an `ErrorKind::Unreachable` error.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -14,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant as TaskInstant, timeout};
+use tokio::time::{Instant as TokioInstant, timeout};
 
 use super::link::{Link, Stream, unreachable};
 use super::messages::{self, Frame, IsolationLevel, Versioned, Versions};
@@ -29,8 +32,8 @@ pub(super) const IN_FLIGHT_MAX: usize = 100;
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often `RESPONSE_TIMEOUT` is checked.
 const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum size of a response. Kafka's batches are much smaller, and a response contains little more than was
-/// requested.
+/// The maximum size of a response. A greater length counts as corrupt, because a Fetch response exceeds the requested
+/// size by at most one batch.
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
 /// The initial size of the receive buffer. The buffer grows when the length of a larger response is known.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -166,7 +169,8 @@ impl Connection {
         self.last_response_at = None;
     }
 
-    /// Closes the connection after `connections.max.idle.ms` without use. No request may be in flight.
+    /// Closes the connection after `connections.max.idle.ms` without use. The caller must ensure that no request is in
+    /// flight.
     pub(super) fn close_if_idle(&mut self, context: &ConnectionContext, now: Instant) {
         if self.last_response_at.is_some_and(|at| now.duration_since(at) >= context.settings.idle_max) {
             self.close();
@@ -250,7 +254,7 @@ impl Task {
 
     /// Suspends the response timeout for this throttle time.
     fn throttle(&self, pause: Duration) {
-        self.in_flight.lock().throttled_until = Some(TaskInstant::now() + pause);
+        self.in_flight.lock().throttled_until = Some(TokioInstant::now() + pause);
     }
 }
 
@@ -268,24 +272,24 @@ async fn run(
     in_flight: &Mutex<InFlightRequests>,
     sender: &EventSender,
 ) -> Result<(), Error> {
-    let mut link = Link::open_any(addresses, TaskInstant::now() + settings.connect_timeout, settings).await?;
+    let mut link = Link::open_any(addresses, TokioInstant::now() + settings.connect_timeout, settings).await?;
     link.measure_round_trip(settings).await.map_err(|error| error.context(&link.address))?;
     let address = link.address.clone();
     let versions = link.versions.clone();
     let round_trip = link.round_trip;
     sender.send(ConnectionEvent::Opened { address: address.clone(), versions, round_trip }).await;
     let with_address = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));
-    let mut first = None;
+    let mut unsent = None;
     loop {
-        first = exchange(&mut *link.stream, link.reauthenticate_at, first, &mut requests, in_flight, sender)
+        unsent = exchange(&mut *link.stream, link.reauthenticate_at, unsent, &mut requests, in_flight, sender)
             .await
             .map_err(with_address)?;
-        if first.is_none() {
+        if unsent.is_none() {
             return Ok(());
         }
         // The broker delays re-authentication by its throttle time, like any request.
         let pause = in_flight.lock().throttled_until;
-        let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(TaskInstant::now()));
+        let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(TokioInstant::now()));
         let renewed = timeout(pause + settings.connect_timeout, link.authenticate(settings)).await;
         renewed.unwrap_or_else(|_| Err(unreachable("SASL re-authentication timed out"))).map_err(with_address)?;
     }
@@ -296,9 +300,9 @@ async fn run(
 struct InFlightRequests {
     requests: VecDeque<ExpectedResponse>,
     /// When data last flowed in either direction, or the first of these requests was sent.
-    last_progress_at: Option<TaskInstant>,
+    last_progress_at: Option<TokioInstant>,
     /// When the broker's last throttle time ends.
-    throttled_until: Option<TaskInstant>,
+    throttled_until: Option<TokioInstant>,
 }
 
 #[derive(Debug)]
@@ -309,7 +313,7 @@ struct ExpectedResponse {
 }
 
 impl InFlightRequests {
-    fn has_timed_out(&self, now: TaskInstant) -> bool {
+    fn has_timed_out(&self, now: TokioInstant) -> bool {
         let Some(oldest) = self.requests.front() else { return false };
         let timeout_start = self.last_progress_at.max(self.throttled_until);
         timeout_start.is_some_and(|start| now.duration_since(start) > oldest.wait + RESPONSE_TIMEOUT)
@@ -320,8 +324,8 @@ impl InFlightRequests {
 /// for all in-flight responses and returns the next, unsent request.
 async fn exchange(
     stream: &mut dyn Stream,
-    reauthenticate_at: Option<TaskInstant>,
-    mut first: Option<Request>,
+    reauthenticate_at: Option<TokioInstant>,
+    mut unsent: Option<Request>,
     requests: &mut Receiver<Request>,
     in_flight: &Mutex<InFlightRequests>,
     sender: &EventSender,
@@ -331,10 +335,10 @@ async fn exchange(
     let response_arrived = Notify::new();
     let write = async {
         loop {
-            let Request { correlation_id, frame, wait } = match first.take() {
+            let Request { correlation_id, frame, wait } = match unsent.take() {
                 Some(request) => request,
                 None => match requests.recv().await {
-                    Some(request) if reauthenticate_at.is_none_or(|at| TaskInstant::now() < at) => request,
+                    Some(request) if reauthenticate_at.is_none_or(|at| TokioInstant::now() < at) => request,
                     Some(request) => {
                         while !in_flight.lock().requests.is_empty() {
                             response_arrived.notified().await;
@@ -348,11 +352,11 @@ async fn exchange(
             {
                 let mut in_flight = in_flight.lock();
                 if in_flight.requests.is_empty() {
-                    in_flight.last_progress_at = Some(TaskInstant::now());
+                    in_flight.last_progress_at = Some(TokioInstant::now());
                 }
                 in_flight.requests.push_back(ExpectedResponse { correlation_id, wait });
             }
-            write_all(&mut writer, frame.parts, &mut || in_flight.lock().last_progress_at = Some(TaskInstant::now()))
+            write_all(&mut writer, frame.parts, &mut || in_flight.lock().last_progress_at = Some(TokioInstant::now()))
                 .await?;
         }
     };
@@ -361,7 +365,7 @@ async fn exchange(
         loop {
             let mut first_byte_at = None;
             let mut on_progress = || {
-                let now = TaskInstant::now();
+                let now = TokioInstant::now();
                 in_flight.lock().last_progress_at = Some(now);
                 first_byte_at = first_byte_at.or(Some(now));
             };
@@ -369,7 +373,7 @@ async fn exchange(
             if in_flight.lock().requests.front().is_none_or(|expected| expected.correlation_id != correlation_id) {
                 return Err(io::Error::other("the broker has sent a response with an unexpected correlation id"));
             }
-            let first_byte_at = first_byte_at.unwrap_or_else(TaskInstant::now).into_std();
+            let first_byte_at = first_byte_at.unwrap_or_else(TokioInstant::now).into_std();
             sender.send(ConnectionEvent::Response { correlation_id, response, first_byte_at }).await;
             in_flight.lock().requests.pop_front();
             response_arrived.notify_one();
@@ -378,7 +382,7 @@ async fn exchange(
     let check = async {
         loop {
             tokio::time::sleep(TIMEOUT_CHECK_INTERVAL).await;
-            if in_flight.lock().has_timed_out(TaskInstant::now()) {
+            if in_flight.lock().has_timed_out(TokioInstant::now()) {
                 return io::Error::other("the broker does not respond");
             }
         }

@@ -9,7 +9,7 @@ async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) ->
     let (requests, mut incoming) = channel(IN_FLIGHT_MAX);
     let (event_sender, _events) = channel(IN_FLIGHT_MAX);
     let sender = EventSender { side: Side::Target, connection_id: 1, event_sender };
-    let began = TaskInstant::now();
+    let began = TokioInstant::now();
     let in_flight = Mutex::default();
     let send = async {
         for correlation_id in 0..60 {
@@ -55,7 +55,7 @@ async fn a_response_that_is_too_large_or_for_another_request_ends_the_connection
 
 #[test]
 fn the_response_timeout_starts_after_the_throttle_time() {
-    let now = TaskInstant::now();
+    let now = TokioInstant::now();
     let pause = Duration::from_secs(20);
     let in_flight = InFlightRequests {
         requests: [ExpectedResponse { correlation_id: 0, wait: Duration::ZERO }].into(),
@@ -73,7 +73,7 @@ async fn reauthentication_waits_for_in_flight_requests_and_delays_the_next_one()
     let (event_sender, mut events) = channel(IN_FLIGHT_MAX);
     let sender = EventSender { side: Side::Target, connection_id: 1, event_sender };
     let in_flight = Mutex::default();
-    let began = TaskInstant::now();
+    let began = TokioInstant::now();
     let second = Duration::from_secs(1);
     let others = async {
         for correlation_id in [1, 2] {

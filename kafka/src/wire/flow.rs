@@ -4,7 +4,7 @@
 //! A dense stream of small records would cause one request per record, so the broker is made to accumulate records for
 //! a moment. Idle partitions would cause many empty fetches that each list all partitions, so they get a longer wait.
 //!
-//! Waking the thread costs more than handling a response, and brokers send a response in several parts. So the client
+//! Waking the thread costs more than handling a response, and one response can take several socket reads. So the client
 //! *lingers* after a request for a dense stream: it sleeps without polling its sockets, and then reads all responses at
 //! once.
 
@@ -20,22 +20,22 @@ const MANY_PARTITIONS: usize = 100;
 pub(super) const DENSE_BATCHES: usize = 6;
 /// After this many empty responses, the partitions of a broker count as idle.
 const IDLE_AFTER: u32 = 10;
-/// The maximum wait for idle partitions, which a newly added partition has to sit out. The value is the default of the
-/// Java consumer.
+/// The limit up to which `max_wait_ms` is raised for idle partitions. A newly added partition is not fetched until the
+/// in-flight request returns. The value is the default of the Java consumer.
 const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The bounds of `max_wait_ms` when records are known to exist. Kafka 3.6 and 3.7 abandon a read from tiered storage
 /// after that time. The minimum is the default timeout of such reads in later releases.
 const STORAGE_WAIT_MIN: Duration = Duration::from_millis(500);
 const STORAGE_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// What the reads of a request need.
+/// The facts about the partitions of the next Fetch request that determine its wait.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FetchNeeds {
     pub partitions: usize,
     pub priority: Priority,
-    /// Whether records are known to exist.
+    /// Whether the fetch offset of any partition is below its last known end offset.
     pub has_lag: bool,
-    /// The longest wait for new records.
+    /// The caller's upper bound for `FetchWait::time_max`. It does not apply with `has_lag`.
     pub wait_max: Option<Duration>,
     /// How long the broker took to process the last request for these partitions.
     pub broker_time: Duration,
@@ -48,7 +48,7 @@ pub(super) struct FetchWait {
     pub bytes_min: usize,
 }
 
-/// How records arrive at a broker.
+/// The traffic pattern that the last Fetch responses of a connection show.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Flow {
     /// The last response was large. More may be waiting.
@@ -82,7 +82,7 @@ pub(super) struct ResponseStats {
 }
 
 impl Priority {
-    pub(super) fn of_lane(partitions: usize) -> Self {
+    pub(super) fn for_partition_count(partitions: usize) -> Self {
         if partitions < MANY_PARTITIONS { Self::Latency } else { Self::Cost }
     }
 
@@ -138,7 +138,7 @@ impl Flow {
 }
 
 impl FetchWait {
-    /// Raises the maximum wait to `time`, unless that would delay records.
+    /// Raises the maximum wait to `time`, unless `fetch.min.bytes` is above 1: a longer wait would then delay records.
     pub(super) fn at_least(self, time: Duration) -> Self {
         if self.is_chosen_by_user() { self } else { Self { time_max: self.time_max.max(time), ..self } }
     }
@@ -201,8 +201,9 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_with_few_partitions_accumulates_only_when_requests_fall_behind() {
-        let flow = |partitions, batches| Flow::Dense.after(stats(900, batches, 2), Priority::of_lane(partitions));
+    fn a_client_with_few_partitions_accumulates_only_when_requests_fall_behind() {
+        let flow =
+            |partitions, batches| Flow::Dense.after(stats(900, batches, 2), Priority::for_partition_count(partitions));
         assert_eq!([flow(8, 2), flow(8, 6), flow(2_000, 2)], [Flow::Sparse, Flow::Dense, Flow::Dense]);
     }
 

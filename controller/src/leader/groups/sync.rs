@@ -215,7 +215,7 @@ impl Syncer {
         let all = groups.iter().flat_map(|group| &group.positions).flat_map(requests).flatten();
         let all = all.chain(logs.requests(&self.translator));
         let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, FETCH_TIMEOUT));
-        self.translator.search(&all.collect(), clusters[1].admin(), &view.filters, connect)?;
+        self.translator.search(&all.collect(), clusters[1].admin(), &view.batch_filters, connect)?;
         for group in groups {
             for position in &mut group.positions {
                 let result = requests(position)

@@ -1,4 +1,12 @@
-//! A snapshot of the settings and topics that the sync of a route's groups needs from the replicated table.
+//! A snapshot of the settings and topics that a route's group offset sync needs from the controllers' `State`.
+//!
+//! A route or topic is *switched* after a failover to its target. A *reverse route* then copies in the opposite
+//! direction, and its `way_back_of` names the switched route. A *recovery* route copies the records that the switch
+//! left uncopied at the old source. A *leaving* route or topic is being removed.
+//!
+//! An `Incarnation` is a route's name with the revision that added, updated or restored it. A `Flow` is one topic of
+//! one route. It *can continue* if it is active or paused, and is *parallel* to a flow with the same source and target
+//! topics. A `Link` pairs this route's flow (`own`) with another route's flow (`other`) that shares a topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,13 +27,14 @@ pub(super) struct View {
     /// Selects the groups whose offsets the route commits at the target (`--groups`).
     pub filter: Option<NameFilter>,
     /// The group filters of other routes into the same target topics. This route commits nothing for those groups, but
-    /// computes how far they can advance without skipping its records.
+    /// computes how far they can advance without skipping its records. That limits the other routes' commits.
     pub other_filters: Vec<NameFilter>,
     /// Whether offsets at the target may go back. This is false while the route is paused, or another route into its
     /// topics is switched, because the groups may be consuming at the target then.
     pub rewinds: bool,
+    /// Whether the sync also writes MirrorMaker 2 checkpoints at the target.
     pub mm2_checkpoints: bool,
-    /// Whether the route's engine commits offset syncs.
+    /// Whether the route's engine commits offset syncs: pairs of a source offset and its target offset.
     pub has_offset_syncs: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
@@ -33,7 +42,8 @@ pub(super) struct View {
     pub shared: BTreeMap<TopicName, SharedTarget>,
     /// The source topics that a route in the opposite direction writes.
     pub copies_of_target: BTreeSet<TopicName>,
-    pub filters: Filters,
+    /// The batches that a reverse route must not copy back, because the switched route wrote them after the switch.
+    pub batch_filters: Filters,
 }
 
 #[derive(PartialEq, Eq)]
@@ -54,7 +64,7 @@ pub(super) struct OtherWriter {
 }
 
 impl View {
-    /// `None` if the route is gone or switched, or if no route keeps groups in its target topics.
+    /// `None` if the route is gone or switched, or if no route syncs group offsets for its target topics.
     pub fn of(state: &State, incarnation: &Incarnation) -> Option<Self> {
         let name = &incarnation.0;
         let route = current_route(state, incarnation)?;
@@ -74,18 +84,21 @@ impl View {
             return None;
         }
         if settings.has_provenance() {
-            // The offsets of a route with a provenance header cannot be translated, so all its copies count as unread.
+            // With `--provenance header` (a record header that lists the clusters of origin), offsets cannot be
+            // translated. The groups of other routes therefore stay before this route's first record at the target.
             other_filters.clear();
         }
         let cluster = |name| state.clusters().get(name).cloned();
+        // A topic has `facts` (topic ids and partition count) once it exists in both clusters.
         let copied =
             state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving && !topic.switched);
-        // While topics are switched one at a time, the route and its reverse route each sync their own groups.
+        // A group that reads `copies_of_target` is reported as `Incomplete`. That does not apply while topics are
+        // switched one at a time, because each of the two routes then syncs the offsets of the topics that it copies.
         let has_switched = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
         let opposite =
             topology.opposite_routes(settings).filter(|&(other, _)| !has_switched(name) && !has_switched(other));
         let copies_of_target = opposite.flat_map(|(_, other)| other.sources.keys().cloned()).collect();
-        let may_have_moved = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
+        let may_consume_at_target = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
         Some(Self {
             route: name.clone(),
             source: cluster(&settings.source)?,
@@ -93,12 +106,12 @@ impl View {
             route_group: settings.group.clone(),
             filter: settings.groups.clone(),
             other_filters,
-            rewinds: settings.options.rewind_groups && !may_have_moved,
+            rewinds: settings.options.rewind_groups && !may_consume_at_target,
             mm2_checkpoints: settings.options.mm2_checkpoints,
             has_offset_syncs: settings.engine == Engine::Batches,
             topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
             shared: shared_targets(state, links),
-            filters: state.late_copies_of(name),
+            batch_filters: state.late_copies_of(name),
             copies_of_target,
         })
     }
@@ -140,7 +153,8 @@ pub(crate) fn other_copies(state: &State, route: &RouteName) -> Vec<Link> {
     let mut links = topology.links(route, Relation::WritesTarget);
     links.retain(|Link { own, other }| {
         let has_copies = other.has_started && !own.target.id.contradicts(other.target.id);
-        // The source of a reverse route has copies of the earlier records of its target.
+        // The source of a reverse route was the target before the switch, so it already has the records that were
+        // written to the present target until then.
         let is_covered = other.state == FlowState::Switched
             && (was_added_by_switch || topology.is_reverse(own) || other.is_parallel_to(own));
         has_copies && !is_covered && other.state != FlowState::Leaving && !own.is_recovery && !other.is_recovery
@@ -168,6 +182,8 @@ fn shared_targets(state: &State, links: Vec<Link>) -> BTreeMap<TopicName, Shared
     all
 }
 
+/// Returns the target offset of the newest offset sync in the partition's slot (its entry in `State`). Returns `None`
+/// if the target has copies after that offset sync (`records_beyond`).
 fn copies_end(state: &State, flow: &Flow, partition: Partition) -> Option<i64> {
     let id = RoutePartition { route: flow.route.clone(), topic: flow.source.topic.clone(), partition };
     let checkpoint = state.slots().get(&id)?.checkpoint.as_deref()?;

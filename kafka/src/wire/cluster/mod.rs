@@ -131,7 +131,7 @@ impl Cluster {
             connections: busy_channels.count(),
             requested_bytes: channels.values().map(BrokerChannel::requested_bytes).sum(),
         };
-        let priority = Priority::of_lane(channels.values().map(|channel| channel.reads.len()).sum());
+        let priority = Priority::for_partition_count(channels.values().map(|channel| channel.reads.len()).sum());
         let mut returned_reads = Vec::new();
         for channel in channels.values_mut() {
             // The budget of a channel counts only what the other channels have requested.

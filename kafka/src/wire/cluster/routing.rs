@@ -1,4 +1,7 @@
 //! Queues each read and write on a channel to the right broker, or as unrouted until its leader is known.
+//!
+//! A *read* is a pending fetch of one partition. A *write* is a batch to produce, or a `LogOperation` (DeleteRecords or
+//! WriteTxnMarkers). A *channel* is one connection to a broker with its queues. The *main* channel is the default.
 
 use std::time::Instant;
 
@@ -12,6 +15,7 @@ use crate::wire::connection_selector::ChannelId;
 use crate::wire::reads::{PartitionState, Read};
 
 impl Cluster {
+    /// Starts a read without a rate limit.
     pub(in crate::wire) fn fetch(
         &mut self,
         request_id: RequestId,
@@ -21,6 +25,7 @@ impl Cluster {
         self.read(request_id, Read::new(partition.clone(), position));
     }
 
+    /// Starts a read that the caller has built.
     pub(in crate::wire) fn read(&mut self, request_id: RequestId, read: Read) {
         self.route_read(request_id, read);
         if self.unrouted_reads.contains_key(&request_id) {
@@ -53,6 +58,8 @@ impl Cluster {
         }
     }
 
+    /// Slow writes (batches that pad offset gaps, DeleteRecords, long runs of markers) get a channel of their own, so
+    /// that records do not wait behind them.
     fn channel_for_write(&mut self, broker: i32, partition: &TopicPartition, content: &WriteContent) -> ChannelId {
         if content.is_slow() {
             return self.selector.for_slow_write(broker);
@@ -63,7 +70,9 @@ impl Cluster {
         self.selector.for_write(broker, partition, batch.records.len(), has_pending_batch)
     }
 
-    /// Queues a read for a Fetch request, or for the offset lookup that it needs first.
+    /// Queues a read for a Fetch request, or for the offset lookup that it needs first. A read with `returns_at_end`
+    /// completes at the end offset instead of waiting for records, and always goes to the leader. Other reads may go to
+    /// a follower (KIP-392), which `is_at_replica` records.
     pub(super) fn route_read(&mut self, request_id: RequestId, mut read: Read) {
         let Some(&leader) = self.leaders.get(&read.partition) else {
             self.unrouted_reads.insert(request_id, read);
@@ -72,6 +81,7 @@ impl Cluster {
         read.current_leader_epoch = leader.epoch;
         read.topic_id = leader.topic_id;
         read.is_at_replica = false;
+        // A new read inherits the end offset and the idle time from the partition's last response.
         if read.partition_state == PartitionState::default() {
             read.partition_state = leader.partition_state;
         }
@@ -94,6 +104,8 @@ impl Cluster {
         }
     }
 
+    /// A read has a *backlog* if its lag is at least `BACKLOG_LAG_MIN`. It is *quiet* if it is at the end offset and
+    /// its partition has had no new records for a while.
     fn channel_for_read(&mut self, broker: i32, read: &Read) -> ChannelId {
         let quiet = ChannelId::quiet(broker);
         if read.has_backlog() {
@@ -105,7 +117,8 @@ impl Cluster {
         }
     }
 
-    /// Forgets the leader that has rejected a read. The read stays unrouted until the next Metadata response.
+    /// Forgets the leader that has rejected a read. The read stays unrouted until the next Metadata response, and keeps
+    /// the error as the reason for its delay.
     pub(super) fn retry_after_metadata(&mut self, request_id: RequestId, mut read: Read, error: Error, now: Instant) {
         self.leaders.remove(&read.partition);
         let previous_epoch = self.failed_leader_epochs.insert(read.partition.clone(), read.current_leader_epoch);
