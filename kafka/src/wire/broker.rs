@@ -193,12 +193,12 @@ impl BrokerChannel {
     /// API versions are unknown.
     pub(super) fn needs_epoch_lookup(&self) -> bool {
         self.connection.versions.as_ref().is_none_or(|versions| {
-            !versions.checks_epochs_with_fetch() && versions.of::<OffsetForLeaderEpochRequest>().is_ok()
+            !versions.fetch_detects_truncation() && versions.of::<OffsetForLeaderEpochRequest>().is_ok()
         })
     }
 
     pub(super) fn can_detect_truncation(&self) -> bool {
-        self.needs_epoch_lookup() || self.connection.versions.as_ref().is_some_and(Versions::checks_epochs_with_fetch)
+        self.needs_epoch_lookup() || self.connection.versions.as_ref().is_some_and(Versions::fetch_detects_truncation)
     }
 
     /// Sends the queued requests. Returns when to call this again, if a request has to wait for a backoff.

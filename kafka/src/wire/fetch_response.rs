@@ -36,7 +36,7 @@ pub(super) struct PartitionResponse {
     /// The broker to read from instead (KIP-392).
     pub preferred_read_replica: Option<i32>,
     /// Whether the response has a diverging epoch, which means that the broker's log was truncated.
-    pub is_truncated: bool,
+    pub has_diverging_epoch: bool,
     pub batches: Bytes,
 }
 
@@ -111,7 +111,7 @@ impl Decoder {
         if let Some(mut diverging) = self.tagged_fields(Some(DIVERGING_EPOCH))? {
             let _epoch = diverging.try_get_i32()?;
             let end = diverging.try_get_i64()?;
-            data.is_truncated = end >= 0;
+            data.has_diverging_epoch = end >= 0;
         }
         Ok(data)
     }
@@ -209,7 +209,7 @@ mod tests {
                 high_watermark: 6,
                 aborted: vec![Aborted { producer: 7, first_offset: 3 }],
                 preferred_read_replica: (version >= 11).then_some(2),
-                is_truncated: version >= FLEXIBLE,
+                has_diverging_epoch: version >= FLEXIBLE,
                 batches: vec![0xff; 300].into(),
             };
             assert_eq!((response.throttle_time_ms, &response.partitions[1]), (8, &expected), "version {version}");

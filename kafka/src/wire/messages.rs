@@ -104,7 +104,7 @@ impl Versions {
         self.0.get(&FetchRequest::KEY).is_some_and(|offered| offered.contains(&FETCH_WITH_TOPIC_IDS))
     }
 
-    pub(super) fn checks_epochs_with_fetch(&self) -> bool {
+    pub(super) fn fetch_detects_truncation(&self) -> bool {
         self.of::<FetchRequest>().is_ok_and(|version| version >= FETCH_WITH_EPOCH)
     }
 }
@@ -134,12 +134,12 @@ pub(super) struct Frame {
 impl Frame {
     fn of(bytes: BytesMut) -> Self {
         let mut frame = Self { parts: vec![Bytes::new(), bytes.freeze()] };
-        frame.complete();
+        frame.write_size_prefix();
         frame
     }
 
     /// Writes the length into the first part.
-    fn complete(&mut self) {
+    fn write_size_prefix(&mut self) {
         let length: usize = self.parts.iter().map(Bytes::len).sum();
         let length = i32::try_from(length).expect("a request is smaller than 2 GiB");
         self.parts[0] = Bytes::copy_from_slice(&length.to_be_bytes());
@@ -353,7 +353,7 @@ pub(super) fn produce<'a>(
     }
     put_no_tags(&mut bytes);
     frame.parts.push(bytes.freeze());
-    frame.complete();
+    frame.write_size_prefix();
     Ok(frame)
 }
 

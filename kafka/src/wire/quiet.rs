@@ -32,9 +32,9 @@ pub(super) const READS_MIN: usize = 4;
 const INTERVAL_PER_READ: Duration = Duration::from_micros(100);
 const INTERVAL_MAX: Duration = Duration::from_millis(50);
 /// After a response, the caller gets this time to start the next reads of the partitions that had records.
-const TURNAROUND: Duration = Duration::from_millis(2);
+const PAUSE_AFTER_RESPONSE: Duration = Duration::from_millis(2);
 /// How long the broker waits for a record. It adds to the time until a frozen broker is noticed.
-const WAIT_PER_READ: Duration = Duration::from_millis(2);
+const WAIT_PER_PARTITION: Duration = Duration::from_millis(2);
 const WAIT_MIN: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 /// If a response is this much overdue, the previous one no longer confirms that partitions are at their end.
@@ -81,7 +81,7 @@ impl QuietFetches {
 
     /// How long the broker may wait for a record.
     pub(super) fn wait(&self) -> Duration {
-        WAIT_PER_READ.saturating_mul(self.partitions() as u32).clamp(WAIT_MIN, WAIT_MAX)
+        WAIT_PER_PARTITION.saturating_mul(self.partitions() as u32).clamp(WAIT_MIN, WAIT_MAX)
     }
 
     /// Handles a response, and removes the reads that have a result or are no longer quiet.
@@ -95,11 +95,11 @@ impl QuietFetches {
         requested_at: Instant,
         mut info: ResponseInfo,
     ) -> Result<Vec<FinishedRead>, String> {
-        self.next_request_at = self.next_request_at.max(Some(info.now + TURNAROUND));
+        self.next_request_at = self.next_request_at.max(Some(info.now + PAUSE_AFTER_RESPONSE));
         self.confirmation = None;
         let is_evicted =
             [FetchSessionIdNotFound.code(), InvalidFetchSessionEpoch.code()].contains(&response.error_code);
-        if is_evicted && !self.session.is_full() {
+        if is_evicted && !self.session.is_full_fetch() {
             self.session.reset();
             return Ok(Vec::new());
         }
@@ -107,18 +107,18 @@ impl QuietFetches {
             return Err(format!("the broker refuses to read: {}", Code(response.error_code.into())));
         }
         let is_throttled = response.throttle_time_ms > 0 && response.partitions.is_empty();
-        if self.session.is_full() && !is_throttled && response.partitions.len() < self.session.len() {
+        if self.session.is_full_fetch() && !is_throttled && response.partitions.len() < self.session.len() {
             return Err("the broker's response leaves partitions out".to_owned());
         }
-        let readers = response
+        let read_ids = response
             .partitions
             .iter()
-            .map(|data| self.session.reader_of(&WirePartition { topic: data.topic.clone(), index: data.partition }));
-        let readers: Vec<RequestId> =
-            readers.collect::<Option<_>>().ok_or("the broker's response has a partition that was not requested")?;
+            .map(|data| self.session.read_id_of(&WirePartition { topic: data.topic.clone(), index: data.partition }));
+        let read_ids: Vec<RequestId> =
+            read_ids.collect::<Option<_>>().ok_or("the broker's response has a partition that was not requested")?;
 
         let mut finished = Vec::new();
-        for (id, data) in readers.into_iter().zip(response.partitions) {
+        for (id, data) in read_ids.into_iter().zip(response.partitions) {
             let has_records = !data.batches.is_empty();
             self.session.note_high_watermark(id, data.high_watermark);
             // The read may have been cancelled.
@@ -148,7 +148,7 @@ impl QuietFetches {
 
     /// Resets the session after a failure that leaves it unknown whether the broker has received the last request.
     pub(super) fn on_failure(&mut self, now: Instant) {
-        if self.session.is_full() {
+        if self.session.is_full_fetch() {
             // Creating the session may be what overloads the broker.
             self.on_refusal(now);
             return;

@@ -287,7 +287,7 @@ impl Read {
                 _ => Outcome::Done(Err(error)),
             };
         }
-        if data.is_truncated {
+        if data.has_diverging_epoch {
             return Outcome::Done(Err(self.truncation_error()));
         }
         if let Some(replica) = data.preferred_read_replica

@@ -148,7 +148,7 @@ impl Session {
 
     /// Handles the session id of a successful response. The id is 0 if the broker's session cache is full.
     pub(super) fn on_response(&mut self, id: i32) {
-        let continues = id != 0 && (self.is_full() || id == self.key.id);
+        let continues = id != 0 && (self.is_full_fetch() || id == self.key.id);
         match self.key.epoch.checked_add(1) {
             Some(epoch) if continues => self.key = SessionKey { id, epoch },
             _ => *self = Self::default(),
@@ -161,7 +161,7 @@ impl Session {
     }
 
     /// Whether the request lists all partitions, so that its response must do so too.
-    pub(super) fn is_full(&self) -> bool {
+    pub(super) fn is_full_fetch(&self) -> bool {
         self.key.epoch == 0
     }
 
@@ -169,7 +169,7 @@ impl Session {
         self.members.len()
     }
 
-    pub(super) fn reader_of(&self, partition: &WirePartition) -> Option<RequestId> {
+    pub(super) fn read_id_of(&self, partition: &WirePartition) -> Option<RequestId> {
         self.readers.get(partition).copied()
     }
 

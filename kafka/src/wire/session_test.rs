@@ -76,7 +76,7 @@ proptest! {
                     cached.retain(|partition, _| !changes.forgotten.contains(&(TopicId::NONE, partition.clone())));
                     for (partition, position) in &cached {
                         let key = WirePartition { topic: "t".into(), index: partition.partition.0 as i32 };
-                        let read = &reads[&session.reader_of(&key).unwrap()];
+                        let read = &reads[&session.read_id_of(&key).unwrap()];
                         prop_assert_eq!((read.position, read.current_leader_epoch), *position);
                     }
                     for (id, read) in &reads {

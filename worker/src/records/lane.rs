@@ -474,7 +474,7 @@ impl<C: Clients> Lane for RecordLane<C> {
     fn delays(&self, index: PartitionIndex, _: Now) -> Delays {
         Delays {
             // In a busy lane, the records of other partitions can be the only cause of the delay.
-            source: self.partitions[index].source_delay().map(|cause| Stall { since: self.busy_at, cause }),
+            source: self.partitions[index].source_stall_cause().map(|cause| Stall { since: self.busy_at, cause }),
             target: None,
             target_error: self.producer.error.clone(),
             is_target_failing: self.producer.is_failing(),

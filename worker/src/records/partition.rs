@@ -117,7 +117,7 @@ impl Partition {
     }
 
     /// What to report if restarts have not helped.
-    pub(super) fn source_delay(&self) -> Option<String> {
+    pub(super) fn source_stall_cause(&self) -> Option<String> {
         let is_lasting = self.restarts > 1 && self.is_waiting_for_source() && !self.claim.report.source_end?.is_stale;
         let source = &self.claim.assignment.grant.partition;
         is_lasting.then(|| only_empty_responses(&source.source(), self.in_flight.acked_offset().next_offset.0))

@@ -36,7 +36,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{Incarnation, all, each_route};
+use crate::leader::base::each_route::{Incarnation, all as all_routes, each_route};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools, REUSE_MAX};
@@ -90,23 +90,28 @@ impl Results {
 
 /// Syncs each route that keeps groups, or shares a target topic with one that does.
 pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>) -> Option<End> {
-    each_route(&context, all, |route| watch(context.clone(), pools.clone(), results.clone(), route)).await
+    each_route(&context, all_routes, |route| run_route(context.clone(), pools.clone(), results.clone(), route)).await
 }
 
 /// Syncs a route until it is removed or switched. A route that is added again is a new incarnation, with a new task.
-async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, incarnation: Incarnation) -> Option<End> {
+async fn run_route(
+    context: Context,
+    mut pools: Pools<2>,
+    results: Arc<Results>,
+    incarnation: Incarnation,
+) -> Option<End> {
     let route = &incarnation.0;
     let access = pools.access();
-    let keeps_groups = view::current_route(&context.log.read(), &incarnation)?.settings.groups.is_some();
+    let commits_groups = view::current_route(&context.log.read(), &incarnation)?.settings.groups.is_some();
     let mut cached_syncer = None;
     loop {
         if view::current_route(&context.log.read(), &incarnation).is_none() {
-            if keeps_groups {
+            if commits_groups {
                 results.clear(route);
             }
             return None;
         }
-        let may_have_work = keeps_groups || !results.shared.is_empty();
+        let may_have_work = commits_groups || !results.shared.is_empty();
         let view = may_have_work.then(|| View::of(&context.log.read(), &incarnation)).flatten();
         let Some(view) = view else {
             cached_syncer = None;
@@ -150,7 +155,7 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
             cached_syncer = Some((clusters, syncer));
         }
-        if keeps_groups {
+        if commits_groups {
             results.set(route, started_at, result);
         }
         sleep_until(pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX))).await;
