@@ -1,8 +1,10 @@
-//! Decodes Fetch responses (`clients/src/main/resources/common/message/FetchResponse.json`, versions 5 to 13).
+//! Decodes Fetch responses of versions 5 to 13. The schema is Apache Kafka's
+//! `clients/src/main/resources/common/message/FetchResponse.json`.
 //!
-//! `kafka-protocol` allocates an array before it reads the elements. Fetch responses are large, and `lengths.rs` cannot
-//! distinguish the length of an array from that of the records, so it could not limit the allocation. With this
-//! decoder, memory grows only with the bytes that were read.
+//! `kafka-protocol` allocates an array before it reads the elements, so a corrupt length can exhaust the memory. For
+//! other responses, `lengths.rs` prevents that with one limit for all lengths. That fails for Fetch, because a limit
+//! that admits megabytes of records also admits arrays with millions of elements. With this decoder, memory grows only
+//! with the bytes that were read.
 
 use bytes::{Buf, Bytes, TryGetError};
 

@@ -29,7 +29,8 @@ use crate::error::{Error, ErrorKind};
 pub(super) trait Versioned: Request {
     /// The versions that this client can use.
     const VERSIONS: RangeInclusive<i16>;
-    /// The maximum length of an array, a string or bytes in a response.
+    /// This client rejects a response with a longer array, string or byte field, so that a corrupt length cannot cause
+    /// a huge allocation.
     const LENGTH_MAX: usize = 1 << 18;
 }
 
@@ -73,7 +74,8 @@ impl Versioned for SaslAuthenticateRequest {
 const FETCH_WITH_SESSION: i16 = 7;
 /// The first version of Fetch with `last_fetched_epoch`, with which the broker detects truncation.
 const FETCH_WITH_EPOCH: i16 = 12;
-/// The first version of Fetch with topic ids instead of names. Only sessions use it.
+/// The first version of Fetch with topic ids instead of names. It is outside `VERSIONS`, because only the fetch
+/// sessions of `quiet.rs` use it: a broker is slow to create a large session with topic names.
 pub(super) const FETCH_WITH_TOPIC_IDS: i16 = 13;
 /// The first version of Produce with compact lengths and tagged fields.
 const PRODUCE_FLEXIBLE: i16 = 9;
@@ -109,7 +111,7 @@ impl Versions {
     }
 }
 
-/// The `timeout_ms` of writes: how long a leader may wait for the in-sync replicas.
+/// The `timeout_ms` of Produce and DeleteRecords: how long a leader may wait for its replicas.
 pub(super) const REPLICATION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Most requests fit into this without their records, so their buffer need not grow.
 const BUFFER_BYTES: usize = 1 << 10;
@@ -222,11 +224,13 @@ pub(super) struct FetchOptions<'a> {
     pub rack: Option<&'a str>,
     pub wait: FetchWait,
     pub size: FetchSize,
+    /// The id and epoch of the fetch session (KIP-227).
     pub session: SessionKey,
     /// The partitions that leave the session.
     pub forgotten: &'a [(TopicId, TopicPartition)],
 }
 
+/// Builds a Fetch request. Each `Read` is a pending demand for the next batches of one partition.
 pub(super) fn fetch<'a>(
     reads: impl IntoIterator<Item = &'a Read>,
     options: FetchOptions,
@@ -247,6 +251,7 @@ pub(super) fn fetch<'a>(
             .with_fetch_offset(read.position.offset)
             .with_last_fetched_epoch(last_fetched_epoch.map_or(-1, |epoch| epoch.0))
             .with_current_leader_epoch(read.current_leader_epoch)
+            // A rate limit lowers this maximum, but not below the known size of the next batch.
             .with_partition_max_bytes(size.of_partition(read.rate_limit, read.batch_bytes) as i32)
     };
     // The version decides whether the id or the name is sent.
@@ -313,8 +318,11 @@ pub(super) fn metadata<'a>(topics: impl IntoIterator<Item = &'a TopicName>) -> M
         .with_allow_auto_topic_creation(false)
 }
 
-/// A Produce request, written by hand so that the records are not copied
-/// (`clients/src/main/resources/common/message/ProduceRequest.json`). A partition may occur once.
+/// Encodes a Produce request without `kafka-protocol`, so that the records are not copied. The schema is Apache Kafka's
+/// `clients/src/main/resources/common/message/ProduceRequest.json`.
+///
+/// The caller must pass at most one batch for each partition. A `SequencedBatch` already has its final header, with the
+/// producer id and the base sequence.
 pub(super) fn produce<'a>(
     batches: impl IntoIterator<Item = (&'a TopicPartition, SequencedBatch)>,
     version: i16,

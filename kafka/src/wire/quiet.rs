@@ -1,8 +1,11 @@
 //! Schedules the Fetch requests for the quiet partitions of a broker: those that rarely get records. It does no I/O.
 //!
-//! A broker reads every partition of a Fetch request, even in a fetch session. So quiet partitions are taken out of the
-//! frequent requests for the busy ones. They move to a separate connection, which has a fetch session and sends few
-//! requests.
+//! For each Fetch request, a broker checks the log of every partition, even of those that an incremental request omits.
+//! So quiet partitions are taken out of the frequent requests for the busy ones. They move to a separate connection,
+//! which has a fetch session and sends few requests.
+//!
+//! A *read* (`Read`) is a pending demand for the next batches of one partition. It can span many Fetch requests. A
+//! `RequestId` identifies a read, not a Kafka request.
 //!
 //! ```text
 //!          at the end of the partition for a while
@@ -12,8 +15,11 @@
 //!          lag, an error, or records in quick succession
 //! ```
 //!
-//! Invariant: a read joins this connection only while no request is in flight. So no read waits behind a long poll that
-//! does not include it.
+//! A partition stays quiet after a single record. The thresholds are `QUIET_AFTER`, `QUIET_AFTER_RESPONSES` and
+//! `BUSY_WITHIN` in `reads.rs`.
+//!
+//! Invariant: a read moves to this connection only while no request is in flight on it. Until then, it is fetched with
+//! the busy partitions. So no read waits behind a long poll that does not include it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -28,16 +34,19 @@ use crate::code::Code;
 
 /// Fewer partitions are not worth a connection.
 pub(super) const READS_MIN: usize = 4;
-/// The minimum interval between two requests, which limits the broker's CPU load. A record can be delayed by as much.
+/// Each read adds this much to the minimum interval between two requests, up to `INTERVAL_MAX`. The interval limits the
+/// broker's CPU load, and can delay a record by its length.
 const INTERVAL_PER_READ: Duration = Duration::from_micros(100);
 const INTERVAL_MAX: Duration = Duration::from_millis(50);
-/// After a response, the caller gets this time to start the next reads of the partitions that had records.
+/// A read ends when it returns records. This pause lets the user of the client start the partition's next read in time
+/// for the next request.
 const PAUSE_AFTER_RESPONSE: Duration = Duration::from_millis(2);
-/// How long the broker waits for a record. It adds to the time until a frozen broker is noticed.
+/// Each partition of the session adds this much to `max_wait_ms`, between `WAIT_MIN` and `WAIT_MAX`. A longer wait
+/// delays the detection of a frozen broker.
 const WAIT_PER_PARTITION: Duration = Duration::from_millis(2);
 const WAIT_MIN: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// If a response is this much overdue, the previous one no longer confirms that partitions are at their end.
+/// `confirmed_at` relies on the last response until the next one is this much later than the long poll allows.
 const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(1);
 /// How long all partitions share one connection after the broker has refused a second one.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(10);
@@ -63,7 +72,7 @@ impl QuietFetches {
         self.next_request_at.filter(|at| *at > now)
     }
 
-    /// Updates the session, and returns the content of the request that must be sent now.
+    /// Updates the session, and returns the added, changed and forgotten partitions. The caller must send them now.
     pub(super) fn request<'a>(
         &mut self,
         reads: &'a BTreeMap<RequestId, Read>,
@@ -129,8 +138,10 @@ impl QuietFetches {
                     finished.push(FinishedRead { request_id: id, read, outcome });
                 }
             }
+            // Later partitions may be empty only because these records have filled the response.
             info.has_records |= has_records;
         }
+        // Of several reads at the same position of a partition, only one is in the session. The others get its batches.
         if reads.len() + finished.len() > self.session.len() {
             reads::share_batches(reads, &mut finished);
         }

@@ -1,7 +1,13 @@
-//! One partition of a lane that copies records. Pure.
+//! The state of one partition in the engine `records`, which copies single records instead of whole batches. It does no
+//! I/O and reads no clock.
 //!
-//! The partition is assigned to the consumer while its claim allows copying. After each interruption, it is read again
-//! from its acked offset as soon as nothing is in flight.
+//! - A *lane* is a thread that copies a set of partitions with one consumer and one producer, the *sink*.
+//! - A *grant* is the right to copy a partition under one epoch. The *claim* tracks whether the lane still owns the
+//!   partition and may copy it now.
+//! - The *acked offset* is the source offset below which the target has acknowledged all records.
+//!
+//! The partition is assigned to the consumer while its claim allows copying. After it was unassigned, for example
+//! because of an error, it is read again from its acked offset as soon as nothing is in flight.
 
 use std::time::Duration;
 
@@ -19,8 +25,9 @@ use crate::lane::report::CopyState;
 /// The memory of an in-flight record in addition to its content: librdkafka's message (about 200 bytes in 2.12), the
 /// allocator's overhead, and our entry.
 const RECORD_OVERHEAD_BYTES: usize = 256;
-/// If the source delivers nothing for this long although it has more records, reading is restarted. A client can lose
-/// track of a partition (`docs/design/librdkafka.md`), but a throttled one must not be disturbed.
+/// If the source delivers nothing for this long although it has more records, reading is restarted, because librdkafka
+/// can stop fetching an assigned partition (`docs/design/librdkafka.md`). A throttled consumer looks the same, so the
+/// time grows with each restart.
 const RESTART_AFTER: Backoff = Backoff::from_millis(10_000, 600_000);
 /// A partition is stalled if the target has acknowledged none of its records for this long.
 pub(super) const STALLED_AFTER: Duration = Duration::from_millis(400);
@@ -32,7 +39,7 @@ pub struct Partition {
     /// Whether the partition is assigned to the consumer, and whether the consumer has paused it.
     pub(super) is_assigned: bool,
     pub(super) is_paused: bool,
-    /// Whether `Sink::open` was called for it on the current sink.
+    /// Whether the target partition is registered with the current producer (`Sink::open`).
     pub(super) is_open: bool,
     /// Whether the target has acknowledged a record through this sink. Until then, records are sent one by one. A
     /// broker accepts any sequence number from a producer without state (`ProducerAppendInfo.checkSequence`), so it
@@ -83,6 +90,8 @@ impl Partition {
         self.restarts = 0;
         // Delivery reports that arrive out of order would look like a truncation of the target's log.
         let is_in_order = self.in_flight.acked_offset().next_offset.0 > offset;
+        // `foreign_writes` tracks target offsets to detect other producers. It also notices a reused offset, which
+        // means that the target's log was truncated.
         let lost = self.claim.report.foreign_writes.acknowledge(target_offset.filter(|_| is_in_order), now);
         if let Some(lost) = lost {
             let text = format!(
@@ -116,8 +125,9 @@ impl Partition {
         self.restarts += 1;
     }
 
-    /// What to report if restarts have not helped.
+    /// The error text for a source that still returns only empty Fetch responses after several restarts.
     pub(super) fn source_stall_cause(&self) -> Option<String> {
+        // A stale end offset means that the source did not respond to the last request for it, which is another fault.
         let is_lasting = self.restarts > 1 && self.is_waiting_for_source() && !self.claim.report.source_end?.is_stale;
         let source = &self.claim.assignment.grant.partition;
         is_lasting.then(|| only_empty_responses(&source.source(), self.in_flight.acked_offset().next_offset.0))
@@ -141,7 +151,9 @@ impl crate::lane::Partition for Partition {
             acked_offset: self.in_flight.acked_offset(),
             read_offset: self.in_flight.read_offset(),
             is_writing: self.in_flight.outstanding() > 0,
+            // A failed record is no longer outstanding, but the partition is settled only when all are acknowledged.
             is_settled: self.in_flight.is_settled(),
+            // While the partition is assigned, `foreign_writes` has counted all copies below the acked offset.
             is_counted: self.is_assigned,
         }
     }

@@ -1,6 +1,11 @@
 //! Translates the committed offsets of consumer groups and commits them at the target, so that their applications can
 //! continue there. One such pass over a route's groups is a *sync*. `docs/design/groups.md` has a worked example.
 //!
+//! A *route* copies topics from a source cluster to a target cluster. It is *switched* once its reverse route has taken
+//! over. A route commits its own progress in a consumer group at the source, the *route group*. The metadata of those
+//! commits contains *offset syncs*: pairs of a source offset and its target offset. Where these do not determine a
+//! translation, a *scan* fetches batches to count source records and to find their copies.
+//!
 //! ```text
 //!  source: offsets of the groups ─────────────────┐
 //!  source: offsets of the route ──> offset syncs ─┼─> translate ──> commits ──> target: offsets of the groups
@@ -8,10 +13,11 @@
 //! ```
 //!
 //! - The next record that a group reads at the target is the next one that it would read at the source.
-//! - If several routes write a partition, it is the first unread record of any of them: see `limits` and `shared`.
-//! - If the target lacks records that a group has not read, the group's status counts them.
+//! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
+//!   read, and the group gets the lowest of these offsets: see `limits` and `shared`.
+//! - The group's status counts the unread records that the target lacks and will never get.
 //! - A group that has members at the target is not changed. Offsets there go back only with `--rewind-groups`.
-//! - Nothing is stored in the replicated table: a new leader reads everything from Kafka again.
+//! - Nothing is stored in the controllers' Raft state (`context.log`): a new leader reads everything from Kafka again.
 
 mod commits;
 mod group_types;
@@ -49,7 +55,8 @@ pub(crate) use view::other_copies;
 
 /// The interval of syncs.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// After a sync, a route pauses for at least twice as long as the sync took, or for this time if that is shorter.
+/// After a sync, a route pauses for `min(2 * duration of the sync, PAUSE_MAX)`, and then until the next multiple of
+/// `INTERVAL`.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The latest sync result of each route.
@@ -88,7 +95,10 @@ impl Results {
     }
 }
 
-/// Syncs each route that keeps groups, or shares a target topic with one that does.
+/// Syncs each route that commits group offsets (`--groups`), or shares a target topic with one that does.
+///
+/// `pools` runs blocking Kafka calls, with one pool for each pair of source and target cluster. As with all tasks of
+/// the leader, returning an `End` ends the leadership.
 pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>) -> Option<End> {
     each_route(&context, all_routes, |route| run_route(context.clone(), pools.clone(), results.clone(), route)).await
 }
@@ -101,6 +111,7 @@ async fn run_route(
     incarnation: Incarnation,
 ) -> Option<End> {
     let route = &incarnation.0;
+    // `access` creates Kafka clients.
     let access = pools.access();
     let commits_groups = view::current_route(&context.log.read(), &incarnation)?.settings.groups.is_some();
     let mut cached_syncer = None;
@@ -112,6 +123,7 @@ async fn run_route(
             return None;
         }
         let may_have_work = commits_groups || !results.shared.is_empty();
+        // The view is a snapshot of the route's settings and topics.
         let view = may_have_work.then(|| View::of(&context.log.read(), &incarnation)).flatten();
         let Some(view) = view else {
             cached_syncer = None;
@@ -121,6 +133,7 @@ async fn run_route(
         };
         let clusters = [view.source.clone(), view.target.clone()];
         let started_at = Instant::now();
+        // Dropping a Kafka client can block, so `OffRuntime` drops the syncer outside of Tokio's worker threads.
         let syncer = match cached_syncer.take() {
             Some((cached_clusters, syncer)) if cached_clusters == clusters => syncer,
             _ => Arc::new(OffRuntime::new(
@@ -133,11 +146,15 @@ async fn run_route(
         let route_group = view.route_group.clone();
         let log = context.log.clone();
         let synced_route = incarnation.clone();
+        // The first closure lists the groups and partitions that the sync expects to request, so that the routes of a
+        // pool can share requests. The second one runs the sync.
         let result = pools.run(
             clusters.each_ref(),
             move |expected| announcing_syncer.lock().announce_requests(route_group, expected),
             move |clusters| {
-                // The route may have been paused or switched while it waited for a thread.
+                // The route may have been paused or switched while it waited for a thread. The view is trusted for as
+                // long as the pool reuses responses (`REUSE_MAX`). After that, it must still be right about whether
+                // target offsets may go back (`rewinds`), and about the shared topics.
                 let is_current = started_at.elapsed() < REUSE_MAX
                     || View::of(&log.read(), &synced_route)
                         .is_some_and(|now| now.rewinds == view.rewinds && now.shared == view.shared);
