@@ -1,4 +1,4 @@
-//! Kafka's record batches (message format 2) as bytes. PURE: bytes in, bytes out.
+//! Kafka's record batches (message format 2) as bytes. This module does no I/O.
 //!
 //! ```text
 //!   Fetch response ── Batch::take ──> Batch ── Transactions: aborted and control batches are left out
@@ -11,7 +11,15 @@
 //! A forwarded batch keeps its record section byte for byte. Only its header changes. The new checksum is derived from
 //! the old one, so the target broker still detects records that were corrupted in transit.
 //!
-//! Owns: the format, its checks, and what consumers see of a batch.
+//! - A batch is *forwardable* if it can be produced without being rebuilt: it has data records, no offset gaps, and
+//!   neither `LogAppendTime` nor a delete horizon.
+//! - *Fillers* (empty records) and *markers* (transaction abort markers) use up target offsets where the source has no
+//!   record to copy, so that offsets stay identical. `marker_epoch` is the coordinator epoch of such a marker.
+//! - A `Footprint` estimates the disk space of a log at the target, including these markers.
+//! - *Provenance* is a record header that lists the clusters that a record came through. It prevents replication loops.
+//! - The *body* of a record is its encoded key, value and headers.
+//!
+//! Owns: the format, its checks, and the filtering of aborted and control batches.
 //! Never does: decide what is copied, or in which order.
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
 //! The dedicated connection for Metadata requests. It decides which broker gets them, and when.
+//!
+//! A partition leader has *failed* if it has rejected a request of this client, or the connection to it was lost. A
+//! response that still names it with the same leader epoch counts as *stale*.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -4,13 +4,26 @@
 //! Owns one session from registration to end. A lost connection never stops copying: without a leader, assigned
 //! partitions continue.
 //!
+//! - A *fleet* is one installation: its controllers and its workers.
+//! - A *grant* is an entry of a snapshot: the right to copy one partition.
+//! - To *release* a partition is to stop copying it, wait for its in-flight records, and commit its offset.
+//! - The *lease* is how long the leader keeps partitions assigned to a worker that sends no heartbeats. Each heartbeat
+//!   response renews it. The worker stops no partition when it expires.
+//! - The worker is *attached* while it is connected and the last renewal is at most two heartbeat intervals old.
+//!   Otherwise it is *detached*.
+//! - `Up` messages go to the leader, and `Down` messages come from it.
+//! - A `Moment` is like an `Instant`, but also counts the time during which the machine was suspended.
+//!
 //! ```text
-//! dial -> Hello -> Inventory -> { snapshot -> supervisor | engine changed -> Inventory
-//!   ^                             | heartbeat -> renewed -> lease | progress }
-//!   |                                 |                  |
-//!   |                                 |                  +-- shutdown -> Draining -> released -> Inventory -> end
-//!   +-- connection lost, no renewal for two heartbeats,              refused -> end, or register a new session
-//!       or the controllers belong to another fleet
+//! connect -> send Hello and the inventory -> handle events:
+//!
+//!   a snapshot arrives                  -> start and stop partitions
+//!   a partition changes its state       -> send the inventory and progress
+//!   the worker is detached              -> connect again
+//!   the leader has ended the session    -> release all partitions, then register a new session
+//!   the leader belongs to another fleet -> connect again, or join that fleet if no partition runs
+//!   the leader sends a fatal refusal    -> release all partitions, then fail
+//!   the worker is shut down             -> send Draining, release all partitions, send the inventory, then end
 //! ```
 
 mod reporter;
@@ -34,12 +47,12 @@ use crate::rates::Rates;
 use crate::session::reporter::{Reporter, send};
 use crate::supervisor::Supervisor;
 
-/// The interval of progress reports until the leader sends one.
+/// The interval of progress reports until a heartbeat response specifies the interval.
 const DEFAULT_PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the complete inventory is sent even if nothing has changed.
 pub const INVENTORY_EVERY: Duration = Duration::from_secs(30);
-/// The time limit for releasing all partitions on shutdown: one release, and the client's timeout for a last offset
-/// commit.
+/// The time limit for releasing all partitions on shutdown: `RELEASE_TIMEOUT` for the in-flight records, and as long
+/// again for the last offset commit.
 const DRAIN_TIMEOUT: Duration = RELEASE_TIMEOUT.saturating_mul(2);
 /// How long a worker waits, after it has released everything, until its leader has recorded the releases. Otherwise
 /// other workers get the partitions only when the leader detects that the worker is gone.
@@ -76,14 +89,17 @@ pub(crate) enum SessionEnd {
 
 /// One session of the worker.
 pub(crate) struct Session<'a, E> {
-    /// The first message. It contains the fleet after the first snapshot, so that controllers of another fleet are
-    /// detected.
+    /// The first message on each connection. The first snapshot sets its `fleet`, so that controllers of another fleet
+    /// are detected after a reconnect.
     pub hello: Hello,
+    /// Copies the records of the running partitions, on its own threads.
     pub engine: &'a E,
     /// Starts and stops partitions.
     pub supervisor: Supervisor<E>,
+    /// Provides the memory usage of the process, which heartbeats report.
     pub host: &'a dyn Host,
     pub lease: &'a Lease,
+    /// This worker's shares of the routes' rate limits. The leader divides each limit among the workers.
     pub rates: &'a Rates,
     /// The reason why the worker is not ready; `None` while it is attached.
     pub readiness: &'a watch::Sender<Option<String>>,
@@ -94,14 +110,14 @@ pub(crate) struct Session<'a, E> {
 enum Disconnect {
     /// The connection was lost. Connect again.
     Lost,
-    /// Another process with this worker id is connected. Retry for one lease.
+    /// Another process with this worker id is connected. The worker retries for the duration `lease`, then fails.
     InUse { text: String, lease: Duration },
     /// The leader has ended the session.
     Expired(String),
     /// The controllers belong to another fleet than this worker.
     OtherFleet(String),
     /// The worker must stop.
-    Ended(RunError),
+    Fatal(RunError),
 }
 
 impl From<Closed> for Disconnect {
@@ -159,8 +175,8 @@ impl<E: Engine> Session<'_, E> {
                     tracing::warn!(why, "this worker copies nothing, so it joins the other fleet");
                     return Ok(SessionEnd::Expired);
                 }
-                // The worker's own fleet may have been lost and may be recommitted. Until then the last snapshot stays
-                // valid.
+                // The worker's own controllers may have lost their data, and an operator may restore it from a backup.
+                // Until then the last snapshot stays valid.
                 Err(Disconnect::OtherFleet(why)) => {
                     let text = format!(
                         "{why}; it continues to copy. Restore its fleet from a backup, or restart it to join the other \
@@ -172,20 +188,21 @@ impl<E: Engine> Session<'_, E> {
                     }
                     self.readiness.send_replace(Some(text));
                 }
-                Err(Disconnect::Ended(error)) => {
+                Err(Disconnect::Fatal(error)) => {
                     if matches!(error, RunError::Refused(_)) {
                         self.drain().await?;
                     }
                     return Err(error);
                 }
             }
-            // A new leader expects an attempt each second, also from a distant worker.
+            // A new leader waits only briefly for workers to reconnect, and assumes one attempt per second. So the time
+            // that a slow attempt took counts towards the backoff.
             let backoff = BACKOFF.jittered(retries, self.hello.session).saturating_sub(dial_took);
             if self.while_disconnected(tokio::time::sleep(backoff)).await?.is_none() {
                 break;
             }
             retries = retries.saturating_add(1);
-            // A partition whose secrets were replaced restarts without a leader, too.
+            // Failed partition starts are retried even without a leader: their credentials may have been corrected.
             if self.supervisor.has_failed_starts() {
                 self.supervisor.reconcile(Instant::now());
             }
@@ -212,6 +229,7 @@ impl<E: Engine> Session<'_, E> {
         let Self { hello, engine, supervisor, host, lease, rates, readiness, shutdown } = self;
         let mut reporter = Reporter::after_hello(Moment::now());
         send(link, Up::Hello(hello.clone())).await?;
+        // With `true`, the inventory is sent even if it has not changed.
         reporter.send_inventory(supervisor, link, true).await?;
         let connected_at = Instant::now();
         let mut heartbeat_interval = lease.heartbeat_interval();
@@ -276,7 +294,7 @@ impl<E: Engine> Session<'_, E> {
                     reporter.send_inventory(supervisor, link, false).await?;
                     reporter.send_progress(supervisor, link).await?;
                 }
-                thread = engine.panicked_thread() => return Err(Disconnect::Ended(RunError::ThreadPanicked(thread))),
+                thread = engine.panicked_thread() => return Err(Disconnect::Fatal(RunError::ThreadPanicked(thread))),
                 _ = heartbeat.tick() => {
                     // The leader accepts messages but acknowledges none. There may be another leader.
                     if lease.is_detached(Moment::now()) && connected_at.elapsed() > heartbeat_interval * 2 {
@@ -289,7 +307,7 @@ impl<E: Engine> Session<'_, E> {
                     }
                 }
                 _ = progress.tick() => {
-                    if engine.take_progress_change() || !reporter.has_progress() {
+                    if engine.take_progress_change() || !reporter.has_sent_progress() {
                         reporter.send_progress(supervisor, link).await?;
                     }
                 }
@@ -301,7 +319,7 @@ impl<E: Engine> Session<'_, E> {
                 }
                 () = until(confirmation_deadline) => {}
                 () = until(drain_deadline) => {
-                    return Err(Disconnect::Ended(RunError::NotReleased(engine.statuses().len())));
+                    return Err(Disconnect::Fatal(RunError::NotReleased(engine.statuses().len())));
                 }
             }
         }
@@ -341,7 +359,7 @@ fn disconnect_for(Refusal { kind, lease, text }: Refusal) -> Disconnect {
     match kind {
         RefusalKind::InUse => Disconnect::InUse { text, lease },
         RefusalKind::SessionEnded => Disconnect::Expired(text),
-        RefusalKind::Fatal => Disconnect::Ended(RunError::Refused(text)),
+        RefusalKind::Fatal => Disconnect::Fatal(RunError::Refused(text)),
         RefusalKind::OtherFleet => Disconnect::OtherFleet(text),
     }
 }

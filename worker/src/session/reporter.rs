@@ -66,7 +66,7 @@ impl Reporter {
     }
 
     /// Whether any progress was sent.
-    pub(super) fn has_progress(&self) -> bool {
+    pub(super) fn has_sent_progress(&self) -> bool {
         !self.progress.is_empty()
     }
 

@@ -1,4 +1,8 @@
 //! Lists, describes, deletes and joins groups.
+//!
+//! A `Query` is a request about one group, and `query_one` sends it to the group's coordinator. The queries in this
+//! file are not batched, so `queries` always has one element. A response that lacks the group gives `omitted_error`.
+//! `READ_TIMEOUT` is the usual request timeout, and `CHANGE_TIMEOUT` a longer one for changes that make a broker wait.
 
 use std::ops::RangeInclusive;
 use std::thread;
@@ -33,7 +37,7 @@ impl Versioned for ListGroupsRequest {
 }
 impl Versioned for DescribeGroupsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=5;
-    /// The metadata of a member can be large.
+    /// The length limit for one field of the response is raised, because a member's metadata can be large.
     const LENGTH_MAX: usize = 1 << 23;
 }
 impl Versioned for ConsumerGroupDescribeRequest {
@@ -52,6 +56,7 @@ impl Versioned for LeaveGroupRequest {
 /// Lists the groups of all brokers. Fails if any broker fails, because each one knows only the groups that it
 /// coordinates.
 pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
+    // This Metadata request refreshes the pool's list of brokers.
     topics::cluster(pool)?;
     let brokers = pool.brokers();
     let deadline = deadline_after(READ_TIMEOUT);
@@ -62,6 +67,7 @@ pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
         let lists = lists.collect::<Result<Vec<_>, Error>>()?;
         let checked = lists.iter().try_for_each(|list| check_code(list.error_code));
         let backoff = BACKOFF.delay(retries);
+        // Retriable error codes, such as COORDINATOR_LOAD_IN_PROGRESS, count as unreachable.
         if !is_unreachable(&checked) || deadline_after(2 * backoff) > deadline {
             checked.map_err(|error| error.context("listing groups"))?;
             break lists;
@@ -77,7 +83,8 @@ pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
     Ok(groups.collect())
 }
 
-/// Responses before version 5 have only the protocol. A classic group can commit offsets with any protocol.
+/// Classifies a group by the `group_type` (`name`) and `protocol_type` of a ListGroups response. `name` is empty before
+/// version 5. Every classic group counts as a consumer group, because it can commit offsets with any protocol type.
 fn group_type(name: &str, protocol: &str) -> GroupType {
     match (name.to_ascii_lowercase().as_str(), protocol) {
         ("share", _) | ("", "share") => GroupType::Share,
@@ -107,7 +114,7 @@ pub(super) fn delete(pool: &Pool, group: &str) -> Result<(), Error> {
 /// Those are groups that never had members, and groups of the consumer protocol (KIP-848).
 pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), Error> {
     let classic = query_one(pool, DescribeClassic(group), deadline_after(READ_TIMEOUT))?;
-    if !classic.is_some_and(|classic| classic.has_protocol && classic.members.is_empty()) {
+    if !classic.is_some_and(|classic| classic.has_protocol_type && classic.members.is_empty()) {
         return Ok(());
     }
     // The first member waits three seconds for others (`group.initial.rebalance.delay.ms`).
@@ -119,7 +126,8 @@ pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), E
     } else {
         query_one(pool, Join { group, topic, member: member.clone() }, deadline).map(drop)
     };
-    // A member whose join has timed out would block commits.
+    // The member leaves even if the join has timed out. The coordinator may have added it, and would then reject offset
+    // commits from outside the group.
     let left = query_one(pool, Leave { group, member }, deadline_after(READ_TIMEOUT));
     joined.and(left)
 }
@@ -127,7 +135,8 @@ pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), E
 /// A group of the classic protocol.
 #[derive(Clone)]
 struct ClassicGroup {
-    has_protocol: bool,
+    /// The first member sets the protocol type, so this is false for a group that never had members.
+    has_protocol_type: bool,
     members: Vec<GroupMember>,
 }
 
@@ -153,8 +162,10 @@ impl Query for DescribeClassic<'_> {
             let exists = exists(group.error_code, &None)? && group.group_state.as_str() != "Dead";
             let members =
                 group.members.iter().map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host));
-            Ok(exists
-                .then(|| ClassicGroup { has_protocol: !group.protocol_type.is_empty(), members: members.collect() }))
+            Ok(exists.then(|| ClassicGroup {
+                has_protocol_type: !group.protocol_type.is_empty(),
+                members: members.collect(),
+            }))
         })]
     }
 }

@@ -1,5 +1,13 @@
 //! The batch client's state for one cluster: the leader of each partition, and the channels to the brokers.
 //!
+//! - The *batch client* is the Kafka client that fetches and produces whole record batches.
+//! - A *channel* is one connection to a broker, with its queued and in-flight requests. The *main* channel of a broker
+//!   carries everything that has no dedicated channel.
+//! - A *read* is the caller's demand for the next batches of one partition. It can span many Fetch requests.
+//! - A *write* is one partition's part of a Produce, DeleteRecords or WriteTxnMarkers request.
+//! - A read is *quiet* if it has waited at the end of its partition for a while. Quiet reads move to a dedicated
+//!   channel, which fetches less often.
+//!
 //! ```text
 //!            leader known                           response
 //!  unrouted ─────────────> on a channel ─> in flight ───────> event
@@ -49,11 +57,12 @@ const RACK_PAUSE: Duration = Duration::from_secs(30);
 pub(super) struct Cluster {
     context: ConnectionContext,
     leaders: BTreeMap<TopicPartition, Leader>,
-    /// The epochs of the leaders that have failed since their partition's last success. Metadata that still names them
-    /// may be stale.
+    /// For each partition, the epoch of a leader that has rejected a request or lost its connection. A successful
+    /// request removes the entry. Metadata that still has this epoch may be stale.
     failed_leader_epochs: BTreeMap<TopicPartition, i32>,
     /// Each known broker has at least its main channel. Channels are never removed.
     channels: BTreeMap<ChannelId, BrokerChannel>,
+    /// Chooses which of a broker's channels a partition uses.
     pub selector: ConnectionSelector,
     /// The reads and writes whose leader is not known.
     unrouted_reads: BTreeMap<RequestId, Read>,
@@ -81,6 +90,7 @@ struct Leader {
     preferred_read_replica: Option<i32>,
     /// The result of the last OffsetForLeaderEpoch request that found no truncation.
     validated_epoch: Option<EpochEnd>,
+    /// The end offset from the last Fetch response, and how long the partition has had no new records.
     partition_state: PartitionState,
 }
 
@@ -131,7 +141,9 @@ impl Cluster {
             connections: busy_channels.count(),
             requested_bytes: channels.values().map(BrokerChannel::requested_bytes).sum(),
         };
+        // With few partitions, fetches favour low latency. With many, they favour fewer requests.
         let priority = Priority::for_partition_count(channels.values().map(|channel| channel.reads.len()).sum());
+        // A channel returns the reads that it cannot serve. They are routed again below.
         let mut returned_reads = Vec::new();
         for channel in channels.values_mut() {
             // The budget of a channel counts only what the other channels have requested.
@@ -143,7 +155,8 @@ impl Cluster {
             returned_reads.append(&mut channel.returned_reads);
         }
         for (request_id, mut read) in returned_reads {
-            // Without an end offset the read is not quiet, so it does not return to the same channel.
+            // A read is quiet only at its known end offset. Clearing that offset keeps it off the quiet channel, which
+            // has just returned it.
             read.partition_state.end_offset = None;
             self.route_read(request_id, read);
             wake_at = Some(now);
@@ -151,7 +164,8 @@ impl Cluster {
         wake_at
     }
 
-    /// Until when the client may sleep before it reads responses. It never does so while it fetches a backlog.
+    /// Returns until when the client may sleep without polling its sockets, so that one wake-up handles several
+    /// responses. Returns `None` while a channel fetches a backlog (`Flow::Bulk`: its last response was large).
     pub(super) fn linger_until(&self, now: Instant) -> Option<Instant> {
         let has_backlog = |channel: &BrokerChannel| channel.is_fetching && channel.flow == Flow::Bulk;
         if self.channels.values().any(has_backlog) {
@@ -164,7 +178,7 @@ impl Cluster {
         self.last_error.as_deref()
     }
 
-    /// See `BatchClient::delay`.
+    /// Returns since when a read is stalled, and why. Waiting for new records does not count as a stall.
     pub(super) fn delay(&self, request_id: RequestId) -> Option<(Instant, &str)> {
         let read = match self.unrouted_reads.get(&request_id) {
             Some(read) => read,
