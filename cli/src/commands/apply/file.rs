@@ -14,7 +14,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Spanned, Value};
 
-use crate::input::route_options::{from_toml, to_toml};
+use crate::input::route_options::{self, from_toml, to_toml};
 use crate::input::start;
 
 /// Clusters and routes, by name. Keys that are missing have their defaults.
@@ -33,7 +33,8 @@ pub struct Properties(pub BTreeMap<String, String>);
 /// The keys of a route before its options, and after them. `read_options` refuses all others.
 const ROUTE_KEYS: [&[&str]; 2] = [&["source", "target"], &["take-over-group", "paused", "topics"]];
 
-/// The plan for a new route shows these options as the file has them, also with their defaults.
+/// The plan for a new route shows these options as the file has them, also with their defaults. An invalid text
+/// for one of them is listed together with the other mistakes of the file.
 const VERBATIM_KEYS: [&str; 3] = ["engine", "delivery", "start"];
 
 /// A route with the flags of `route add` as keys.
@@ -232,6 +233,14 @@ impl RouteFile {
                 wrong.push(format!("{key}: there is no cluster {cluster:?} in the file or in the fleet"));
             }
         }
+        for option in all_options() {
+            let key = option.key();
+            if let Some(text) = self.verbatim.get(&key)
+                && let Err(error) = route_options::parse(option.kind, text)
+            {
+                wrong.push(format!("{key}: {error}"));
+            }
+        }
         if self.wants_exact() && self.spec.engine == EngineChoice::Records {
             wrong.push("delivery: exactly-once needs whole batches: leave out engine".to_owned());
         }
@@ -280,6 +289,11 @@ fn parse_options(table: BTreeMap<Spanned<String>, Value>) -> Result<ParsedOption
             && let Some(text) = value.as_str()
         {
             verbatim.insert(key, text.to_owned());
+            // `RouteFile::mistakes` reports an invalid text.
+            if let Ok(parsed) = route_options::parse(option.kind, text) {
+                (option.set)(&mut given, parsed);
+            }
+            continue;
         }
         let value = from_toml(option, value).map_err(|why| (span, why.message().to_owned()))?;
         (option.set)(&mut given, value);
@@ -349,6 +363,15 @@ mod tests {
     }
 
     #[test]
+    fn an_invalid_engine_delivery_or_start_hides_no_other_mistake() {
+        let text = "[routes.r]\nsource = 'a'\ntarget = 'b'\nengine = 'fast'\ndelivery = 'once'\nstart = 'now'";
+        let mistakes = FleetFile::parse(text, &BTreeSet::from(["b"])).unwrap_err().join("\n");
+        for key in ["source", "engine", "delivery", "start"] {
+            assert!(mistakes.contains(&format!("routes.r: {key}: ")), "{key}: {mistakes}");
+        }
+    }
+
+    #[test]
     fn all_mistakes_are_named_without_secrets() {
         let route = |more: &str| format!("[routes.r]\nsource = 'a'\ntarget = 'b'\n{more}");
         for (text, part) in [
@@ -362,12 +385,12 @@ mod tests {
             (&route("acls = 'on'"), "line 4: invalid type: string \"on\", expected a boolean"),
             (&route("include = ['(']"), "pattern \"(\" is not a valid regular expression"),
             (&route("groups = ['\u{fffd}']"), "save the file in UTF-8"),
-            (&route("engine = 'fast'"), "line 4: unknown variant `fast`, expected one of `auto`, `records`, `batches`"),
+            (&route("engine = 'fast'"), "engine: unknown variant `fast`, expected one of `auto`, `records`, `batches`"),
             (&route("rename = 'fixed'"), "it must contain {topic} once"),
             (&route("on-delete-after = 'soon'"), "on-delete-after \"soon\": give a time"),
             (&route("provenance = 'header'\ngroups = ['a']"), "--groups does not work with --provenance header"),
             (&route("provenance = 'header'\nengine = 'records'"), "--provenance header needs whole batches"),
-            (&route("start = 'now'"), "line 4: start \"now\": give earliest, latest or a time"),
+            (&route("start = 'now'"), "start: give earliest, latest or a time"),
             (&route("start = 2026-01-31"), "a time with its zone"),
             (&route("delivery = 'once'"), "expected one of `at-least-once`, `exactly-once`"),
             (&route("delivery = 'exactly-once'\nengine = 'records'"), "exactly-once needs whole batches"),
