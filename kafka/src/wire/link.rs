@@ -92,7 +92,7 @@ impl Link {
                     Some(Err(error)) => errors.push(error),
                     None => {
                         let error = listener_errors::combine(errors);
-                        return Err(error.unwrap_or_else(|| unreachable("no broker isnamed")));
+                        return Err(error.unwrap_or_else(|| unreachable("no broker is named")));
                     }
                 },
                 () = sleep(CONNECTION_ATTEMPT_DELAY), if untried.len() > 0 => {}

@@ -97,6 +97,8 @@ const MEANINGS: &[Meaning] = &[
     says(&["the target may have deleted records"], |choices, _| choices.has(CutTarget)).may(&[Lost]),
     says(&[": unknown:"], is_failover),
     says(&["no response within"], always),
+    // Release 0.2.0 has this text for the same timeout.
+    says(&["no answer within"], always),
     says(&["timeout while checking"], always),
     says(&["could not be read: the check timed out"], always),
 ];
