@@ -67,7 +67,7 @@ pub enum Reason {
         /// The id of the current topic.
         found: TopicId,
     },
-    /// Another fleet, or another incarnation of the route, stored the offset.
+    /// Another fleet, or another incarnation of the route, committed the offset.
     ForeignOffset {
         /// The difference.
         text: String,
@@ -88,7 +88,7 @@ pub enum Reason {
         /// One past the last available offset.
         log_end: NextOffset,
     },
-    /// Another owner stored an offset under a greater epoch, or under the same epoch with a newer session.
+    /// Another owner committed an offset under a greater epoch, or under the same epoch with a newer session.
     Superseded {
         epoch: Epoch,
         /// `None` if unknown.
@@ -105,7 +105,7 @@ pub enum Reason {
         /// The number of partitions of the target topic.
         target: u32,
     },
-    /// The cluster cannot be reached or does not answer.
+    /// The cluster cannot be reached or does not respond.
     Unreachable {
         side: Side,
         /// The client's error.
@@ -196,7 +196,7 @@ fn wrong_unit(timestamp: i64) -> Option<&'static str> {
     units.into_iter().find(|(per_second, _)| DATES.contains(&(timestamp / per_second))).map(|(_, unit)| unit)
 }
 
-/// The way out if the stored offset cannot be used.
+/// The way out if the committed offset cannot be used.
 const DECIDE: &str = "decide where to continue: `kafka-consumer-groups --reset-offsets --bootstrap-server SOURCE --group GROUP \
                       --topic TOPIC:PARTITION --to-offset OFFSET --execute`";
 
@@ -253,7 +253,7 @@ impl fmt::Display for Reason {
                  the new one"
             ),
             Self::ForeignOffset { text } => {
-                write!(f, "the stored offset has another origin ({text}); --continue accepts it")
+                write!(f, "the committed offset has another origin ({text}); --continue accepts it")
             }
             Self::OutOfRange { next, log_start, log_end } if next < log_start => write!(
                 f,
@@ -278,7 +278,7 @@ impl fmt::Display for Reason {
                 write!(f, "another owner took the partition over under epoch {epoch}")
             }
             Self::GroupHasMembers => {
-                f.write_str("the consumer group has members, so its offsets can't be stored; stop them")
+                f.write_str("the consumer group has members, so its offsets cannot be committed; stop them")
             }
             Self::TooFewPartitions { topic, source, target } => write!(
                 f,

@@ -56,14 +56,14 @@ impl Wire for Secure {
 async fn handshake(connector: TlsConnector, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
     let name = ServerName::try_from(CONTROLLER).expect("a DNS name");
     let mut stream = BufReader::new(connector.connect(name, stream).await?);
-    // With TLS 1.3, a client learns only from the first answer that its certificate was refused. HTTP/2 servers speak first.
+    // With TLS 1.3, a client learns only from the first response that its certificate was refused. HTTP/2 servers speak first.
     if stream.fill_buf().await?.is_empty() {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     Ok(Box::new(stream))
 }
 
-/// Whether the other side answered without TLS.
+/// Whether the other side responded without TLS.
 fn is_plain(error: &io::Error) -> bool {
     matches!(cause(error), Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)))
 }

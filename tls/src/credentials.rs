@@ -24,9 +24,9 @@ use crate::explain::explain;
 use crate::metrics;
 use crate::names::{CONTROLLER, member_of};
 
-/// The certificates of all authorities whose members are accepted.
+/// The certificates of all CAs whose members are accepted.
 pub const AUTHORITY: &str = "ca.crt";
-/// The own certificate, followed by those of intermediate authorities.
+/// The own certificate, followed by those of intermediate CAs.
 pub const CERTIFICATE: &str = "tls.crt";
 pub const KEY: &str = "tls.key";
 
@@ -61,7 +61,7 @@ pub enum Unusable {
 /// The content of the files.
 #[derive(Debug)]
 pub struct Loaded {
-    /// `None` if there is no certificate, but only the authority's.
+    /// `None` if there is no certificate, but only the CA's.
     pub own: Option<Own>,
     pub client: Arc<ClientConfig>,
     files: Files,
@@ -73,7 +73,7 @@ pub struct Own {
     pub member: Member,
     pub server: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
-    /// Of this certificate, and then of the intermediate authorities.
+    /// Of this certificate, and then of the intermediate CAs.
     lives: Vec<Validity>,
 }
 
@@ -120,8 +120,8 @@ impl Credentials {
         let _ = current.changed().await;
     }
 
-    /// Waits until a member's certificate is no longer accepted, because its authority was removed. It is checked for the time
-    /// `accepted`: rustls does not look for the authority of a certificate that has expired.
+    /// Waits until a member's certificate is no longer accepted, because its CA was removed. It is checked for the time
+    /// `accepted`: rustls does not look for the CA of a certificate that has expired.
     pub fn revoked(
         &self,
         chain: Vec<CertificateDer<'static>>,

@@ -24,7 +24,7 @@ pub fn explain(error: &rustls::Error) -> String {
 fn of_certificate(error: &CertificateError) -> String {
     let text = match error {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate was issued by an authority that is not in ca.crt"
+            "its certificate was issued by a CA that is not in ca.crt"
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => "its certificate has expired",
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
@@ -44,7 +44,7 @@ fn of_certificate(error: &CertificateError) -> String {
 /// What the other side found wrong with the own certificate.
 fn of_alert(alert: AlertDescription) -> String {
     let text = match alert {
-        AlertDescription::UnknownCA => "it does not know the authority that issued tls.crt: compare the ca.crt of both",
+        AlertDescription::UnknownCA => "it does not know the CA that issued tls.crt: compare the ca.crt of both",
         // Also sent for a certificate that is not valid yet.
         AlertDescription::CertificateExpired => "it says that tls.crt has expired: replace it, or check the clocks",
         AlertDescription::UnsupportedCertificate => {

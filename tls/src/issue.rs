@@ -1,7 +1,7 @@
-//! Creates the authority of a fleet, and certificates for its members.
+//! Creates the CA of a fleet, and certificates for its members.
 //!
 //! ```text
-//! DIR/ca.crt, ca.key              the authority
+//! DIR/ca.crt, ca.key              the CA
 //! DIR/ROLE/NAME/ca.crt, tls.crt, tls.key   the files of one member
 //! ```
 
@@ -20,9 +20,9 @@ use time::{Duration, OffsetDateTime};
 use crate::credentials::{AUTHORITY, CERTIFICATE, KEY};
 use crate::names::names_of;
 
-/// The key of the authority.
+/// The key of the CA.
 const AUTHORITY_KEY: &str = "ca.key";
-/// How long an authority is valid.
+/// How long a CA is valid.
 const AUTHORITY_VALID: Duration = Duration::days(10 * 365);
 /// Clocks may differ.
 const BEFORE: Duration = Duration::hours(1);
@@ -33,13 +33,13 @@ pub enum IssueError {
     Exists(PathBuf),
     #[error("{} cannot be {done}: {error}", path.display())]
     File { path: PathBuf, done: &'static str, error: io::Error },
-    #[error("{} is not an authority's certificate or key: {why}; to create an authority: `replisome tls init DIR`", path.display())]
+    #[error("{} is not a CA's certificate or key: {why}; to create a CA: `replisome tls init DIR`", path.display())]
     Authority { path: PathBuf, why: String },
     #[error("cannot create a certificate: {0}")]
     Failed(#[from] rcgen::Error),
 }
 
-/// The authority of a fleet.
+/// The CA of a fleet.
 pub struct Authority {
     dir: PathBuf,
     certificate: String,
@@ -47,7 +47,7 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Creates an authority in a new folder, or in one that has none.
+    /// Creates a CA in a new folder, or in one that has none.
     ///
     /// # Errors
     /// If there is one, or a file cannot be written.
@@ -58,7 +58,7 @@ impl Authority {
         }
         let key = KeyPair::generate()?;
         let end = OffsetDateTime::now_utc() + AUTHORITY_VALID;
-        // Each authority has a name of its own, so that a foreign certificate is recognised as such.
+        // Each CA has a name of its own, so that a foreign certificate is recognised as such.
         let number: String =
             params("", end).key_identifier(&key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         let mut params = params(&format!("replisome fleet {number}"), end);
@@ -71,7 +71,7 @@ impl Authority {
         Ok(Self { dir: dir.to_owned(), certificate, issuer: Issuer::new(params, key) })
     }
 
-    /// Reads the authority in a folder.
+    /// Reads the CA in a folder.
     ///
     /// # Errors
     /// If there is none.
@@ -113,7 +113,7 @@ impl Authority {
         create_dir(&dir)?;
         write(&dir.join(KEY), &key.serialize_pem(), true)?;
         write(&dir.join(CERTIFICATE), &certificate, false)?;
-        // A renewal keeps other authorities that the member accepts.
+        // A renewal keeps other CAs that the member accepts.
         let authority = dir.join(AUTHORITY);
         if !authority.exists() {
             write(&authority, &self.certificate, false)?;

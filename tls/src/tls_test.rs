@@ -41,7 +41,7 @@ impl Fleet {
         Credentials::open(&dir).unwrap()
     }
 
-    /// Someone who knows only the authority.
+    /// Someone who knows only the CA.
     fn stranger(&self) -> Credentials {
         let dir = self.dir.path().join("stranger");
         std::fs::create_dir(&dir).unwrap();
@@ -97,8 +97,8 @@ async fn each_wrong_certificate_is_refused_with_the_reason() {
         Credentials::open(own.dir()).unwrap()
     };
     let cases = [
-        (&controller, other.member("worker/w1"), "its certificate was issued by an authority that is not in ca.crt"),
-        (&controller, both(&other.member("worker/w1")), "it does not know the authority that issued tls.crt"),
+        (&controller, other.member("worker/w1"), "its certificate was issued by a CA that is not in ca.crt"),
+        (&controller, both(&other.member("worker/w1")), "it does not know the CA that issued tls.crt"),
         (&controller, fleet.issued("worker/w2", -5), "it says that tls.crt has expired"),
         (&fleet.issued("controller/2", -5), fleet.member("worker/w1"), "its certificate has expired"),
         (&fleet.member("worker/w3"), fleet.member("worker/w1"), "its certificate does not allow this use"),

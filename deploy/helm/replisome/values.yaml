@@ -20,7 +20,7 @@ tls:
   certManager:
     # Let cert-manager create these Secrets.
     enabled: false
-    # Default: an authority for this fleet alone. Whoever can get a certificate from the issuer can control the fleet.
+    # Default: a CA for this fleet alone. Whoever can get a certificate from the issuer can control the fleet.
     issuerRef: {}
     duration: 2160h
   # Use no TLS. Each pod that can reach a controller can then control the fleet and read the secrets of the Kafka clusters.
@@ -88,7 +88,7 @@ routes: {}
 
 # The Job that applies `clusters` and `routes` after each install, upgrade and rollback. It runs on the nodes for controllers.
 apply:
-  # Remove clusters, routes and topics that the values do not name, and the stored offsets of these routes.
+  # Remove clusters, routes and topics that the values do not name, and the committed offsets of these routes.
   prune: false
   # Keep it below Helm's --timeout, by default five minutes, so that the Job changes nothing after Helm has failed. At most 600.
   timeoutSeconds: 270

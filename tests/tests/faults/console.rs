@@ -100,11 +100,11 @@ fn the_map_shows_the_partitions_of_a_killed_worker_move_and_a_group_name_stays_t
     assert_eq!(browser.errors(), Vec::<Value>::new());
 
     fleet.kill_controllers();
-    browser.wait_for("h1", &["No controller answers"]);
+    browser.wait_for("h1", &["No controller responds"]);
     fleet.start_controllers();
     browser.wait_for("h1", &["console-map"]);
     assert_eq!(console.process.stop(TIMEOUT).code, Some(0));
-    browser.wait_for("#offline:not([hidden])", &["The console does not answer. This page is out of date."]);
+    browser.wait_for("#offline:not([hidden])", &["The console does not respond. This page is out of date."]);
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn a_fleet_with_certificates_serves_only_its_members_and_tells_others_why() {
     let foreign = foreign.of("operator/anna").display().to_string();
     let cases = [
         ("", "this controller requires TLS: name the folder with your certificate"),
-        (&foreign, "its certificate was issued by an authority that is not in ca.crt"),
+        (&foreign, "its certificate was issued by a CA that is not in ca.crt"),
         (
             &of("viewer/grafana"),
             "viewer/grafana is not allowed to do this (UnfreezeRebalance): it needs the role operator",

@@ -76,7 +76,7 @@ async function refresh() {
   }
 }
 
-/** Fills the part that has a page of its own. Without an answer, its placeholder returns: the old result may be wrong by now. */
+/** Fills the part that has a page of its own. Without a response, its placeholder returns: the old result may be wrong by now. */
 async function include() {
   const url = /** @type {HTMLElement | null} */ (document.querySelector("[data-include]"))?.dataset.include;
   if (!url) return;

@@ -92,7 +92,7 @@ fn document(View { status, may_change, .. }: View<'_>, page: Page, root: &str) -
                     }
                     button #live hidden aria-pressed="true" title="Update this page by itself" { "Live" }
                 }
-                p #offline .notice.bad role="alert" hidden { "The console does not answer. This page is out of date." }
+                p #offline .notice.bad role="alert" hidden { "The console does not respond. This page is out of date." }
                 main #main { (page.content) }
             }
         }
@@ -119,7 +119,7 @@ pub fn failure(failure: &Failure) -> Page {
 fn failure_page(failure: &Failure, root: &str) -> Page {
     let title = match failure.exit {
         Exit::NotFound => "Not found",
-        Exit::NoController => "No controller answers",
+        Exit::NoController => "No controller responds",
         Exit::Unknown | Exit::TimedOut => "The outcome is unknown",
         Exit::Failed | Exit::Usage | Exit::Conflict => "That did not work",
     };

@@ -71,7 +71,7 @@ impl Action {
             Self::Pause(_) => {
                 "Its workers finish the records in flight and stop. The lag grows until the route is resumed."
             }
-            Self::Resume(_) => "Its partitions continue at their stored offsets.",
+            Self::Resume(_) => "Its partitions continue at their committed offsets.",
             Self::Drain(_) => {
                 "Its partitions move to the other workers of its pool. It gets no new ones, even after a restart."
             }
