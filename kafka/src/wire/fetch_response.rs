@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn each_version_is_read_as_another_encoder_writes_it() {
-        for version in FetchRequest::VERSIONS.chain([FETCH_WITH_TOPIC_IDS]) {
+        for version in FetchRequest::SUPPORTED_VERSIONS.chain([FETCH_WITH_TOPIC_IDS]) {
             let response = DecodedFetch::decode(encoded(version), version, 2).unwrap();
             let expected = PartitionResponse {
                 topic: if version == FETCH_WITH_TOPIC_IDS { vec![0; 16].into() } else { "t".into() },

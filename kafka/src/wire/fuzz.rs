@@ -81,13 +81,13 @@ pub const DECODERS: &[fn(&[u8])] = &[
 ];
 
 fn decode<R: Versioned>(bytes: &[u8]) {
-    for version in R::VERSIONS {
+    for version in R::SUPPORTED_VERSIONS {
         let _ = messages::decode_response::<R>(Bytes::copy_from_slice(bytes), version);
     }
 }
 
 fn fetch(bytes: &[u8]) {
-    for version in FetchRequest::VERSIONS.chain([messages::FETCH_WITH_TOPIC_IDS]) {
+    for version in FetchRequest::SUPPORTED_VERSIONS.chain([messages::FETCH_WITH_TOPIC_IDS]) {
         let _ = DecodedFetch::decode(Bytes::copy_from_slice(bytes), version, 100);
     }
 }
@@ -137,7 +137,7 @@ fn leader_of(topic: &TopicName) -> Vec<u8> {
     let topic = topic.with_partitions(vec![MetadataResponsePartition::default()]);
     let response = MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]);
     let mut bytes = vec![0];
-    response.encode(&mut bytes, *MetadataRequest::VERSIONS.end()).expect("all fields exist in this version");
+    response.encode(&mut bytes, *MetadataRequest::SUPPORTED_VERSIONS.end()).expect("all fields exist in this version");
     bytes
 }
 

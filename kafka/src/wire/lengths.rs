@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn large_numbers_and_unknown_tags_pass() {
-        for version in MetadataRequest::VERSIONS {
+        for version in MetadataRequest::SUPPORTED_VERSIONS {
             let broker = MetadataResponseBroker::default().with_node_id(i32::MAX.into()).with_port(9092);
             let mut sent = MetadataResponse::default().with_brokers(vec![broker]);
             let mut bytes = Vec::new();

@@ -28,7 +28,7 @@ use crate::error::{Error, ErrorKind};
 /// A request type that this client can send.
 pub(super) trait Versioned: Request {
     /// The versions that this client can use.
-    const VERSIONS: RangeInclusive<i16>;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16>;
     /// This client rejects a response with a longer array, string or byte field, so that a corrupt length cannot cause
     /// a huge allocation.
     const LENGTH_MAX: usize = 1 << 18;
@@ -36,45 +36,45 @@ pub(super) trait Versioned: Request {
 
 impl Versioned for ProduceRequest {
     /// Earlier versions refuse batches with zstd.
-    const VERSIONS: RangeInclusive<i16> = 7..=9;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 7..=9;
 }
 impl Versioned for FetchRequest {
     /// Earlier versions do not return the log start offset.
-    const VERSIONS: RangeInclusive<i16> = 5..=12;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 5..=12;
 }
 impl Versioned for ListOffsetsRequest {
     /// Earlier versions have no isolation level.
-    const VERSIONS: RangeInclusive<i16> = 2..=6;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 2..=6;
 }
 impl Versioned for MetadataRequest {
     /// Earlier versions cannot turn off automatic topic creation.
-    const VERSIONS: RangeInclusive<i16> = 4..=12;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 4..=12;
 }
 impl Versioned for OffsetForLeaderEpochRequest {
     /// Earlier versions are only for brokers.
-    const VERSIONS: RangeInclusive<i16> = 3..=4;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 3..=4;
 }
 impl Versioned for DeleteRecordsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 impl Versioned for WriteTxnMarkersRequest {
-    const VERSIONS: RangeInclusive<i16> = 1..=1;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=1;
 }
 impl Versioned for ApiVersionsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for SaslHandshakeRequest {
-    const VERSIONS: RangeInclusive<i16> = 1..=1;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=1;
 }
 impl Versioned for SaslAuthenticateRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=1;
 }
 
 /// The first version of Fetch with sessions.
 const FETCH_WITH_SESSION: i16 = 7;
 /// The first version of Fetch with `last_fetched_epoch`, with which the broker detects truncation.
 const FETCH_WITH_EPOCH: i16 = 12;
-/// The first version of Fetch with topic ids instead of names. It is outside `VERSIONS`, because only the fetch
+/// The first version of Fetch with topic ids instead of names. It is outside `SUPPORTED_VERSIONS`, because only the fetch
 /// sessions of `quiet.rs` use it: a broker is slow to create a large session with topic names.
 pub(super) const FETCH_WITH_TOPIC_IDS: i16 = 13;
 /// The first version of Produce with compact lengths and tagged fields.
@@ -91,15 +91,18 @@ impl Versions {
     /// `Unsupported` if there is none.
     pub(super) fn of<R: Versioned>(&self) -> Result<i16, Error> {
         let offered = self.0.get(&R::KEY);
-        R::VERSIONS.rev().find(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(|| {
-            let range = |range: &RangeInclusive<i16>| format!("{} to {}", range.start(), range.end());
-            let name = ApiKey::try_from(R::KEY).map_or(R::KEY.to_string(), |key| format!("{key:?}"));
-            let needed = range(&R::VERSIONS);
-            let offered = offered.map_or("none".to_owned(), range);
-            let text =
-                format_args!("the request {name} is needed in a version from {needed}, and the broker has {offered}");
-            Error::new(ErrorKind::Unsupported, text)
-        })
+        R::SUPPORTED_VERSIONS.rev().find(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(
+            || {
+                let range = |range: &RangeInclusive<i16>| format!("{} to {}", range.start(), range.end());
+                let name = ApiKey::try_from(R::KEY).map_or(R::KEY.to_string(), |key| format!("{key:?}"));
+                let needed = range(&R::SUPPORTED_VERSIONS);
+                let offered = offered.map_or("none".to_owned(), range);
+                let text = format_args!(
+                    "the request {name} is needed in a version from {needed}, and the broker has {offered}"
+                );
+                Error::new(ErrorKind::Unsupported, text)
+            },
+        )
     }
 
     pub(super) fn fetches_by_topic_id(&self) -> bool {
@@ -383,7 +386,7 @@ mod tests {
 
     #[test]
     fn another_decoder_reads_a_request_with_batches_in_each_version() {
-        for version in ProduceRequest::VERSIONS {
+        for version in ProduceRequest::SUPPORTED_VERSIONS {
             check_produce(version);
         }
     }

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recommitted_route_continues_from_any_epoch_of_earlier_incarnations() {
+    fn a_restored_route_continues_from_any_epoch_of_earlier_incarnations() {
         let committed = committed(40, Identity { route_incarnation: Revision(5), ..identity(9, 9) });
         let own = Identity { route_incarnation: Revision(7), ..identity(2, 1) };
         let decide_claim = |since| {

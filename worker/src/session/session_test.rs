@@ -289,7 +289,7 @@ async fn a_new_epoch_starts_only_after_the_old_one_is_released() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_connection_stops_no_partition_and_is_recommitted() {
+async fn a_lost_connection_stops_no_partition_and_is_restored() {
     let (mut rig, link) = copying(FakeEngine::default()).await;
     drop(link);
     let mut again = rig.links.recv().await.expect("dialled again");

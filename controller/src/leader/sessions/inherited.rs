@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::leader::base::context::Context;
 
-/// The minimum time for these sessions to reconnect. A worker without a leader tries once a second (`DIAL_AGAIN_MAX` of
+/// The minimum time for these sessions to reconnect. A worker without a leader tries once a second (`BACKOFF` of
 /// its session).
 pub(super) const COME_WITHIN_MIN: Duration = Duration::from_secs(2);
 /// The decision waits until no session has reconnected for this time, because others may follow.

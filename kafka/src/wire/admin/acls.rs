@@ -29,16 +29,16 @@ const SECURITY_DISABLED: i16 = 54;
 const RESOURCE_NOT_FOUND: i16 = 91;
 
 impl Versioned for DescribeAclsRequest {
-    const VERSIONS: RangeInclusive<i16> = 1..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for CreateAclsRequest {
-    const VERSIONS: RangeInclusive<i16> = 1..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for DeleteAclsRequest {
-    const VERSIONS: RangeInclusive<i16> = 1..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for DescribeUserScramCredentialsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 
 /// The ACLs of the cluster. `None` if it has no authorizer.

@@ -172,7 +172,7 @@ struct FindCoordinator<'a> {
 }
 
 impl Versioned for FindCoordinatorRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=6;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=6;
 }
 
 impl Query for FindCoordinator<'_> {

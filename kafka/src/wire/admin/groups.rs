@@ -33,24 +33,24 @@ use crate::wire::messages::Versioned;
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl Versioned for ListGroupsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=5;
 }
 impl Versioned for DescribeGroupsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=5;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=5;
     /// The length limit for one field of the response is raised, because a member's metadata can be large.
     const LENGTH_MAX: usize = 1 << 23;
 }
 impl Versioned for ConsumerGroupDescribeRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for DeleteGroupsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 impl Versioned for JoinGroupRequest {
-    const VERSIONS: RangeInclusive<i16> = 2..=5;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 2..=5;
 }
 impl Versioned for LeaveGroupRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 
 /// Lists the groups of all brokers. Fails if any broker fails, because each one knows only the groups that it

@@ -167,7 +167,7 @@ struct FetchedOffset {
 }
 
 impl Versioned for OffsetFetchRequest {
-    const VERSIONS: RangeInclusive<i16> = 2..=8;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 2..=8;
 }
 
 /// Builds the topics of an OffsetFetch request. This is a macro because the single-group and the batched versions have
@@ -255,7 +255,7 @@ impl Query for OffsetFetch<'_> {
 struct OffsetCommit<'a>(&'a [&'a Entry<'a>]);
 
 impl Versioned for OffsetCommitRequest {
-    const VERSIONS: RangeInclusive<i16> = 2..=8;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 2..=8;
 }
 
 impl Query for OffsetCommit<'_> {

@@ -37,13 +37,13 @@ use crate::wire::messages::{Versioned, by_topic, topic_partition, wire_name};
 const FINAL_STATES: [i8; 2] = [2, 4];
 
 impl Versioned for DescribeShareGroupOffsetsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for ReadShareGroupStateRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for AlterShareGroupOffsetsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=0;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 
 /// Returns the start offsets of each group. The group names must be distinct.

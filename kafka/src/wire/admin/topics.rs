@@ -45,19 +45,19 @@ const SET: i8 = 0;
 
 impl Versioned for CreateTopicsRequest {
     /// Earlier versions lack the default replication factor (KIP-464).
-    const VERSIONS: RangeInclusive<i16> = 4..=4;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 4..=4;
 }
 impl Versioned for CreatePartitionsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 impl Versioned for DeleteTopicsRequest {
-    const VERSIONS: RangeInclusive<i16> = 1..=4;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=4;
 }
 impl Versioned for DescribeConfigsRequest {
-    const VERSIONS: RangeInclusive<i16> = 1..=2;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for IncrementalAlterConfigsRequest {
-    const VERSIONS: RangeInclusive<i16> = 0..=1;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=1;
 }
 
 #[derive(Clone)]
