@@ -1,4 +1,5 @@
-//! Keeps the offsets of a partition identical, by filling the target offsets that have no record at the source. Pure.
+//! Keeps the offsets of a partition identical, by filling the target offsets that have no record at the source. It does
+//! no I/O.
 //!
 //! Offsets below the source's log start offset get *fillers*: placeholder records that DeleteRecords then removes. All
 //! other gaps get transaction abort *markers*, which take an offset each and are invisible to consumers.
@@ -11,6 +12,9 @@
 //! A filled offset cannot be taken back. So only one request is in flight at a time, and only while no batch is. After
 //! an error or an unexpected offset, a search fetches the target to find its end. If offsets diverge nevertheless,
 //! their range is recorded and copying continues. `docs/design/offsets.md` has the reasons.
+//!
+//! An *owner* is the worker that copies the partition. An *offset sync* is a source offset with its target offset and
+//! producer sequence.
 //!
 //! The partition drives filling with `after_search`, `before_write` and `after_response`. It reports its own progress
 //! with `observe`, and reads `status`.
@@ -61,7 +65,7 @@ pub(super) struct Gaps {
     search_at: Option<Instant>,
     marker_producer: MarkerProducer,
     /// Whether a request with markers has succeeded since the last search.
-    has_fenced: bool,
+    has_fenced_earlier_requests: bool,
     /// Whether the target topic rejects DeleteRecords, as a compacted topic does.
     refuses_deletion: bool,
     /// The most fillers in one batch. It is halved when the target rejects a batch as too large.
@@ -99,7 +103,7 @@ pub(super) enum Action {
     LogOperation(LogOperation),
     /// Search again, at this time.
     Search(Instant),
-    /// Switch to the successor of the producer id, and call `before_write` again.
+    /// Switch to the next producer id, and call `before_write` again.
     ChangeProducer,
 }
 
@@ -133,7 +137,7 @@ pub(super) enum Observation<'a> {
     RecordsSkipped { from: OffsetSync, to: OffsetSync },
     /// A comparison could not confirm that both clusters have the same records at these offsets.
     Mismatch(Range<i64>),
-    /// The first record of the target is at this offset, which is higher than the claim has expected.
+    /// The first record of the target is at this offset, which is higher than the committed start offset.
     StartMoved(i64),
     /// The target denies Read. It is assumed to end at this offset sync, and no gaps are filled.
     SearchDenied(OffsetSync),
@@ -162,8 +166,8 @@ impl GapStatus {
             && self.write_offset_max.is_none_or(|max| offset <= max)
     }
 
-    /// The range to commit with offset syncs whose oldest entry is `first`. A reversed range records that offsets
-    /// before that entry are identical too.
+    /// The range to commit with offset syncs whose oldest entry is `first`. A range with `until < from` records that
+    /// offsets before that entry are identical too.
     pub(super) fn diverged_range_to_commit(self, first: OffsetSync) -> DivergedRange {
         if self.diverged.is_empty() && self.identical_from < first.source {
             DivergedRange { from: first.source, until: self.identical_from }
@@ -190,7 +194,7 @@ impl Gaps {
             in_flight: None,
             search_at: Some(now.instant + PREVIOUS_OWNER_WRITES_FOR),
             marker_producer: MarkerProducer::default(),
-            has_fenced: false,
+            has_fenced_earlier_requests: false,
             refuses_deletion: false,
             fillers_max: FILLERS_MAX,
             refused_codecs: RefusedCodecs::default(),
@@ -210,16 +214,18 @@ impl Gaps {
         self.target_end = end;
         self.fill_until = sync.source;
         self.is_filling_enabled = true;
-        self.has_fenced = false;
-        if !result.is_complete {
+        self.has_fenced_earlier_requests = false;
+        if !result.is_fully_replicated {
             self.search_at = Some(now.instant + PREVIOUS_OWNER_WRITES_FOR);
         }
         for offsets in diverged_offsets {
             self.mark_diverged(offsets);
         }
-        let has_work = |fillers: &Range<i64>| !fillers.is_empty() || fillers.end == end && end < sync.source;
+        let needs_log_start_move =
+            |fillers: &Range<i64>| !fillers.is_empty() || fillers.end == end && end < sync.source;
         // A deletion before a negative offset would remove everything.
-        let fillers = fillers.filter(|fillers| has_work(fillers) && !self.refuses_deletion && fillers.start >= 0);
+        let fillers =
+            fillers.filter(|fillers| needs_log_start_move(fillers) && !self.refuses_deletion && fillers.start >= 0);
         self.log_start_move = fillers.map(|fillers| LogStartMove { fillers, is_deletion_allowed: false });
     }
 
@@ -263,7 +269,7 @@ impl Gaps {
         }
         // A slow broker may still be writing the markers of an earlier request. A single marker fences that request,
         // and its response shows the end offset.
-        let count = if self.has_fenced { MARKERS_MAX } else { 1 };
+        let count = if self.has_fenced_earlier_requests { MARKERS_MAX } else { 1 };
         // The coordinator epoch of a marker is the low 31 bits of its offset. The producer id changes where that wraps,
         // so a request must end there.
         let epoch_wraps_at = (self.target_end | i64::from(i32::MAX)) + 1;
@@ -363,7 +369,7 @@ impl Gaps {
             }
             (Step::Markers(offsets), _) => {
                 self.target_end = offsets.end;
-                self.has_fenced = true;
+                self.has_fenced_earlier_requests = true;
                 self.marker_producer.on_written(now.wall_ms, now);
                 return Outcome::FilledUntil(offsets.end);
             }

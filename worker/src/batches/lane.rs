@@ -29,7 +29,7 @@ use crate::offsets::request::Assignment;
 use crate::rates::Rates;
 
 /// The poll timeout after an iteration that has received responses, because more are likely to follow.
-const WAIT_BUSY: Duration = Duration::from_millis(5);
+const BUSY_POLL_TIMEOUT: Duration = Duration::from_millis(5);
 
 pub struct BatchLane<C> {
     client: C,
@@ -37,7 +37,8 @@ pub struct BatchLane<C> {
     memory: Memory,
     scheduler: FetchScheduler,
     requests: Requests,
-    /// See `Context::topics_with_sequences`. It is cleared whenever a partition starts, as its topic may be a new one.
+    /// The target topics whose fetched batches have the producer sequences that were written. The set is cleared
+    /// whenever a partition starts, as its topic may be a new one.
     topics_with_sequences: BTreeSet<TopicName>,
     /// The responses from the last poll. They are handled in the next iteration, after the lane has checked whether the
     /// process was suspended during the poll.
@@ -133,7 +134,7 @@ impl<C: BatchClient> BatchLane<C> {
         for &index in &stalled {
             self.apply(index, Event::Pause, now);
         }
-        if self.memory.is_exceeded() {
+        if self.memory.needs_eviction() {
             for &index in &stalled {
                 self.apply(index, Event::Evict, now);
             }
@@ -172,7 +173,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         while let Some(ScheduledFetch { index, permit }) = self.scheduler.next_permit(now.instant) {
             self.apply_with_permit(index, Event::FetchPermitted, Some(permit), now);
         }
-        let source_fetch_of = |index| self.partitions.get(index)?.open_fetch(Side::Source);
+        let source_fetch_of = |index| self.partitions.get(index)?.in_flight_fetch(Side::Source);
         let is_delayed = |index| source_fetch_of(index).is_some_and(|id| self.client.delay(id).is_some());
         for index in self.scheduler.take_fetches_to_cancel(is_delayed) {
             self.apply(index, Event::CancelFetch, now);
@@ -181,7 +182,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
             self.memory.on_scan(now);
             self.reclaim_memory(now);
         }
-        self.client.limit_source(self.memory.free_if_short());
+        self.client.limit_source(self.memory.free_bytes_under_pressure());
 
         let next_timer = self.timers.first().map_or(WAIT_IDLE, |timer| timer.deadline - now.instant);
         let wait_max = self.partitions.wait_max(now).min(next_timer).min(self.scheduler.wait_max());
@@ -192,11 +193,11 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
             poll_timeout = Duration::ZERO;
         }
         self.responses = responses;
-        Turn::Next(if self.responses.is_empty() { wait_max } else { WAIT_BUSY })
+        Turn::Next(if self.responses.is_empty() { wait_max } else { BUSY_POLL_TIMEOUT })
     }
 
     fn fetched_end(&self, index: PartitionIndex, now: Now) -> Option<EndOffsets> {
-        let fetch = self.partitions[index].awaited_records()?;
+        let fetch = self.partitions[index].in_flight_copy_fetch()?;
         let offset = NextOffset(fetch.offset);
         let as_of = self.client.at_end_as_of(fetch.id, now.instant.into_std())?;
         Some(EndOffsets::new(offset, offset, None, Instant::from_std(as_of), now.wall_ms))
@@ -205,7 +206,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
     fn delays(&self, index: PartitionIndex, now: Now) -> Delays {
         let partition = &self.partitions[index];
         let client = &self.client;
-        let delay_at = |side| client.delay(partition.open_fetch(side)?);
+        let delay_at = |side| client.delay(partition.in_flight_fetch(side)?);
         let target_error = delay_at(Side::Target).map(|(_, error)| error).or(client.last_error(Side::Target));
         Delays {
             source: delay_at(Side::Source)

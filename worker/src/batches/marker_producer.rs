@@ -1,8 +1,9 @@
-//! Chooses the producer id and epoch of the transaction markers that fill offset gaps at the target. Pure.
+//! Chooses the producer id and epoch of the transaction markers that fill offset gaps at the target. It does no I/O.
 //!
-//! The log cleaner empties the markers of an active producer without records, and keeps them (`Cleaner.cleanInto`).
-//! Several clients fail on such a batch. So in a compacted topic, markers have the producer id of the records.
-//! In other topics they have an id of their own, whose epoch fences the requests of earlier owners.
+//! The log cleaner empties the markers of an active producer without records, and keeps them (Kafka's
+//! `Cleaner.cleanInto`). Several clients fail on such a batch. So in a compacted topic, markers have the producer id of
+//! the records. In other topics they have an id of their own, whose epoch fences the requests of earlier *owners*: the
+//! workers that have copied the partition before.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -19,9 +20,9 @@ use crate::offsets::request::Assignment;
 /// The state of a producer with old timestamps expires at the broker's next check, which is every ten minutes by
 /// default. It is assumed to exist for this long after a write. Otherwise each gap of a backlog would take a new
 /// producer id.
-const RECENT_WRITE: Duration = Duration::from_secs(2);
+const RECENT_WRITE_AGE_MAX: Duration = Duration::from_secs(2);
 /// The producer id is replaced after this many fencing errors at one offset. A single error can be caused by the
-/// markers of another owner, which the next search finds.
+/// markers of another owner, which the next fetch from the target finds.
 const FENCED_ERRORS_MAX: u32 = 2;
 
 /// The assignment of the worker that copies the partition, and its view of the target.
@@ -43,23 +44,23 @@ pub(super) struct MarkerProducer {
     fenced_offset: i64,
     fenced_count: u32,
     /// The offset at which the markers' separate producer id was last replaced.
-    replaced_at: Option<i64>,
+    id_replaced_at_offset: Option<i64>,
     /// The timestamp of the last batch or marker, and when this owner has written it.
     last_timestamp_ms: Option<i64>,
     written_at: Option<Instant>,
 }
 
 impl MarkerProducer {
-    /// The request for these offsets. `None` if the records must get the successor of their producer id first.
+    /// The request for these offsets. `None` if the records must get a new producer id first.
     pub(super) fn request(&mut self, offsets: Range<i64>, owner: Owner<'_>, now: Now) -> Option<LogOperation> {
         // The target has a marker that was meant for a later offset, or the coordinator epoch has wrapped.
         let is_fenced = self.fenced_count >= FENCED_ERRORS_MAX && self.fenced_offset == offsets.start;
         if is_fenced {
             self.fenced_count = 0;
-            self.replaced_at = Some(offsets.start);
+            self.id_replaced_at_offset = Some(offsets.start);
         }
         if !owner.is_compacted {
-            return Some(self.with_own_id(offsets, owner));
+            return Some(self.request_with_separate_id(offsets, owner));
         }
         // After a marker of an expired producer, a broker accepts only sequence 0 (`ProducerAppendInfo.checkSequence`).
         if is_fenced || (owner.next_sequence.sequence > 0 && self.may_have_expired(owner.producer_expiry, now)) {
@@ -89,26 +90,32 @@ impl MarkerProducer {
 
     /// Whether the broker may have expired the producer state. Half of `expiry` is a margin for clock skew.
     fn may_have_expired(&self, expiry: Duration, now: Now) -> bool {
-        let has_recent_write = self.written_at.is_some_and(|at| now.instant - at < RECENT_WRITE);
+        let has_recent_write = self.written_at.is_some_and(|at| now.instant - at < RECENT_WRITE_AGE_MAX);
         let age = |timestamp_ms| Duration::from_millis(now.wall_ms.saturating_sub(timestamp_ms).max(0).unsigned_abs());
         !has_recent_write && self.last_timestamp_ms.is_none_or(|time| time < 0 || age(time) >= expiry / 2)
     }
 
     /// Builds markers with a separate producer id. The producer epoch grows with each assignment of the partition and
     /// with each failure, so the broker rejects the remaining markers of an earlier request.
-    fn with_own_id(&self, offsets: Range<i64>, owner: Owner<'_>) -> LogOperation {
-        const GRANT_BITS: u32 = 9;
-        const FAILURE_BITS: u32 = i16::BITS - 1 - GRANT_BITS;
+    fn request_with_separate_id(&self, offsets: Range<i64>, owner: Owner<'_>) -> LogOperation {
+        const ASSIGNMENT_EPOCH_BITS: u32 = 9;
+        const FAILURE_BITS: u32 = i16::BITS - 1 - ASSIGNMENT_EPOCH_BITS;
         let Assignment { route, grant } = owner.assignment;
-        let grant_wraps = grant.epoch.0 >> GRANT_BITS;
+        let assignment_epoch_wraps = grant.epoch.0 >> ASSIGNMENT_EPOCH_BITS;
         let offset_wraps = offsets.start >> (i32::BITS - 1);
-        let mut name =
-            format!("markers {} {} {grant_wraps} {offset_wraps}", owner.next_sequence.producer, route.incarnation);
-        if let Some(offset) = self.replaced_at {
-            name = format!("{name} {offset}");
+        let mut id_seed = format!(
+            "markers {} {} {assignment_epoch_wraps} {offset_wraps}",
+            owner.next_sequence.producer, route.incarnation
+        );
+        if let Some(offset) = self.id_replaced_at_offset {
+            id_seed = format!("{id_seed} {offset}");
         }
-        let grants = (grant.epoch.0 % (1 << GRANT_BITS)) as i16;
+        let assignment_epoch = (grant.epoch.0 % (1 << ASSIGNMENT_EPOCH_BITS)) as i16;
         let failures = i16::from(self.failures.min((1 << FAILURE_BITS) - 1));
-        LogOperation::Markers { producer: computed(&name), producer_epoch: grants << FAILURE_BITS | failures, offsets }
+        LogOperation::Markers {
+            producer: computed(&id_seed),
+            producer_epoch: assignment_epoch << FAILURE_BITS | failures,
+            offsets,
+        }
     }
 }

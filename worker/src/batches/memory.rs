@@ -1,4 +1,4 @@
-//! Shares the memory of a lane (a copy thread) between its partitions. Pure.
+//! Shares the memory of a lane (a copy thread) between its partitions. It does no I/O.
 //!
 //! One half is for batches, from the Fetch response until the target's acknowledgement. The other half is for Fetch
 //! responses that are being received.
@@ -18,7 +18,7 @@ use crate::clock::Now;
 /// A partition is stalled if the target has acknowledged none of its batches for this long.
 const STALLED_AFTER: Duration = Duration::from_millis(400);
 /// Replaces `STALLED_AFTER` while paused partitions use all memory. It is longer because the target may be slow for all
-/// partitions, and each pause lets another response in.
+/// partitions, and each pause allows one more Fetch response into memory.
 const STALLED_WITHOUT_MEMORY_AFTER: Duration = Duration::from_secs(2);
 /// How often a lane with full memory looks for stalled partitions.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
@@ -83,7 +83,7 @@ impl Memory {
     }
 
     /// The free memory for Fetch responses, if the memory is full or partitions are paused.
-    pub(super) fn free_if_short(&self) -> Option<usize> {
+    pub(super) fn free_bytes_under_pressure(&self) -> Option<usize> {
         let free_bytes = self.free_bytes();
         (free_bytes == 0 || self.paused_bytes > 0).then_some(free_bytes)
     }
@@ -103,7 +103,7 @@ impl Memory {
     }
 
     /// Whether paused partitions must drop their unsent batches.
-    pub(super) fn is_exceeded(&self) -> bool {
+    pub(super) fn needs_eviction(&self) -> bool {
         self.paused_bytes > self.batch_bytes_max / 4 * 5
     }
 
@@ -123,13 +123,13 @@ mod tests {
 
     #[test]
     fn stalled_batches_make_responses_smaller_but_never_stop_reading() {
-        let free_if_short = |(active, paused)| {
+        let free_bytes_under_pressure = |(active, paused)| {
             let mut memory = Memory::new(96, Now::at(Instant::now(), 0));
             memory.update(Usage::default(), Usage { bytes: active, ..Usage::default() });
             memory.update(Usage::default(), Usage { bytes: paused, is_paused: true, ..Usage::default() });
-            memory.free_if_short()
+            memory.free_bytes_under_pressure()
         };
         let expected = [None, Some(0), Some(30), Some(1), Some(0)];
-        assert_eq!([(35, 0), (36, 0), (0, 8), (0, 99), (1, 99)].map(free_if_short), expected);
+        assert_eq!([(35, 0), (36, 0), (0, 8), (0, 99), (1, 99)].map(free_bytes_under_pressure), expected);
     }
 }

@@ -1,4 +1,4 @@
-//! Tracks for how long the writes or fetches of a partition have failed at the target, for its status. Pure.
+//! Tracks for how long the writes or fetches of a partition have failed at the target, for its status. It does no I/O.
 
 use std::time::Duration;
 
@@ -7,9 +7,10 @@ use tokio::time::Instant;
 use crate::clock::Now;
 
 /// Failures less than this time apart count as one outage. A Produce request times out after about ten seconds.
-const GAP_MAX: Duration = Duration::from_secs(20);
-/// How long a partition may need to read its next records after a search.
-const NEXT_WRITE_MAX: Duration = Duration::from_secs(2);
+const FAILURE_INTERVAL_MAX: Duration = Duration::from_secs(20);
+/// How long a partition may need to read its next records after a *search*, which fetches the target to find out which
+/// records have arrived.
+const NEXT_WRITE_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The partition resets this when the target acknowledges a write.
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ impl Outage {
     /// Records that the partition waits for the target. Without a new error, the last one of this outage is kept.
     pub(super) fn record_wait(&mut self, last_error: Option<String>, now: Now) {
         match &mut self.span {
-            Some(span) if now.instant - span.updated_at < GAP_MAX => span.updated_at = now.instant,
+            Some(span) if now.instant - span.updated_at < FAILURE_INTERVAL_MAX => span.updated_at = now.instant,
             _ => {
                 self.span = Some(Span { started_at: now.instant, updated_at: now.instant });
                 self.last_error = None;
@@ -53,7 +54,7 @@ impl Outage {
     /// When the outage began, unless it has ended. `is_waiting` is true while the partition waits for the target.
     pub(super) fn since(&self, is_waiting: bool, now: Now) -> Option<Instant> {
         let span = self.span?;
-        let is_ongoing = is_waiting || now.instant - span.updated_at < NEXT_WRITE_MAX;
+        let is_ongoing = is_waiting || now.instant - span.updated_at < NEXT_WRITE_DELAY_MAX;
         is_ongoing.then_some(span.started_at)
     }
 

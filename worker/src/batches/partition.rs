@@ -1,4 +1,4 @@
-//! The state machine of one partition. Pure: it takes an event and the time, and returns requests.
+//! The state machine of one partition. It does no I/O: it takes an event and the time, and returns requests.
 //!
 //! ```text
 //!            may copy, and             the target's              the source fails, or a
@@ -24,6 +24,11 @@
 //!
 //! A failed batch is never simply retried: after each stop, a *search* fetches the target to find out which records
 //! have arrived. It starts at an *offset sync*, which is a source offset with its target offset and sequence.
+//!
+//! A *lane* is the thread that runs several partitions. The *claim* tracks whether this worker is the partition's
+//! *owner*, which alone may copy it; it *holds* the partition while an error prevents copying. A *grant* is the
+//! controller's assignment. Gaps are filled with transaction *markers*, or with *fillers*: placeholder records that are
+//! deleted afterwards.
 //!
 //! Invariant: the acked offset moves past a batch only when the target has acknowledged it and all earlier ones.
 
@@ -80,7 +85,7 @@ pub struct Partition {
     claim: Claim,
     source: TopicPartition,
     target: TopicPartition,
-    /// Set if records get a provenance header.
+    /// Set if records get a provenance header, which prevents replication loops.
     provenance: Option<ProvenanceHeader>,
     stage: Stage,
     /// The target has acknowledged all records below this source offset. This is the offset to commit.
@@ -90,7 +95,7 @@ pub struct Partition {
     sequence_check: SequenceCheck,
     /// Set if offsets are kept identical.
     gaps: Option<Gaps>,
-    /// Set together with `gaps`.
+    /// Deletes fillers that reappear after a broker crash. It is set together with `gaps`.
     returned_fillers: Option<ReturnedFillers>,
     /// Whether this owner has moved the log start offset of the target, and has not fetched from the source since.
     has_moved_log_start: bool,
@@ -99,6 +104,7 @@ pub struct Partition {
     source_start: SourceStart,
     /// Whether the partition stays stopped until the acked offset is committed.
     awaits_commit: bool,
+    /// Set while the transaction markers of other producers at the target are counted.
     foreign_markers: Option<ForeignMarkers>,
     retention: RetentionGuard,
     outage: Outage,
@@ -316,7 +322,7 @@ impl Partition {
         self.send_batches(cx);
         self.fill_gap(cx);
         if !self.is_writing() {
-            self.on_drained(cx);
+            self.on_writes_finished(cx);
         }
         self.claim.advance(self.state(), cx.now);
         if self.retry_at.is_some_and(|retry_at| retry_at <= cx.now.instant) {
@@ -338,7 +344,7 @@ impl Partition {
     }
 
     /// Makes the state transitions that must wait until no batch is unsent or in flight.
-    fn on_drained(&mut self, cx: &mut Context<'_>) {
+    fn on_writes_finished(&mut self, cx: &mut Context<'_>) {
         self.is_paused = false;
         cx.cancel(self.writer.read_back.clear());
         if let Stage::Copying(reader) = &self.stage
@@ -449,7 +455,7 @@ impl Partition {
                 Step::Done(result) => self.on_search_done(result, now),
             },
             Err(error) if error.kind == ErrorKind::TopicDenied => self.on_search_denied(now),
-            // The committer checks the topic, and holds the partition if it is missing.
+            // The thread that commits offsets also checks the topic, and holds the partition if it is missing.
             Err(error) => {
                 self.outage.record_wait(Some(error.text), now);
                 self.retry_at = Some(now.instant + BACKOFF.max);
@@ -758,9 +764,9 @@ impl Partition {
         }
         if failure.is_permanent() {
             let record = failure.record_with_refused_timestamp();
-            let explained = record.and_then(|record| self.claim.limits().refusal(&record, cx.now.wall_ms));
-            let reason =
-                explained.unwrap_or_else(|| refusal(failure.kind, failure.last_offset, "refused when it was written"));
+            let violated_limit = record.and_then(|record| self.claim.limits().refusal(&record, cx.now.wall_ms));
+            let reason = violated_limit
+                .unwrap_or_else(|| refusal(failure.kind, failure.last_offset, "refused when it was written"));
             self.claim.hold(reason, record, self.state(), cx.now);
         }
     }
@@ -971,12 +977,12 @@ impl Partition {
     }
 
     /// The in-flight fetch of the current stage, if it goes to this cluster.
-    pub(super) fn open_fetch(&self, side: Side) -> Option<RequestId> {
+    pub(super) fn in_flight_fetch(&self, side: Side) -> Option<RequestId> {
         self.fetch.filter(|_| self.reads_target() == (side == Side::Target))
     }
 
     /// The in-flight fetch for the next records to copy.
-    pub(super) fn awaited_records(&self) -> Option<InFlightFetch> {
+    pub(super) fn in_flight_copy_fetch(&self) -> Option<InFlightFetch> {
         let Stage::Copying(reader) = &self.stage else { return None };
         if self.source_start.position().is_some() {
             return None;
@@ -1034,7 +1040,7 @@ impl crate::lane::Partition for Partition {
         if !self.claim.is_claimed() {
             return None;
         }
-        let offset_syncs = self.recovery.keep_offset_syncs();
+        let offset_syncs = self.recovery.rotate_offset_syncs();
         Some(self.with_target_state(offset_syncs))
     }
 

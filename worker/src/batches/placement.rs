@@ -1,5 +1,7 @@
 //! Checks during a search whether our records at the target are *in place*, which means at their source offsets. Only
-//! routes with identical offsets need this. Pure.
+//! routes with identical offsets need this. It does no I/O.
+//!
+//! A *search* fetches the target from an *offset sync* on: a source offset with its target offset and sequence.
 //!
 //! A worker sends a record only when the target has reached its offset. So a record can only get too high an offset (it
 //! is *displaced*), and then something else has taken an offset before it. A record is in place if each offset since
@@ -18,10 +20,11 @@ pub(super) struct Placement {
     /// Whether compaction removes records on both sides, so that they cannot be compared.
     pub is_compacted: bool,
     diverged: DivergedRange,
-    /// The placeholder records (fillers) from the target's log start offset on. Only set before the first copy.
+    /// The placeholder records (fillers) from the target's log start offset on. Only set before the first record is
+    /// copied.
     fillers: Option<Range<i64>>,
     /// Whether the search has yet to find the end of the fillers.
-    pub reads_fillers: bool,
+    pub is_reading_fillers: bool,
     /// The records before this offset are in place.
     verified_until: i64,
     /// The number of markers after `verified_until` that are at their intended offsets.
@@ -56,12 +59,12 @@ impl Placement {
     pub(super) fn new(offset_syncs: &OffsetSyncs, diverged: DivergedRange, is_compacted: bool) -> Self {
         let first = offset_syncs.first();
         let newest = offset_syncs.newest();
-        let reads_fillers = newest.sequence == 0 && first.target < first.source;
+        let is_reading_fillers = newest.sequence == 0 && first.target < first.source;
         Self {
             is_compacted,
             diverged,
             fillers: None,
-            reads_fillers,
+            is_reading_fillers,
             verified_until: 0,
             marker_count: 0,
             markers_end: 0,
@@ -73,7 +76,7 @@ impl Placement {
         }
     }
 
-    /// The next offset to read while `reads_fillers` is set.
+    /// The next offset to read while `is_reading_fillers` is set.
     pub(super) fn fillers_end(&self) -> i64 {
         self.fillers.as_ref().map_or(0, |fillers| fillers.end)
     }
@@ -94,12 +97,12 @@ impl Placement {
                     fillers.end = header.next_offset()
                 }
                 _ => {
-                    self.reads_fillers = false;
+                    self.is_reading_fillers = false;
                     return;
                 }
             }
         }
-        self.reads_fillers = fillers.end < offsets.end;
+        self.is_reading_fillers = fillers.end < offsets.end;
     }
 
     /// Starts the check at an offset sync.

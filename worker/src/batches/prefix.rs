@@ -1,4 +1,4 @@
-//! Finds out how far a target already has the records of the source at their offsets. Pure.
+//! Finds out how far a target already has the records of the source at their offsets. It does no I/O.
 //!
 //! ```text
 //!   source   [a][b][c][d][e][f]
@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The comparison fetches a window of the target, and then the same offsets of the source. A record that only one
-//! cluster has must be explained by retention, compaction or an aborted transaction. In that case, at least one other
-//! record must be equal.
+//! cluster has must be explained by retention, compaction or an aborted transaction. If there is such a record, at
+//! least one other record must be equal.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -45,8 +45,8 @@ pub(super) struct PrefixComparison {
 #[derive(Debug)]
 struct TargetRecord {
     offset: i64,
-    key: u64,
-    content: u64,
+    key_hash: u64,
+    content_hash: u64,
     has_append_time: bool,
     /// Whether the record is transactional. The target is fetched without its list of aborted transactions.
     may_be_aborted: bool,
@@ -72,14 +72,14 @@ impl From<Damaged> for Mismatch {
 }
 
 impl PrefixComparison {
-    /// `is_copy` is true if the target is known to have copies of this source.
-    pub(super) fn new(offsets: Range<i64>, is_compacted: bool, is_copy: bool) -> Self {
+    /// `is_known_copy` is true if the target is known to have copies of this source.
+    pub(super) fn new(offsets: Range<i64>, is_compacted: bool, is_known_copy: bool) -> Self {
         Self {
             is_compacted,
             window: VecDeque::new(),
             window_end: offsets.start,
             missing_keys: BTreeSet::new(),
-            has_equal_record: is_copy,
+            has_equal_record: is_known_copy,
             has_uncompared_record: false,
             equal_until: offsets.start,
             deleted_until: None,
@@ -94,8 +94,8 @@ impl PrefixComparison {
     }
 
     pub(super) fn position(&self) -> FetchPosition {
-        let waits = self.is_target_ahead && self.side() == Side::Source;
-        FetchPosition { offset: self.remaining_offsets.start, leader_epoch: None, returns_at_end: !waits }
+        let waits_for_records = self.is_target_ahead && self.side() == Side::Source;
+        FetchPosition { offset: self.remaining_offsets.start, leader_epoch: None, returns_at_end: !waits_for_records }
     }
 
     /// The offsets of the target that are not known to be equal.
@@ -116,8 +116,8 @@ impl PrefixComparison {
         let before = (self.remaining_offsets.start, self.window_end);
         let source_end = (self.side() == Side::Source).then_some(fetched.last_stable_offset);
         let result = match self.side() {
-            Side::Source => self.on_source(fetched),
-            Side::Target => self.on_target(fetched),
+            Side::Source => self.compare_with_window(fetched),
+            Side::Target => self.fill_window(fetched),
         };
         if result.is_err() || self.remaining_offsets.is_empty() {
             Step::Done
@@ -130,7 +130,7 @@ impl PrefixComparison {
         }
     }
 
-    fn on_target(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
+    fn fill_window(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
         self.remaining_offsets.end = self.remaining_offsets.end.min(fetched.last_stable_offset);
         if self.remaining_offsets.start < fetched.log_start_offset {
             self.deleted_until = Some(fetched.log_start_offset);
@@ -151,8 +151,8 @@ impl PrefixComparison {
                     if window_offsets.contains(&record.offset) {
                         self.window.push_back(TargetRecord {
                             offset: record.offset,
-                            key: key_hash(&record),
-                            content: content_hash(&record, header.has_append_time()),
+                            key_hash: key_hash(&record),
+                            content_hash: content_hash(&record, header.has_append_time()),
                             has_append_time: header.has_append_time(),
                             may_be_aborted: header.is_transactional(),
                         });
@@ -165,7 +165,7 @@ impl PrefixComparison {
         Ok(())
     }
 
-    fn on_source(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
+    fn compare_with_window(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
         if self.remaining_offsets.start < fetched.log_start_offset {
             self.skip_to(fetched.log_start_offset);
             return Ok(());
@@ -190,7 +190,9 @@ impl PrefixComparison {
         }
         self.skip_source_gap(record.offset)?;
         match self.take_before(record.offset + 1) {
-            Some(copy) if copy.content == content_hash(record, copy.has_append_time) => self.has_equal_record = true,
+            Some(copy) if copy.content_hash == content_hash(record, copy.has_append_time) => {
+                self.has_equal_record = true
+            }
             None if self.is_compacted => self.on_missing(record),
             _ => return Err(Mismatch),
         }
@@ -229,7 +231,7 @@ impl PrefixComparison {
 
     fn take_before(&mut self, offset: i64) -> Option<TargetRecord> {
         let first = self.window.front().filter(|first| first.offset < offset)?;
-        self.missing_keys.remove(&first.key);
+        self.missing_keys.remove(&first.key_hash);
         self.window.pop_front()
     }
 

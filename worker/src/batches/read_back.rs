@@ -1,4 +1,4 @@
-//! Finds out whether a target with `LogAppendTime` has written a batch. Pure.
+//! Finds out whether a target with `LogAppendTime` has written a batch. It does no I/O.
 //!
 //! A broker drops a batch with duplicate sequences, whatever its records are. Usually the Produce response shows that.
 //! With `LogAppendTime`, the responses for a dropped and a written batch look the same. So a batch counts as

@@ -1,4 +1,4 @@
-//! Splits a Fetch response from the source into the batches to write. Pure.
+//! Splits a Fetch response from the source into the batches to write. It does no I/O.
 //!
 //! The reader drops control batches, aborted transactions, and records that the target already has. It forwards most
 //! other batches unchanged, and `transform` rebuilds the remainder.
@@ -37,7 +37,7 @@ pub(super) struct ReadResult {
     /// The size of all complete batches in the response.
     pub bytes: usize,
     /// The size of the rebuilt batches.
-    built_bytes: usize,
+    rebuilt_bytes: usize,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -74,16 +74,16 @@ impl Reader {
     }
 
     /// Reads a Fetch response. `provenance` adds a header to each record, or drops a record that would be copied in a
-    /// loop. With `detaches`, the batches are copied out of the response buffer.
+    /// loop. With `detaches_batches`, the batches are copied out of the response buffer.
     pub(super) fn read(
         &mut self,
         fetched: Fetched,
         limits: BatchLimits,
         provenance: Option<&ProvenanceHeader>,
-        detaches: bool,
+        detaches_batches: bool,
     ) -> ReadResult {
         let Fetched { mut batches, aborted, .. } = fetched;
-        if batches.len() < COPY_BELOW_BYTES && !detaches {
+        if batches.len() < COPY_BELOW_BYTES && !detaches_batches {
             batches = Bytes::copy_from_slice(&batches);
         }
         let mut result = ReadResult::default();
@@ -98,7 +98,7 @@ impl Reader {
                 break;
             }
         }
-        if detaches {
+        if detaches_batches {
             for pending in &mut result.pending_batches {
                 pending.batch.detach();
             }
@@ -120,9 +120,11 @@ impl Reader {
         let is_visible = transactions.is_visible(&batch);
         let is_filtered =
             self.filter.as_ref().is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
-        let is_wanted = is_visible && !is_filtered && header.records > 0 && header.next_offset() > next_offset;
-        let is_whole = self.skip.is_none() && header.base_offset >= next_offset && provenance.is_none();
-        let is_forwarded = is_wanted && is_whole && header.is_forwardable() && limits.allows(&batch);
+        let has_records_to_copy =
+            is_visible && !is_filtered && header.records > 0 && header.next_offset() > next_offset;
+        let needs_no_record_changes = self.skip.is_none() && header.base_offset >= next_offset && provenance.is_none();
+        let is_forwarded =
+            has_records_to_copy && needs_no_record_changes && header.is_forwardable() && limits.allows(&batch);
         // The target verifies the checksum of a forwarded batch. Others are verified here, so that a corrupt header
         // cannot cause records to be skipped.
         let is_decoded = !is_forwarded || header.records == 1;
@@ -135,7 +137,7 @@ impl Reader {
         if is_forwarded {
             let has_key = !is_decoded || batch.first_has_key()?;
             result.pending_batches.push(PendingBatch { batch, last_offset: header.next_offset() - 1, has_key });
-        } else if is_wanted {
+        } else if has_records_to_copy {
             self.rebuild(&batch, limits, provenance, result)?;
         } else if let Some(skip) = self.skip.as_mut().filter(|_| !is_visible && bug::is(Bug::CountsHidden)) {
             skip.miscount(header.records.unsigned_abs().into());
@@ -153,7 +155,7 @@ impl Reader {
         provenance: Option<&ProvenanceHeader>,
         result: &mut ReadResult,
     ) -> Result<(), ReadError> {
-        let mut splitter = Splitter::new(batch.header, limits, &mut result.pending_batches, &mut result.built_bytes);
+        let mut splitter = Splitter::new(batch.header, limits, &mut result.pending_batches, &mut result.rebuilt_bytes);
         let mut buffer = BytesMut::new();
         batch.each_record(|record| {
             if record.offset < self.position.next_offset.0 {

@@ -1,4 +1,6 @@
-//! Decides where copying continues after a search of the target, and with which producer id. Pure.
+//! Decides where copying continues after a *search*, and with which producer id. A search fetches the target to find
+//! out which records have arrived, also from an earlier *owner*: a worker that has copied the partition. It does no
+//! I/O.
 //!
 //! It maintains the *offset syncs*: source offsets with their target offset and sequence, at which a search can start.
 //!
@@ -28,8 +30,8 @@ const RECOPIES_MAX: u32 = 3;
 /// A producer id is replaced after the target has rejected the same sequence this often. A single rejection can be
 /// caused by a batch that arrived during the search.
 const REFUSALS_MAX: u32 = 2;
-/// Replaces `REFUSALS_MAX` if other producers keep moving the end offset, so that no search is complete. With backoff,
-/// these attempts take longer than a leader waits for a replica (`replica.lag.time.max.ms`).
+/// Replaces `REFUSALS_MAX` if other producers keep moving the end offset, so that no search finds the log fully
+/// replicated. With backoff, these attempts take longer than a leader waits for a replica (`replica.lag.time.max.ms`).
 const REFUSALS_WHILE_BUSY_MAX: u32 = 30;
 /// How long the source may lack records that the target has. The high watermark of a new leader can lag for a while.
 const SOURCE_BEHIND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -91,7 +93,7 @@ enum OnDuplicate {
 pub(super) struct ResumePoint {
     /// The producer id and sequence of the next record.
     pub next_sequence: ProducerSequence,
-    /// Whether that record gets the successor of the producer id instead.
+    /// Whether that record gets the next producer id instead, which is computed from this one.
     pub needs_new_producer: bool,
     pub reader: Reader,
 }
@@ -127,7 +129,7 @@ impl Recovery {
             end,
             own_end_offset,
             digest,
-            is_complete,
+            is_fully_replicated,
             restarts_sequence,
             ..
         } = result;
@@ -164,7 +166,7 @@ impl Recovery {
             self.offset_syncs.producer = self.offset_syncs.restart_at(acked_offset.next_offset.0, end).producer;
             next_sequence.producer = self.offset_syncs.producer;
         }
-        let refusals_max = if is_complete { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
+        let refusals_max = if is_fully_replicated { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
         let is_exhausted = self.exhausted_at == Some(next_sequence);
         self.exhausted_at = None;
         let is_refused =
@@ -363,8 +365,8 @@ impl Recovery {
         self.offset_syncs
     }
 
-    /// Ages the offset syncs, and returns them for the commit. Call this about once a second.
-    pub(super) fn keep_offset_syncs(&mut self) -> OffsetSyncs {
+    /// Shifts the offset syncs into the older entries, and returns them for the commit. Call this about once a second.
+    pub(super) fn rotate_offset_syncs(&mut self) -> OffsetSyncs {
         self.offset_syncs.keep();
         self.offset_syncs
     }

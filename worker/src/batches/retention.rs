@@ -1,8 +1,9 @@
 //! Stops a partition with identical offsets before the transaction markers that fill its gaps exceed `retention.bytes`
-//! of the target, which would delete records early. Pure.
+//! of the target, which would delete records early. It does no I/O.
 //!
-//! The guard counts what this worker fetches, so it sees a gap before the first marker is written. The leading
-//! controller measures whole partitions, but only from time to time.
+//! Each source offset without a record takes one marker at the target. The guard counts what this worker fetches, so it
+//! sees a gap before the first marker is written. The leading controller measures whole partitions, but only from time
+//! to time.
 
 use common::reason::Reason;
 use kafka::batch::Footprint;
@@ -43,8 +44,8 @@ impl RetentionGuard {
         let is_exceeded = footprint.retention_bytes_min() > retention_bytes;
         // In a compacted topic, updates of keys eventually add up to any limit, although both logs stay small. So the
         // count restarts, and the controller measures the real size.
-        let are_updates = self.was_at_end && footprint.added_markers == self.footprint.added_markers;
-        if is_exceeded && self.is_compacted && are_updates {
+        let has_only_key_updates = self.was_at_end && footprint.added_markers == self.footprint.added_markers;
+        if is_exceeded && self.is_compacted && has_only_key_updates {
             footprint = Footprint { has_record: true, ..Footprint::default() };
         } else if is_exceeded {
             let text = format!(

@@ -1,12 +1,12 @@
-//! Deletes fillers again that have reappeared at the target. Pure.
+//! Deletes fillers again that have reappeared at the target. It does no I/O.
 //!
 //! *Fillers* are placeholder records that were written and deleted to move the target's log start offset.
 //!
-//! A broker writes its log start offsets to disk once a minute (`log.flush.fillers_end.offset.checkpoint.interval.ms`).
+//! A broker writes its log start offsets to disk once a minute (`log.flush.start.offset.checkpoint.interval.ms`).
 //! If all replicas crash before that, deleted records return.
 //!
 //! ```text
-//!   ReadStart ── the log starts too early ──> ReadLastBatch ── it has fillers ──> Delete ──> ReadStart
+//!   FetchLogStart ── the log starts too early ──> FetchLastFiller ── it has fillers ──> Delete ──> FetchLogStart
 //! ```
 
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::clock::Now;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// After this many checks with the expected log start offset, the broker has run for three checkpoint intervals.
-const CHECKS: u32 = 36;
+const CHECKS_REQUIRED: u32 = 36;
 
 #[derive(Debug)]
 pub(super) struct ReturnedFillers {
@@ -33,26 +33,26 @@ pub(super) struct ReturnedFillers {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Step {
-    ReadStart,
-    ReadLastBatch,
+    FetchLogStart,
+    FetchLastFiller,
     Delete,
 }
 
 /// A request to the target.
-pub(super) enum Check {
+pub(super) enum CheckRequest {
     Fetch { offset: i64 },
     Delete { before: i64 },
 }
 
 impl ReturnedFillers {
     pub(super) fn new(fillers_end: i64, now: Now) -> Self {
-        let checks_left = if fillers_end > 0 { CHECKS } else { 0 };
-        Self { fillers_end, checks_left, step: Step::ReadStart, next_check_at: now.instant, request: None }
+        let checks_left = if fillers_end > 0 { CHECKS_REQUIRED } else { 0 };
+        Self { fillers_end, checks_left, step: Step::FetchLogStart, next_check_at: now.instant, request: None }
     }
 
     /// The request to send with this id, if a check is due. A fetch at `target_end` returns the log start offset
     /// without transferring old records.
-    pub(super) fn next_request(&mut self, id: RequestId, target_end: i64, now: Now) -> Option<Check> {
+    pub(super) fn next_request(&mut self, id: RequestId, target_end: i64, now: Now) -> Option<CheckRequest> {
         if self.checks_left == 0
             || self.request.is_some()
             || now.instant < self.next_check_at
@@ -63,9 +63,9 @@ impl ReturnedFillers {
         self.request = Some(id);
         self.next_check_at = now.instant + CHECK_INTERVAL;
         Some(match self.step {
-            Step::ReadStart => Check::Fetch { offset: target_end },
-            Step::ReadLastBatch => Check::Fetch { offset: self.fillers_end - 1 },
-            Step::Delete => Check::Delete { before: self.fillers_end },
+            Step::FetchLogStart => CheckRequest::Fetch { offset: target_end },
+            Step::FetchLastFiller => CheckRequest::Fetch { offset: self.fillers_end - 1 },
+            Step::Delete => CheckRequest::Delete { before: self.fillers_end },
         })
     }
 
@@ -90,9 +90,9 @@ impl ReturnedFillers {
         if fetched.log_start_offset >= self.fillers_end {
             // A higher log start offset shows that the fillers were deleted long ago.
             self.checks_left = if fetched.log_start_offset == self.fillers_end { self.checks_left - 1 } else { 0 };
-            self.step = Step::ReadStart;
-        } else if self.step == Step::ReadStart {
-            self.step = Step::ReadLastBatch;
+            self.step = Step::FetchLogStart;
+        } else if self.step == Step::FetchLogStart {
+            self.step = Step::FetchLastFiller;
             self.next_check_at = now.instant;
         } else if let Some(batch) = Batch::take(&mut fetched.batches) {
             if batch.is_ok_and(|batch| {
@@ -109,8 +109,8 @@ impl ReturnedFillers {
     /// Handles the DeleteRecords response. The next check verifies it. Returns the offset after the last filler.
     pub(super) fn on_deleted(&mut self, has_succeeded: bool) -> i64 {
         self.request = None;
-        self.step = Step::ReadStart;
-        self.checks_left = if has_succeeded { CHECKS } else { self.checks_left - 1 };
+        self.step = Step::FetchLogStart;
+        self.checks_left = if has_succeeded { CHECKS_REQUIRED } else { self.checks_left - 1 };
         self.fillers_end
     }
 }

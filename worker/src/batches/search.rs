@@ -1,4 +1,5 @@
-//! Finds out which of our records a target partition has, from the producer ids and sequences of its batches. Pure.
+//! Finds out which of our records a target partition has, from the producer ids and sequences of its batches. It does
+//! no I/O.
 //!
 //! ```text
 //!   target   … [ours 90..99] | [ours 100..104] [other] [ours 105..109] | end
@@ -7,7 +8,7 @@
 //!
 //! The search starts at the newest *offset sync*: a source offset with its target offset and sequence. If the batch
 //! before that target offset is missing, the target was truncated, and the search tries an older offset sync. It also
-//! recognises the *successors* of the producer id, which an owner computes when it must replace the id.
+//! recognises the *successors* of the producer id, which a worker computes when it must replace the id.
 
 use std::ops::Range;
 
@@ -41,9 +42,10 @@ pub(super) struct Search {
     /// The producer id and sequence that our next record must have.
     next_sequence: ProducerSequence,
     digest: Digest,
+    /// The target offset after our last record so far.
     own_end_offset: i64,
     tail: UnreplicatedTail,
-    /// Set if offsets are kept identical.
+    /// Checks that records have their source offsets. It is set if offsets are kept identical.
     placement: Option<Placement>,
     tail_fetches_left: u32,
     /// Whether compaction has removed some of our records after `sync`.
@@ -92,7 +94,7 @@ pub(super) struct SearchResult {
     /// A hash of our records after `sync`, for the comparison with the source.
     pub digest: Digest,
     /// Whether the leader certainly had no batches above the high watermark.
-    pub is_complete: bool,
+    pub is_fully_replicated: bool,
     /// Whether our records could not be counted, so that copying must restart with a new producer id at sequence 0.
     pub restarts_sequence: bool,
     /// Whether the target has returned a batch with our producer id and its sequence.
@@ -124,8 +126,8 @@ impl Search {
         search
     }
 
-    /// A search for a partition with identical offsets. It always fetches past the high watermark, because a marker
-    /// that is not replicated yet would otherwise be written twice.
+    /// A search for a partition with identical offsets. It always fetches past the high watermark, because a
+    /// gap-filling transaction marker that is not replicated yet would otherwise be written twice.
     pub(super) fn with_identical_offsets(offset_syncs: OffsetSyncs, placement: Placement) -> Self {
         let mut search = Self::new(offset_syncs, UnreplicatedTail::Await);
         search.placement = Some(placement);
@@ -137,12 +139,12 @@ impl Search {
     /// The target offset that a new search fetches first.
     pub(super) fn first_fetch_offset(&self) -> i64 {
         match &self.placement {
-            Some(placement) if placement.reads_fillers => placement.fillers_end(),
+            Some(placement) if placement.is_reading_fillers => placement.fillers_end(),
             _ => self.next_offset,
         }
     }
 
-    /// See `OffsetSyncs::hides_sequences`.
+    /// Sets whether the target returns batches without the producer ids and sequences that were written.
     pub(super) fn with_hidden_sequences(mut self, are_hidden: bool) -> Self {
         self.offset_syncs.hides_sequences = are_hidden;
         self
@@ -170,7 +172,7 @@ impl Search {
         if bug::is(Bug::TrustsCheckpoint) {
             return self.finish(self.sync.target, false);
         }
-        if self.placement.as_ref().is_some_and(|placement| placement.reads_fillers) {
+        if self.placement.as_ref().is_some_and(|placement| placement.is_reading_fillers) {
             return self.read_leading_fillers(batches, start..end);
         }
         let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next_offset) } else { end };
@@ -190,7 +192,7 @@ impl Search {
                 && end > self.next_offset
                 && placement.has_fillers_until(self.next_offset)
             {
-                placement.reads_fillers = true;
+                placement.is_reading_fillers = true;
             }
             return Step::Fetch(self.next_offset);
         }
@@ -231,7 +233,7 @@ impl Search {
         let previous_offset = placement.fillers_end();
         placement.read_leading_fillers(batches, offsets);
         let end = placement.fillers_end();
-        if placement.reads_fillers {
+        if placement.is_reading_fillers {
             return if end == previous_offset { Step::Retry } else { Step::Fetch(end) };
         }
         self.start_from(OffsetSync { target: self.sync.target.max(end.min(self.sync.source)), ..self.sync });
@@ -328,16 +330,19 @@ impl Search {
 
     fn try_older_sync(&mut self, end: i64) -> Step {
         let syncs = self.offset_syncs.entries();
-        let first = syncs.len() - 1;
+        let oldest = syncs.len() - 1;
         let current = self.sync;
-        let Some(older) = (self.sync_index + 1..=first).find(|older| syncs[*older] != current) else {
+        let Some(older) = (self.sync_index + 1..=oldest).find(|older| syncs[*older] != current) else {
             return self.finish(end, true);
         };
         self.sync_index = older;
         // The oldest offset sync can be far back. If no offset was skipped since, a sync for the end offset can be
         // computed, which saves fetching everything in between.
-        let interpolated_sync =
-            if older == first { self.offset_syncs.at_target_offset(end).filter(|sync| *sync != current) } else { None };
+        let interpolated_sync = if older == oldest {
+            self.offset_syncs.at_target_offset(end).filter(|sync| *sync != current)
+        } else {
+            None
+        };
         if interpolated_sync.is_some() {
             self.sync_index = older - 1;
         }
@@ -365,7 +370,7 @@ impl Search {
             end,
             own_end_offset,
             digest,
-            is_complete: self.tail == UnreplicatedTail::Empty,
+            is_fully_replicated: self.tail == UnreplicatedTail::Empty,
             restarts_sequence: restarts_sequence || self.has_compacted_records && !offsets_show_position,
             has_seen_sequence: self.has_seen_sequence,
             placement: Box::new(placement),

@@ -153,7 +153,7 @@ fn after_refusals_a_batch_that_waits_for_its_replicas_is_counted() {
     assert_eq!(search.on_fetched(response(&[], 51)), Step::Fetch(50));
     assert!(matches!(
         search.on_fetched(response(&log[2..], 51)),
-        Step::Done(SearchResult { records_after_sync: 1, is_complete: false, .. })
+        Step::Done(SearchResult { records_after_sync: 1, is_fully_replicated: false, .. })
     ));
 
     let mut search = Search::new(offset_syncs, UnreplicatedTail::Await);
@@ -161,6 +161,6 @@ fn after_refusals_a_batch_that_waits_for_its_replicas_is_counted() {
     assert_eq!(search.on_fetched(response(&[], 50)), Step::Fetch(50));
     assert!(matches!(
         search.on_fetched(response(&[], 50)),
-        Step::Done(SearchResult { records_after_sync: 0, is_complete: true, .. })
+        Step::Done(SearchResult { records_after_sync: 0, is_fully_replicated: true, .. })
     ));
 }

@@ -1,9 +1,9 @@
 //! Finds out whether the target returns batches with the producer id and the sequence that they were written with.
-//! Pure.
+//! It does no I/O.
 //!
-//! A search after a failure cannot decide this: a batch without them might come from another producer, at the offsets
-//! of records that the target has lost. So the first batches are fetched right after their acknowledgement, while
-//! copying continues.
+//! The *search*, which fetches the target after a failure, cannot decide this: a batch without them might come from
+//! another producer, at the offsets of records that the target has lost. So the first batches are fetched right after
+//! their acknowledgement, while copying continues.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(super) struct SequenceCheck {
     pub result: SequenceVisibility,
     /// The batches to check: at most one with base sequence 0, and one with a higher one.
     samples: Vec<Sample>,
-    fetches: u8,
+    fetch_count: u8,
     /// Set while a result is awaited.
     deadline: Option<Instant>,
 }
@@ -51,7 +51,7 @@ struct Sample {
 
 impl SequenceCheck {
     pub(super) fn on_sent(&mut self, request: RequestId, sequenced: &SequencedBatch) {
-        if self.result != SequenceVisibility::Unknown || self.fetches >= FETCHES_MAX {
+        if self.result != SequenceVisibility::Unknown || self.fetch_count >= FETCHES_MAX {
             return;
         }
         let Some(sent_header) = Header::read(&sequenced.header) else { return };
@@ -60,7 +60,7 @@ impl SequenceCheck {
             .iter()
             .all(|sample| sample.sent_header.base_sequence.signum() != sent_header.base_sequence.signum())
         {
-            let last_record = record_at(&sequenced.to_batch(), sent_header.last_offset_delta.into());
+            let last_record = digest_of_record(&sequenced.to_batch(), sent_header.last_offset_delta.into());
             self.samples.push(Sample { request, sent_header, last_record, offset: None });
         }
     }
@@ -73,10 +73,10 @@ impl SequenceCheck {
         fetch: RequestId,
         now: Instant,
     ) -> Option<i64> {
-        let sample = self.take(write)?;
+        let sample = self.take_sample(write)?;
         let offset = offset?.saturating_add(sample.sent_header.last_offset_delta.into());
         self.samples.push(Sample { request: fetch, offset: Some(offset), ..sample });
-        self.fetches += 1;
+        self.fetch_count += 1;
         self.deadline = Some(now + TIMEOUT);
         Some(offset)
     }
@@ -91,14 +91,14 @@ impl SequenceCheck {
         fetch: RequestId,
         outcome: Result<Fetched, Error>,
     ) -> Option<SequenceVisibility> {
-        let Sample { sent_header, last_record, offset, .. } = self.take(fetch)?;
+        let Sample { sent_header, last_record, offset, .. } = self.take_sample(fetch)?;
         if self.samples.iter().all(|sample| sample.offset.is_none()) {
             self.deadline = None;
         }
         let offset = offset?;
         if outcome.as_ref().map_or_else(Error::is_retryable, |fetched| fetched.batches.is_empty()) {
             // This attempt does not count, and a later batch is checked instead.
-            self.fetches -= 1;
+            self.fetch_count -= 1;
         }
         let mut fetched = outcome.ok()?;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut fetched.batches)).map_while(Result::ok);
@@ -109,7 +109,7 @@ impl SequenceCheck {
         if header.producer == sent_header.producer && sequence == expected {
             return (header.base_sequence > 0).then_some(SequenceVisibility::Returned);
         }
-        let is_same_record = record_at(&batch, offset).is_copy_of(&last_record);
+        let is_same_record = digest_of_record(&batch, offset).is_copy_of(&last_record);
         (is_same_record && !header.has_computed_sequence()).then_some(SequenceVisibility::Hidden)
     }
 
@@ -134,13 +134,13 @@ impl SequenceCheck {
         self.samples.extract_if(.., |sample| sample.offset.is_some()).map(|sample| sample.request).collect()
     }
 
-    fn take(&mut self, request: RequestId) -> Option<Sample> {
+    fn take_sample(&mut self, request: RequestId) -> Option<Sample> {
         let index = self.samples.iter().position(|sample| sample.request == request)?;
         Some(self.samples.remove(index))
     }
 }
 
-fn record_at(batch: &Batch, offset: i64) -> Digest {
+fn digest_of_record(batch: &Batch, offset: i64) -> Digest {
     let mut digest = Digest::default();
     digest.add_any_batch(batch, offset..offset.saturating_add(1));
     digest

@@ -1,8 +1,9 @@
-//! Finds out why the log start offset of the source has moved before the first record was copied. Pure.
+//! Finds out why the log start offset of the source has moved before the first record was copied. It does no I/O.
 //!
-//! In a chain of routes, the source is the target of another route. That route writes placeholder records (*fillers*)
-//! and deletes them to move the log start offset, which loses nothing. In that case, the first batch at the new log
-//! start offset has further fillers, or the first record that the other route has copied.
+//! A *route* copies topics from one cluster to another. In a chain of routes, the source is the target of another
+//! route. That route writes placeholder records (*fillers*) and deletes them to move the log start offset, which loses
+//! nothing. In that case, the first batch at the new log start offset has further fillers, or the first record that the
+//! other route has copied.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use tokio::time::Instant;
 
 use crate::clock::Now;
 
-/// How long to wait for a batch at the new log start offset. The other route can need seconds for its first markers.
+/// How long to wait for a batch at the new log start offset. The other route can need seconds for the transaction
+/// markers that fill offsets before its first record.
 const FIRST_BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
-//! Rebuilds the batches of the source that cannot be forwarded unchanged. Pure.
+//! Rebuilds the batches of the source that cannot be forwarded unchanged. It does no I/O.
 //!
 //! A batch is rebuilt if copying resumes within it, if compaction has left gaps, if the source uses `LogAppendTime`, if
-//! the target rejects its size or its codec, or if records get a provenance header.
+//! the target rejects its size or its codec, or if records get a provenance header, which prevents replication loops.
 
 use kafka::batch::{Builder, Damaged, Header, RawRecord};
 
@@ -17,7 +17,7 @@ pub(super) struct Splitter<'a> {
     limits: BatchLimits,
     pending_batches: &'a mut Vec<PendingBatch>,
     /// The size of all batches that were rebuilt from this Fetch response.
-    built_bytes: &'a mut usize,
+    rebuilt_bytes: &'a mut usize,
     builder: Builder,
     last_offset: i64,
     has_key: bool,
@@ -28,13 +28,13 @@ impl<'a> Splitter<'a> {
         source_header: Header,
         limits: BatchLimits,
         pending_batches: &'a mut Vec<PendingBatch>,
-        built_bytes: &'a mut usize,
+        rebuilt_bytes: &'a mut usize,
     ) -> Self {
         Self {
             source_header,
             limits,
             pending_batches,
-            built_bytes,
+            rebuilt_bytes,
             builder: limits.builder_like(&source_header),
             last_offset: 0,
             has_key: true,
@@ -48,7 +48,7 @@ impl<'a> Splitter<'a> {
         let follows_gap = self.limits.splits_at_gaps && record.offset != self.last_offset + 1;
         if count > 0 && (count >= self.limits.records || bytes >= self.limits.bytes || is_large || follows_gap) {
             self.finish()?;
-            if *self.built_bytes > REBUILT_BYTES_MAX {
+            if *self.rebuilt_bytes > REBUILT_BYTES_MAX {
                 let error = format_args!("its parts have more than {REBUILT_BYTES_MAX} bytes");
                 return Err(Damaged::new(self.source_header.base_offset, error));
             }
@@ -67,7 +67,7 @@ impl<'a> Splitter<'a> {
             let Header { base_offset, leader_epoch, .. } = self.source_header;
             let builder = std::mem::replace(&mut self.builder, self.limits.builder_like(&self.source_header));
             let batch = builder.finish(base_offset, leader_epoch).map_err(|error| Damaged::new(base_offset, error))?;
-            *self.built_bytes += batch.size();
+            *self.rebuilt_bytes += batch.size();
             self.pending_batches.push(PendingBatch { batch, last_offset: self.last_offset, has_key: self.has_key });
         }
         Ok(())

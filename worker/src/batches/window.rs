@@ -1,4 +1,4 @@
-//! How many batches of a partition may be in flight. Pure.
+//! How many batches of a partition may be in flight. It does no I/O.
 //!
 //! Kafka's producers allow five, because a broker detects duplicates only among the last five batches. This engine
 //! checks the target before it resends a batch, so it can allow more. That helps only if the round-trip time is high.

@@ -1,5 +1,7 @@
 //! Moves the offset at which copying starts: past records that the target already has, or past placeholder records
 //! (*fillers*) that another route has written to the source.
+//!
+//! An *offset sync* is a source offset with its target offset and producer sequence.
 
 use std::time::Duration;
 
@@ -22,14 +24,14 @@ const SOURCE_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Comparing.
 impl Partition {
-    /// Prepares a comparison if the offset syncs have a range that is not compared yet. `is_copy` is true if this route
-    /// is known to have written those records.
-    pub(super) fn begin_comparison(&mut self, is_copy: bool) {
+    /// Prepares a comparison if the offset syncs have a range that is not compared yet. `is_known_copy` is true if this
+    /// route is known to have written those records.
+    pub(super) fn begin_comparison(&mut self, is_known_copy: bool) {
         let offset_syncs = self.recovery.offset_syncs();
-        let is_copy = is_copy || offset_syncs.newest().source > offset_syncs.first().source;
+        let is_known_copy = is_known_copy || offset_syncs.newest().source > offset_syncs.first().source;
         let offsets = offset_syncs.uncompared().filter(|_| self.gaps.is_some());
-        self.prefix =
-            offsets.map(|offsets| Box::new(PrefixComparison::new(offsets, self.claim.limits().compacted, is_copy)));
+        self.prefix = offsets
+            .map(|offsets| Box::new(PrefixComparison::new(offsets, self.claim.limits().compacted, is_known_copy)));
     }
 
     /// The comparison, if the partition is in the stage `Comparing`.
@@ -98,7 +100,7 @@ impl Partition {
         self.start_at(next_offset, unconfirmed_offsets.end, cx);
     }
 
-    /// With identical offsets, records that the first record of the target is at a higher offset than expected.
+    /// With identical offsets, notes that the target's first record is at a higher offset than expected.
     fn move_first_record(&mut self, offset: i64, now: Now) {
         self.notify_gaps(Observation::StartMoved(offset), now);
         if let Some(fillers) = &mut self.returned_fillers {
@@ -107,7 +109,7 @@ impl Partition {
     }
 
     /// Restarts the offset syncs at these offsets, with a new producer id. Nothing is written until they are committed,
-    /// because the next owner needs that id.
+    /// because the next worker that copies the partition needs that id.
     fn start_at(&mut self, source: i64, target: i64, cx: &mut Context<'_>) {
         self.recovery.start_at(source, target);
         self.acked_offset = Position::at(NextOffset(source));

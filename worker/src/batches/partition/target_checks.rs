@@ -1,11 +1,12 @@
-//! Sends the requests of `ForeignMarkers` and `ReturnedFillers` while a partition is copied.
+//! Runs two checks of the target while a partition is copied. `ForeignMarkers` counts the transaction markers of other
+//! producers. `ReturnedFillers` deletes placeholder records that have reappeared after a broker crash.
 
 use common::reason::Side;
 use kafka::client::batches::{Event, LogOperation, RequestId};
 
 use super::{Context, Partition, Request, Stage, target_position};
 use crate::batches::foreign_markers::ForeignMarkers;
-use crate::batches::returned_fillers::Check;
+use crate::batches::returned_fillers::CheckRequest;
 use crate::clock::Now;
 
 impl Partition {
@@ -25,8 +26,10 @@ impl Partition {
         let Some(fillers) = &mut self.returned_fillers else { return };
         let id = cx.next_id();
         match fillers.next_request(id, self.recovery.offset_syncs().newest().target, cx.now) {
-            Some(Check::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, target_position(offset))),
-            Some(Check::Delete { before }) => cx.send(Request::LogOperation(id, LogOperation::Delete { before })),
+            Some(CheckRequest::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, target_position(offset))),
+            Some(CheckRequest::Delete { before }) => {
+                cx.send(Request::LogOperation(id, LogOperation::Delete { before }))
+            }
             None => {}
         }
     }
