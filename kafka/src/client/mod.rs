@@ -1,4 +1,4 @@
-//! Creates Kafka clients. All code that needs Kafka uses this trait, so that tests can use an in-memory cluster.
+//! Creates Kafka clients. All code that needs Kafka uses [`Clients`], so that tests can use an in-memory cluster.
 
 pub mod acl;
 pub mod admin;
@@ -35,7 +35,7 @@ pub trait Clients: Blocking + 'static {
     /// A producer to the cluster.
     fn sink(&self, cluster: &ClusterConfig, bounds: SinkBounds) -> Result<Self::Sink, Error>;
 
-    /// Connections that copy whole batches from one cluster to another.
+    /// A client that fetches whole record batches from `source` and produces them to `target`.
     fn batch_client(
         &self,
         source: &ClusterConfig,

@@ -28,7 +28,8 @@ impl From<CommittedOffset> for GroupOffset {
 
 /// The offsets of any number of groups on one cluster. Calls block, for up to about eight seconds.
 ///
-/// Kafka does not fence these commits: the last one wins. The caller must check the owner in the metadata.
+/// Kafka does not fence these commits: the last one wins. A worker therefore records its ownership of a partition in
+/// the commit metadata, and the caller must check it.
 pub trait OffsetStore: Send {
     /// One result for each (group, partition), in order; `None` where the group has no offset. A failure of a group or
     /// of the cluster is repeated for each of its entries.
@@ -42,8 +43,8 @@ pub trait OffsetStore: Send {
     fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error>;
 
     /// Restarts the retention time of a group's offsets. If a group once had members, its offsets expire together,
-    /// counted from when the last member left, and later commits do not change that. Commits fail during this call.
-    /// `topic` is any topic that exists.
+    /// counted from when the last member left, and later commits do not change that. So this call joins and leaves the
+    /// group, and commits fail meanwhile. `topic` is any existing topic to subscribe to.
     fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error>;
 }
 

@@ -12,10 +12,10 @@ use crate::batch::Batch;
 use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, only_empty_responses};
 use crate::error::{Error, ErrorKind};
 
-/// How long to wait for an event at a time, and after an empty response.
+/// The timeout of one poll, which is also the backoff after an empty response.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Reads from both clusters of a route.
+/// Reads from the source or the target cluster of a replication flow, as `Side` selects.
 pub struct Reader {
     client: Box<dyn BatchClient>,
     /// The time limit for one read.
@@ -30,34 +30,37 @@ impl Reader {
         Self { client, timeout, last_request_id: 0, bytes: 0 }
     }
 
-    /// The batches from an offset on, which the caller knows to be before the end. The response has a batch that ends
-    /// after the offset, unless the partition now starts after it. So each call makes progress.
+    /// The batches from an offset on, which the caller knows to be before the last stable offset. The response has a
+    /// batch that ends after the offset, unless the partition now starts after it. So each call makes progress.
     ///
     /// # Errors
     /// `Unreachable` if no such response comes in time, and `OffsetOutOfRange` if the partition has become shorter.
     pub fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         let deadline = Instant::now() + self.timeout;
-        let failed = |kind, why: &str| Error::new(kind, format_args!("reading {partition} at offset {offset}: {why}"));
-        let mut error = failed(ErrorKind::Unreachable, "no response");
+        let read_error =
+            |kind, reason: &str| Error::new(kind, format_args!("reading {partition} at offset {offset}: {reason}"));
+        let mut error = read_error(ErrorKind::Unreachable, "no response");
         while let Some(fetched) = self.fetch_once(side, partition, offset, deadline).transpose()? {
-            if fetched.log_start_offset > offset || reaches_past(&fetched, offset) {
+            if fetched.log_start_offset > offset || has_batch_ending_after(&fetched, offset) {
                 return Ok(fetched);
             }
             // A new leader can briefly report an earlier end offset.
             error = match fetched.last_stable_offset {
-                end if end <= offset => failed(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}")),
+                end if end <= offset => {
+                    read_error(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}"))
+                }
                 _ => Error::new(ErrorKind::Unreachable, only_empty_responses(partition, offset)),
             };
             self.client.poll(POLL_INTERVAL);
         }
         let request_id = RequestId(self.last_request_id);
-        let why = self.client.delay(request_id).map(|(_, why)| why).or_else(|| self.client.last_error(side));
-        let error = why.map_or(error, |why| failed(ErrorKind::Unreachable, why));
+        let reason = self.client.delay(request_id).map(|(_, reason)| reason).or_else(|| self.client.last_error(side));
+        let error = reason.map_or(error, |reason| read_error(ErrorKind::Unreachable, reason));
         self.client.cancel(request_id);
         Err(error)
     }
 
-    /// Sends one request. `None` if no response comes before the deadline; then the request is still open.
+    /// Sends one request. `None` if no response comes before the deadline; then the request is still pending.
     fn fetch_once(
         &mut self,
         side: Side,
@@ -85,9 +88,10 @@ impl Reader {
     }
 }
 
-/// Whether a response has a whole batch that ends after an offset. A damaged one counts, so that the caller reports it.
-fn reaches_past(fetched: &Fetched, offset: i64) -> bool {
-    let mut rest = fetched.batches.clone();
-    std::iter::from_fn(|| Batch::take(&mut rest))
+/// Whether a response has a whole batch that ends after an offset. A corrupt batch counts, so that the caller reports
+/// it.
+fn has_batch_ending_after(fetched: &Fetched, offset: i64) -> bool {
+    let mut remaining = fetched.batches.clone();
+    std::iter::from_fn(|| Batch::take(&mut remaining))
         .any(|batch| batch.ok().is_none_or(|batch| batch.header.next_offset() > offset))
 }

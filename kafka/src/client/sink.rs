@@ -1,5 +1,5 @@
-//! The producer of the engine `records`. It writes to explicit partitions, and returns exactly one delivery report for
-//! each record.
+//! A sink is the producer of the engine `records`, which copies record by record instead of whole batches. It writes to
+//! explicit partitions, and returns exactly one delivery report for each record.
 
 use std::time::Instant;
 
@@ -14,18 +14,19 @@ use crate::error::{Error, ErrorKind};
 /// (`enable.gapless.guarantee`), so that no later record overtakes it. All outstanding records then fail, and the sink
 /// must be dropped.
 pub trait Sink: Send {
-    /// Binds an index to a target partition. The index can be reused after `close`, once it has no outstanding records.
-    fn open(&mut self, slot: PartitionIndex, target: &TopicPartition) -> Result<(), Error>;
+    /// Binds an index, which is a handle that the caller chooses, to a target partition. The index can be reused after
+    /// `close`, once it has no outstanding records.
+    fn open(&mut self, index: PartitionIndex, target: &TopicPartition) -> Result<(), Error>;
 
     /// Unbinds an index. Its outstanding records are still delivered.
-    fn close(&mut self, slot: PartitionIndex);
+    fn close(&mut self, index: PartitionIndex);
 
     /// Queues a record with the same key, value, headers and timestamp for the partition. Never blocks.
     ///
     /// # Errors
     /// `QueueFull` if the queue is full, `ProducerFatal` if the sink must be dropped, or an error such as
     /// `RecordTooLarge` for this record. The record is then not queued.
-    fn produce(&mut self, slot: PartitionIndex, record: &Record<'_>) -> Result<(), Error>;
+    fn produce(&mut self, index: PartitionIndex, record: &Record<'_>) -> Result<(), Error>;
 
     /// Appends the delivery reports that have arrived since the last call. Never blocks.
     fn serve(&mut self, deliveries: &mut Vec<Delivery>);

@@ -19,7 +19,7 @@ use crate::properties::Role;
 use crate::settings::{CRL_LOCATION, Settings};
 
 /// How long a broker may leave a request without a response before its connection is replaced.
-pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// librdkafka needs a group id for an assignment. Nothing joins this group or commits to it.
 const UNUSED_GROUP: &str = "replisome-reader";
@@ -37,7 +37,7 @@ const BYTES_MAX: usize = i32::MAX as usize;
 pub(super) fn consumer_settings(cluster: &ClusterConfig, bounds: SourceBounds) -> Result<Settings, Error> {
     let mut settings = Settings::of(cluster, Role::Consumer)?;
     // The client fetches while less than this is queued. A response stays in memory until its last record is polled, so
-    // two responses then fill the limit.
+    // the threshold is low enough that two responses fit into `bounds.queued_bytes`.
     let queued_bytes = bounds.queued_bytes / 4;
     settings
         .fetching(bounds)
@@ -79,17 +79,18 @@ pub(super) fn producer_settings(cluster: &ClusterConfig, bounds: SinkBounds) -> 
         .set("queue.buffering.max.messages", 10_000_000)
         // A missing topic is fatal for the sink, so the metadata of a new topic gets time to reach all brokers.
         .set("topic.metadata.propagation.max.ms", 5_000)
-        // The caller knows the limit of each topic.
+        // The caller checks records against the `max.message.bytes` of each topic.
         .set("message.max.bytes", MESSAGE_BYTES_MAX);
     Ok(settings)
 }
 
 pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaType) -> Result<Client, Error> {
     let Settings { values, local_certificates } = settings;
-    let config_error = |why: String| Error::new(ErrorKind::Config, format_args!("cluster {}: {why}", cluster.name));
-    let invalid = |name: &str, why: &str| config_error(format!("property {name} is not valid: {why}"));
+    let config_error =
+        |reason: String| Error::new(ErrorKind::Config, format_args!("cluster {}: {reason}", cluster.name));
+    let invalid = |name: &str, reason: &str| config_error(format!("property {name} is not valid: {reason}"));
     let mut config = ClientConfig::new();
-    config.set_log_level(RDKafkaLogLevel::Debug); // `tracing` filters
+    config.set_log_level(RDKafkaLogLevel::Debug); // `tracing` applies the actual log level.
     for (name, value) in values.iter().filter(|(name, _)| !oauth::is_setting(name)) {
         if value.contains('\0') {
             return Err(invalid(name, "it contains a NUL character"));
@@ -103,10 +104,12 @@ pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaT
         }
         KafkaError::ClientConfig(_, _, name, _) => invalid(&name, "the client refuses its value"),
         // librdkafka names the property, but not the file.
-        KafkaError::ClientCreation(why) => match values.get(CRL_LOCATION).filter(|_| why.contains(CRL_LOCATION)) {
-            Some(path) => config_error(format!("property {CRL_LOCATION}={path}: {why}")),
-            None => config_error(why),
-        },
+        KafkaError::ClientCreation(reason) => {
+            match values.get(CRL_LOCATION).filter(|_| reason.contains(CRL_LOCATION)) {
+                Some(path) => config_error(format!("property {CRL_LOCATION}={path}: {reason}")),
+                None => config_error(reason),
+            }
+        }
         error => config_error(error.to_string()),
     })
 }
@@ -115,10 +118,9 @@ pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaT
 mod tests {
     use super::*;
 
-    /// What a lane with this memory for reading asks for: of all partitions of a broker, of one partition, and how many
-    /// records it reads ahead.
-    fn reads(queued_bytes: usize, given: &[(&str, &str)]) -> [u64; 3] {
-        let properties = [("bootstrap.servers", "127.0.0.1:1")].iter().chain(given).copied().collect();
+    /// The fetch limits of a lane (a worker thread with its own consumer) that may prefetch `queued_bytes`.
+    fn fetch_limits(queued_bytes: usize, overrides: &[(&str, &str)]) -> [u64; 3] {
+        let properties = [("bootstrap.servers", "127.0.0.1:1")].iter().chain(overrides).copied().collect();
         let cluster = ClusterConfig { name: "nowhere".parse().unwrap(), properties };
         let settings = consumer_settings(&cluster, SourceBounds { queued_bytes }).unwrap();
         ["fetch.max.bytes", "max.partition.fetch.bytes", "queued.min.messages"]
@@ -127,29 +129,32 @@ mod tests {
 
     #[test]
     fn six_partitions_fill_a_link_with_a_long_delay() {
-        // The default memory of a mirror, half of it for reading.
+        // The consumers get half of the default memory limit.
         let memory_bytes = 48 << 20;
-        // 80 MB/s with 150 ms, and as much time again to transfer and handle a response.
-        let needed = 80_000_000 * 300 / 1000;
+        // 80 MB/s with a round trip of 150 ms, and as much time again to transfer and handle a response.
+        let needed_bytes = 80_000_000 * 300 / 1000;
         for lanes in [1, 2, 3, 6] {
-            let [request, partition, _] = reads(memory_bytes / lanes, &[]);
+            let [request, partition, _] = fetch_limits(memory_bytes / lanes, &[]);
             let lanes = lanes as u64;
-            assert!(lanes * request.min(partition * 6 / lanes) >= needed, "{lanes} lanes: {request}, {partition}");
+            assert!(
+                lanes * request.min(partition * 6 / lanes) >= needed_bytes,
+                "{lanes} lanes: {request}, {partition}"
+            );
         }
     }
 
     #[test]
     fn lanes_read_ahead_no_more_records_together_than_one_alone() {
-        let [.., one] = reads(48 << 20, &[]);
+        let [.., one] = fetch_limits(48 << 20, &[]);
         for lanes in [2, 8, 48] {
-            let [.., each] = reads((48 << 20) / lanes, &[]);
+            let [.., each] = fetch_limits((48 << 20) / lanes, &[]);
             assert_eq!(each * lanes as u64, one);
         }
     }
 
     #[test]
     fn sizes_that_the_user_gives_take_effect() {
-        let given = [("fetch.max.bytes", "70000000"), ("max.partition.fetch.bytes", "9000000")];
-        assert_eq!(reads(48 << 20, &given)[..2], [70_000_000, 9_000_000]);
+        let overrides = [("fetch.max.bytes", "70000000"), ("max.partition.fetch.bytes", "9000000")];
+        assert_eq!(fetch_limits(48 << 20, &overrides)[..2], [70_000_000, 9_000_000]);
     }
 }

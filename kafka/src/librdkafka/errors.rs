@@ -1,4 +1,4 @@
-//! Turns librdkafka's failures into errors with stable texts.
+//! Turns librdkafka's failures into errors whose text stays the same when the failure repeats.
 
 use std::fmt;
 
@@ -26,14 +26,14 @@ pub(super) fn text(failure: &Failure) -> String {
 }
 
 /// Adds advice to a connection error if a broker has advertised the address. librdkafka writes such an error as
-/// `HOST:PORT/ID: WHAT`, where the id is `bootstrap` for an address from `bootstrap.servers`.
+/// `HOST:PORT/ID: CAUSE`, where the id is `bootstrap` for an address from `bootstrap.servers`.
 fn explain_connection_error(text: &str) -> String {
-    let advertised = || {
-        let (name, what) = text.split_once(": ")?;
+    let with_advice = || {
+        let (name, cause) = text.split_once(": ")?;
         let (address, id) = name.rsplit_once('/')?;
-        Some(format!("broker {} advertises {address}: {what}{ADVERTISED_REMEDY}", id.parse::<i32>().ok()?))
+        Some(format!("broker {} advertises {address}: {cause}{ADVERTISED_REMEDY}", id.parse::<i32>().ok()?))
     };
-    advertised().unwrap_or_else(|| text.to_owned())
+    with_advice().unwrap_or_else(|| text.to_owned())
 }
 
 /// A partition's number in librdkafka's type.

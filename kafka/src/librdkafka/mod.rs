@@ -1,5 +1,5 @@
-//! The consumer and the producer of the record engine, on librdkafka 2.16.0. They never decide what an error means for
-//! a partition.
+//! The consumer and the producer of the engine `records`, which copies record by record with librdkafka 2.16.0. They
+//! report errors, and the caller decides whether to retry or stop a partition.
 //!
 //! ```text
 //!   source, topics   a consumer with manual assignment: events of the client ─► Polled

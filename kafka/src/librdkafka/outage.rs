@@ -13,20 +13,20 @@ use crate::code::Code;
 use crate::error::ErrorKind;
 
 /// How many clients of each cluster in this process reach no broker.
-static OUTAGES: Mutex<BTreeMap<ClusterName, usize>> = Mutex::new(BTreeMap::new());
+static DISCONNECTED_CLIENTS: Mutex<BTreeMap<ClusterName, usize>> = Mutex::new(BTreeMap::new());
 
-/// How often a client's repeated error of another kind is logged.
+/// The minimum interval between a client's warnings about the same error, unless it is a connection failure.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
 /// Tracks whether one client can reach its cluster.
 #[derive(Debug)]
 pub(super) struct Outage {
     cluster: ClusterName,
-    is_on: bool,
+    is_active: bool,
     /// The error of the last failed connection, which explains why no broker is reachable.
     cause: Option<String>,
     /// The last logged error that was not a connection failure.
-    logged: Option<LoggedError>,
+    last_logged: Option<LoggedError>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,7 +38,7 @@ struct LoggedError {
 impl Outage {
     /// Creates the state for a new client of `cluster`.
     pub fn new(cluster: ClusterName) -> Self {
-        Self { cluster, is_on: false, cause: None, logged: None }
+        Self { cluster, is_active: false, cause: None, last_logged: None }
     }
 
     /// Handles an error that concerns the whole client.
@@ -49,11 +49,12 @@ impl Outage {
             self.begin(error);
             return;
         }
-        let was_logged_recently =
-            self.logged.is_some_and(|LoggedError { code, at }| code == failure.code && at.elapsed() < LOG_AGAIN_AFTER);
+        let was_logged_recently = self
+            .last_logged
+            .is_some_and(|LoggedError { code, at }| code == failure.code && at.elapsed() < LOG_AGAIN_AFTER);
         if failure.code.kind() != ErrorKind::Unreachable && !was_logged_recently {
             warn!(%cluster, error, "the cluster reports an error");
-            self.logged = Some(LoggedError { code: failure.code, at: Instant::now() });
+            self.last_logged = Some(LoggedError { code: failure.code, at: Instant::now() });
         } else {
             debug!(%cluster, error, "a connection failed");
         }
@@ -61,22 +62,22 @@ impl Outage {
     }
 
     /// Whether the client reaches no broker.
-    pub fn is_on(&self) -> bool {
-        self.is_on
+    pub fn is_active(&self) -> bool {
+        self.is_active
     }
 
-    /// The last failed connection.
+    /// The error of the last failed connection.
     pub fn cause(&self) -> Option<&str> {
         self.cause.as_deref()
     }
 
     fn begin(&mut self, error: &str) {
-        if self.is_on {
+        if self.is_active {
             return;
         }
-        self.is_on = true;
-        let mut outages = outages();
-        let clients = outages.entry(self.cluster.clone()).or_default();
+        self.is_active = true;
+        let mut disconnected_clients = disconnected_clients();
+        let clients = disconnected_clients.entry(self.cluster.clone()).or_default();
         *clients += 1;
         if *clients == 1 {
             let error = self.cause.as_deref().unwrap_or(error);
@@ -94,16 +95,16 @@ impl Outage {
 
     /// Removes this client from the count of its cluster. Returns whether it was the last one without a broker.
     fn unregister(&mut self) -> bool {
-        if !self.is_on {
+        if !self.is_active {
             return false;
         }
-        self.is_on = false;
-        let mut outages = outages();
-        let clients = outages.get_mut(&self.cluster).expect("a client that begins an outage is counted");
+        self.is_active = false;
+        let mut disconnected_clients = disconnected_clients();
+        let clients = disconnected_clients.get_mut(&self.cluster).expect("a client that begins an outage is counted");
         *clients -= 1;
         let is_last = *clients == 0;
         if is_last {
-            outages.remove(&self.cluster);
+            disconnected_clients.remove(&self.cluster);
         }
         is_last
     }
@@ -115,8 +116,8 @@ impl Drop for Outage {
     }
 }
 
-fn outages() -> MutexGuard<'static, BTreeMap<ClusterName, usize>> {
-    OUTAGES.lock()
+fn disconnected_clients() -> MutexGuard<'static, BTreeMap<ClusterName, usize>> {
+    DISCONNECTED_CLIENTS.lock()
 }
 
 #[cfg(test)]
@@ -126,7 +127,7 @@ mod tests {
     #[test]
     fn an_outage_lasts_until_the_last_client_reaches_a_broker_again() {
         let cluster = ClusterName::new("outage-test").unwrap();
-        let clients = || outages().get(&cluster).copied();
+        let clients = || disconnected_clients().get(&cluster).copied();
         let [mut one, mut other, mut third] = [0; 3].map(|_| Outage::new(cluster.clone()));
         one.report(&Failure::of(Code::TRANSPORT));
         assert_eq!(clients(), None, "another broker may answer");

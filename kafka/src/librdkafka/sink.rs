@@ -1,4 +1,5 @@
-//! An idempotent producer that ends at the first failed record, so that no later record overtakes it.
+//! An idempotent producer that stops at the first failed record, so that no later record overtakes it. A slot is the
+//! index under which the caller has opened a target partition.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,7 +9,7 @@ use common::ids::{TopicName, TopicPartition};
 use rdkafka::types::RDKafkaType;
 use tracing::warn;
 
-use super::clients::{self, SILENCE_MAX};
+use super::clients::{self, RESPONSE_TIMEOUT};
 use super::errors;
 use super::ffi::{Client, ErrorEvent, Event, Failure, Report, Topic};
 use super::outage::Outage;
@@ -23,7 +24,7 @@ const OFFSET_BITS: u32 = 48;
 /// The approximate memory of a queued record without its key and value: `rd_kafka_msg_t` and the allocator's overhead.
 const RECORD_OVERHEAD_BYTES: usize = 192;
 
-/// How long `produce` waits for the metadata of a new partition. The client also uses a later response.
+/// How long `produce` waits for the metadata of a new partition. A late response still updates the client's metadata.
 const METADATA_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The default of Zstandard, which librdkafka uses.
@@ -32,7 +33,7 @@ const ZSTD_LEVEL: i32 = 3;
 /// An idempotent, gapless producer.
 pub struct LibrdkafkaSink {
     client: Client,
-    targets: BTreeMap<PartitionIndex, Target>,
+    targets: BTreeMap<PartitionIndex, TargetPartition>,
     /// The property `compression.type`.
     compression: Option<String>,
     queued_bytes_max: usize,
@@ -46,7 +47,7 @@ pub struct LibrdkafkaSink {
 }
 
 /// An open target partition.
-struct Target {
+struct TargetPartition {
     name: TopicName,
     topic: Topic,
     partition: i32,
@@ -70,7 +71,7 @@ impl LibrdkafkaSink {
 
     /// Requests metadata to check whether a partition was added. By itself, librdkafka would notice that only after
     /// minutes.
-    fn exists(&self, target: &Target) -> bool {
+    fn partition_exists(&self, target: &TargetPartition) -> bool {
         let count = self.client.partition_count(target.name.as_str(), METADATA_TIMEOUT);
         matches!(count, Some(Ok(count)) if count > target.partition as usize)
     }
@@ -122,7 +123,7 @@ impl Sink for LibrdkafkaSink {
             let text = format!("opening {target} for writing: the client cannot create a handle for the topic");
             return Err(Error::new(ErrorKind::Other, text));
         };
-        self.targets.insert(slot, Target { name: target.topic.clone(), topic, partition });
+        self.targets.insert(slot, TargetPartition { name: target.topic.clone(), topic, partition });
         Ok(())
     }
 
@@ -142,7 +143,7 @@ impl Sink for LibrdkafkaSink {
         let produce =
             || self.client.produce(&target.topic, target.partition, record, encode_opaque(slot, record.offset));
         let outcome = match produce() {
-            Err(failure) if failure.code == Code::UNKNOWN_PARTITION && self.exists(target) => produce(),
+            Err(failure) if failure.code == Code::UNKNOWN_PARTITION && self.partition_exists(target) => produce(),
             outcome => outcome,
         };
         match outcome {
@@ -161,12 +162,13 @@ impl Sink for LibrdkafkaSink {
     }
 
     fn serve(&mut self, deliveries: &mut Vec<Delivery>) {
-        let mut failed = None;
+        let mut first_error_code = None;
         let mut errors = Vec::new();
         while let Some(event) = self.client.poll(Duration::ZERO) {
             match event {
                 Event::Reports(reports) => {
-                    failed = failed.or(reports.iter().map(|report| report.code).find(|code| *code != Code::NONE));
+                    first_error_code =
+                        first_error_code.or(reports.iter().map(|report| report.code).find(|code| *code != Code::NONE));
                     self.on_reports(&reports, deliveries);
                 }
                 Event::Error(error) => errors.push(error),
@@ -178,14 +180,14 @@ impl Sink for LibrdkafkaSink {
             self.on_error(error);
         }
         // The client itself would continue after some failures, for example if a topic is missing.
-        if let Some(code) = failed {
+        if let Some(code) = first_error_code {
             self.fail(&Failure::of(code));
         }
         // After a fatal error, records that wait for a retry would stay queued for ever.
         if self.fatal_error.is_some() && self.outstanding > 0 {
             self.client.purge(false);
         }
-        let has_connection = self.client.check_connections(SILENCE_MAX);
+        let has_connection = self.client.check_connections(RESPONSE_TIMEOUT);
         if has_connection {
             self.outage.end();
         }
@@ -204,7 +206,7 @@ impl Sink for LibrdkafkaSink {
     }
 
     fn is_cut_off(&self) -> bool {
-        self.outage.is_on()
+        self.outage.is_active()
     }
 
     fn is_full(&self) -> bool {
@@ -217,8 +219,8 @@ impl Sink for LibrdkafkaSink {
 
     fn compressed_bytes(&self, record: &Record<'_>) -> Option<u64> {
         let value = record.value.filter(|_| self.compression.as_deref() != Some("none"))?;
-        let saved = value.len().saturating_sub(zstd::bulk::compress(value, ZSTD_LEVEL).ok()?.len());
-        Some(record.batch_bytes() - saved as u64)
+        let saved_bytes = value.len().saturating_sub(zstd::bulk::compress(value, ZSTD_LEVEL).ok()?.len());
+        Some(record.batch_bytes() - saved_bytes as u64)
     }
 
     fn purge(&mut self) {

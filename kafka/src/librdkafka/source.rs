@@ -1,9 +1,9 @@
 //! A consumer with manual assignment. A partition is in librdkafka's assignment exactly while it is in `assigned`.
 //! After an error it is unassigned, because librdkafka might otherwise continue by itself, for example by skipping a
-//! corrupt batch.
+//! corrupt batch. A slot is the index under which the caller has assigned a partition.
 //!
 //! The leader epoch of a position is that of the last record before it. Control records of later epochs can lie between
-//! the two, and then the broker reports a truncation that did not happen. So the source verifies each reported
+//! the two, and then the broker reports a truncation that did not happen. So the consumer verifies each reported
 //! truncation: it reads from the end of that epoch, and the log was truncated only if it finds a record before the
 //! position.
 //!
@@ -23,7 +23,7 @@ use rdkafka::TopicPartitionList;
 use rdkafka::types::RDKafkaType;
 use tracing::debug;
 
-use super::clients::{self, SILENCE_MAX};
+use super::clients::{self, RESPONSE_TIMEOUT};
 use super::errors;
 use super::ffi::{self, Client, ErrorEvent, Event, Failure, Message, Operation};
 use super::outage::Outage;
@@ -51,21 +51,21 @@ pub struct LibrdkafkaSource {
     failed_assignments: Vec<(PartitionIndex, Error)>,
     outage: Outage,
     /// How long a broker may take to respond to a Fetch request.
-    silence_max: Duration,
+    response_timeout: Duration,
 }
 
 /// An assigned partition.
 struct AssignedPartition {
     partition: TopicPartition,
     /// The partition number in librdkafka's type.
-    number: i32,
+    partition_id: i32,
     /// The position after the last returned record or end-of-partition event.
     position: Position,
     /// Whether an offset error certainly belongs to this assignment. librdkafka does not discard such errors of an
     /// earlier assignment, so the first one may be stale.
     trusts_offset_errors: bool,
     is_paused: bool,
-    /// While a truncation is verified: the offset before which the log must have no record.
+    /// While a truncation is verified: the original position. A fetched record before it proves the truncation.
     truncation_check_until: Option<NextOffset>,
 }
 
@@ -82,12 +82,12 @@ impl LibrdkafkaSource {
             topics: Topics::new(),
             failed_assignments: Vec::new(),
             outage: Outage::new(cluster.name.clone()),
-            silence_max: SILENCE_MAX + fetch_wait,
+            response_timeout: RESPONSE_TIMEOUT + fetch_wait,
         })
     }
 
     /// Adds partitions to the client's assignment: all of them, or none after an error.
-    fn start(&self, slots: &[PartitionIndex]) -> Result<(), Failure> {
+    fn add_to_assignment(&self, slots: &[PartitionIndex]) -> Result<(), Failure> {
         let all = || slots.iter().map(|slot| &self.assigned[slot]);
         self.client.apply(Operation::Assign, &mut positions(all())?)?;
         // Only a seek makes the broker check a leader epoch.
@@ -99,10 +99,10 @@ impl LibrdkafkaSource {
     }
 
     /// Assigns one partition, even if the client still has it from an earlier assignment.
-    fn start_one(&self, slot: PartitionIndex) -> Result<(), Failure> {
-        self.start(&[slot]).or_else(|failure| {
+    fn assign_one(&self, slot: PartitionIndex) -> Result<(), Failure> {
+        self.add_to_assignment(&[slot]).or_else(|failure| {
             self.apply(Operation::Unassign, [&self.assigned[&slot]]).map_err(|_| failure)?;
-            self.start(&[slot])
+            self.add_to_assignment(&[slot])
         })
     }
 
@@ -129,7 +129,7 @@ impl LibrdkafkaSource {
     ) -> Result<(), Failure> {
         let mut list = TopicPartitionList::new();
         for assigned in partitions {
-            list.add_partition(assigned.partition.topic.as_str(), assigned.number);
+            list.add_partition(assigned.partition.topic.as_str(), assigned.partition_id);
         }
         if list.count() == 0 { Ok(()) } else { self.client.apply(operation, &mut list) }
     }
@@ -145,10 +145,10 @@ impl LibrdkafkaSource {
         removed
     }
 
-    fn find(&mut self, topic: &str, number: i32) -> Option<(PartitionIndex, &mut AssignedPartition)> {
+    fn find(&mut self, topic: &str, partition_id: i32) -> Option<(PartitionIndex, &mut AssignedPartition)> {
         let last = self.assigned.get(&self.last_index);
-        if !last.is_some_and(|last| last.number == number && last.partition.topic.as_str() == topic) {
-            let partition = TopicPartition::new(TopicName::new(topic).ok()?, Partition(number.try_into().ok()?));
+        if !last.is_some_and(|last| last.partition_id == partition_id && last.partition.topic.as_str() == topic) {
+            let partition = TopicPartition::new(TopicName::new(topic).ok()?, Partition(partition_id.try_into().ok()?));
             self.last_index = *self.index_of.get(&partition)?;
         }
         Some((self.last_index, self.assigned.get_mut(&self.last_index)?))
@@ -164,8 +164,8 @@ impl LibrdkafkaSource {
             let text = format!("the record at offset {offset} cannot be read: {code}");
             return Some((slot, Err(Failure { code, text })));
         }
-        let verified_position = assigned.truncation_check_until.take();
-        if let Some(position) = verified_position.filter(|position| offset < position.0) {
+        let position_to_verify = assigned.truncation_check_until.take();
+        if let Some(position) = position_to_verify.filter(|position| offset < position.0) {
             let text = format!("the log was truncated: it holds another record at {offset}, before offset {position}");
             return Some((slot, Err(Failure { code: Code::LOG_TRUNCATION, text })));
         }
@@ -176,7 +176,7 @@ impl LibrdkafkaSource {
 
     /// Handles an error event, which can also mean the end of a partition. Returns the event for the caller, if any.
     fn on_error<'a>(&mut self, ErrorEvent { failure, location, .. }: ErrorEvent) -> Option<Polled<'a>> {
-        let Some(ffi::ErrorLocation { topic, partition: number, offset }) = location else {
+        let Some(ffi::ErrorLocation { topic, partition: partition_id, offset }) = location else {
             if failure.code == Code::GROUP_AUTHORIZATION_FAILED {
                 debug!(error = failure.text, "ignored an error of the consumer's group, which is not used");
                 return None;
@@ -184,12 +184,12 @@ impl LibrdkafkaSource {
             self.outage.report(&failure);
             return Some(Polled::Failed { slot: None, error: Error::new(failure.code.kind(), failure.text) });
         };
-        let (slot, assigned) = self.find(&topic, number)?;
+        let (slot, assigned) = self.find(&topic, partition_id)?;
         if failure.code == Code::PARTITION_EOF {
             assert!(offset >= 0, "{} ends at {offset}", assigned.partition);
             let end = NextOffset(offset);
-            let verified_position = assigned.truncation_check_until.take();
-            if let Some(position) = verified_position.filter(|position| end < *position) {
+            let position_to_verify = assigned.truncation_check_until.take();
+            if let Some(position) = position_to_verify.filter(|position| end < *position) {
                 let text = format!("the log ends at {end}, before offset {position}");
                 return Some(self.fail(slot, Failure { code: Code::OFFSET_OUT_OF_RANGE, text }));
             }
@@ -199,30 +199,32 @@ impl LibrdkafkaSource {
         }
         if failure.code == Code::AUTO_OFFSET_RESET && !assigned.trusts_offset_errors {
             assigned.trusts_offset_errors = true;
-            return self.restart(slot);
+            return self.reassign(slot);
         }
-        match epoch_end(&failure.text) {
+        match epoch_end_offset(&failure.text) {
             Some(end) if assigned.truncation_check_until.is_none() => {
                 assigned.truncation_check_until = Some(assigned.position.next_offset);
                 assigned.position = Position::at(end);
                 assigned.trusts_offset_errors = false;
-                self.restart(slot)
+                self.reassign(slot)
             }
             _ => Some(self.fail(slot, failure)),
         }
     }
 
     /// Assigns a partition again at its position. Returns the failure, if there is one.
-    fn restart<'a>(&mut self, slot: PartitionIndex) -> Option<Polled<'a>> {
+    fn reassign<'a>(&mut self, slot: PartitionIndex) -> Option<Polled<'a>> {
         let assigned = &self.assigned[&slot];
         let pause = || self.apply(Operation::Pause, assigned.is_paused.then_some(assigned));
-        let outcome =
-            self.stop(std::slice::from_ref(assigned)).and_then(|()| self.start_one(slot)).and_then(|()| pause());
+        let outcome = self
+            .remove_from_assignment(std::slice::from_ref(assigned))
+            .and_then(|()| self.assign_one(slot))
+            .and_then(|()| pause());
         outcome.err().map(|failure| self.fail(slot, failure))
     }
 
     /// Removes partitions from the client's assignment. If that fails for one of them, the others are still removed.
-    fn stop(&self, partitions: &[AssignedPartition]) -> Result<(), Failure> {
+    fn remove_from_assignment(&self, partitions: &[AssignedPartition]) -> Result<(), Failure> {
         // Otherwise a partition would still be paused in its next assignment.
         if let Err(failure) = self.apply(Operation::Resume, partitions.iter().filter(|assigned| assigned.is_paused)) {
             debug!(error = failure.text, "cannot resume a partition that is no longer read");
@@ -263,19 +265,19 @@ impl Source for LibrdkafkaSource {
         }
         let mut slots = Vec::with_capacity(assignments.len());
         for (slot, partition, position) in assignments.iter().cloned() {
-            let number = match errors::partition_number(&partition) {
-                Ok(number) => number,
+            let partition_id = match errors::partition_number(&partition) {
+                Ok(partition_id) => partition_id,
                 Err(error) => {
                     self.failed_assignments.push((slot, error));
                     continue;
                 }
             };
-            let other = self.index_of.insert(partition.clone(), slot);
-            assert_eq!(other, None, "{partition} is already assigned to another slot");
+            let previous_slot = self.index_of.insert(partition.clone(), slot);
+            assert_eq!(previous_slot, None, "{partition} is already assigned to another slot");
             self.topics.watch(slot, &partition);
             let assigned = AssignedPartition {
                 partition,
-                number,
+                partition_id,
                 position,
                 trusts_offset_errors: false,
                 is_paused: false,
@@ -284,10 +286,10 @@ impl Source for LibrdkafkaSource {
             self.assigned.insert(slot, assigned);
             slots.push(slot);
         }
-        if self.start(&slots).is_err() {
+        if self.add_to_assignment(&slots).is_err() {
             // A partition that the client refuses must not stop the others.
             for slot in slots {
-                if let Err(failure) = self.start_one(slot) {
+                if let Err(failure) = self.assign_one(slot) {
                     self.remove(&[slot]);
                     self.failed_assignments.push((slot, errors::error("starting to read a partition", &failure)));
                 }
@@ -298,7 +300,7 @@ impl Source for LibrdkafkaSource {
 
     fn unassign(&mut self, slots: &[PartitionIndex]) -> Result<(), Error> {
         let removed = self.remove(slots);
-        self.stop(&removed).map_err(|failure| errors::error("no longer reading partitions", &failure))
+        self.remove_from_assignment(&removed).map_err(|failure| errors::error("no longer reading partitions", &failure))
     }
 
     fn pause(&mut self, slot: PartitionIndex) -> Result<(), Error> {
@@ -349,7 +351,7 @@ impl Source for LibrdkafkaSource {
                 return polled;
             }
         }
-        let has_connection = self.client.check_connections(self.silence_max);
+        let has_connection = self.client.check_connections(self.response_timeout);
         if has_connection {
             self.outage.end();
         }
@@ -363,15 +365,15 @@ impl Source for LibrdkafkaSource {
 
 fn positions<'a>(partitions: impl IntoIterator<Item = &'a AssignedPartition>) -> Result<TopicPartitionList, Failure> {
     let mut list = TopicPartitionList::new();
-    for AssignedPartition { partition, number, position, .. } in partitions {
-        ffi::add_position(&mut list, partition.topic.as_str(), *number, *position)?;
+    for AssignedPartition { partition, partition_id, position, .. } in partitions {
+        ffi::add_position(&mut list, partition.topic.as_str(), *partition_id, *position)?;
     }
     Ok(list)
 }
 
 /// Where the leader epoch of a position ends, if an error reports a truncation. Only its text has this offset
 /// (`rdkafka_offset.c: rd_kafka_toppar_handle_OffsetForLeaderEpoch`).
-fn epoch_end(error: &str) -> Option<NextOffset> {
+fn epoch_end_offset(error: &str) -> Option<NextOffset> {
     let (_, rest) = error.split_once("truncation detected")?.1.split_once("broker end offset is ")?;
     let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
     digits.parse().ok().map(NextOffset)
@@ -392,8 +394,8 @@ mod tests {
     }
 
     fn at(slot: u16, partition: u32, offset: i64) -> (PartitionIndex, TopicPartition, Position) {
-        let place = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
-        (PartitionIndex(slot), place, Position::at(NextOffset(offset)))
+        let topic_partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
+        (PartitionIndex(slot), topic_partition, Position::at(NextOffset(offset)))
     }
 
     /// Changes the client's assignment without the source's knowledge.

@@ -1,5 +1,5 @@
-//! Checks whether the topics and partitions of a consumer exist and are readable. The client reports a forbidden topic
-//! or a missing partition only when that changes, and otherwise waits silently (`rdkafka_topic.c`:
+//! Checks whether the topics and partitions of a consumer exist and are readable. The client reports an unauthorized
+//! topic or a missing partition only when that changes, and otherwise waits silently (`rdkafka_topic.c`:
 //! `rd_kafka_topic_partition_cnt_update`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,21 +24,21 @@ const RETRY_DELAY_AFTER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it can take until all brokers know a new topic or partition.
 const PROPAGATION_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The topics of one source.
+/// The topics of one consumer.
 #[derive(Debug)]
 pub(super) struct Topics {
     /// Topics whose leaders the client knows, with their partition counts.
     partition_counts: BTreeMap<TopicName, usize>,
     /// The last error code of each unknown topic.
     topic_errors: BTreeMap<TopicName, Code>,
-    unresolved: Vec<MissingPartition>,
+    missing_partitions: Vec<MissingPartition>,
     retry_at: Instant,
 }
 
 /// An assigned partition that the metadata does not contain yet.
 #[derive(Debug)]
 struct MissingPartition {
-    slot: PartitionIndex,
+    index: PartitionIndex,
     partition: TopicPartition,
     since: Instant,
 }
@@ -48,7 +48,7 @@ impl Topics {
         Self {
             partition_counts: BTreeMap::new(),
             topic_errors: BTreeMap::new(),
-            unresolved: Vec::new(),
+            missing_partitions: Vec::new(),
             retry_at: Instant::now(),
         }
     }
@@ -85,15 +85,19 @@ impl Topics {
     }
 
     /// Starts to check an assigned partition.
-    pub(super) fn watch(&mut self, slot: PartitionIndex, partition: &TopicPartition) {
+    pub(super) fn watch(&mut self, index: PartitionIndex, partition: &TopicPartition) {
         if !self.has_metadata(partition) {
-            self.unresolved.push(MissingPartition { slot, partition: partition.clone(), since: Instant::now() });
+            self.missing_partitions.push(MissingPartition {
+                index,
+                partition: partition.clone(),
+                since: Instant::now(),
+            });
         }
     }
 
     /// Stops checking these partitions.
-    pub(super) fn forget(&mut self, slots: &[PartitionIndex]) {
-        self.unresolved.retain(|missing| !slots.contains(&missing.slot));
+    pub(super) fn forget(&mut self, indexes: &[PartitionIndex]) {
+        self.missing_partitions.retain(|missing| !indexes.contains(&missing.index));
     }
 
     /// Looks up a topic again when it is assigned next.
@@ -101,34 +105,35 @@ impl Topics {
         self.partition_counts.remove(topic);
     }
 
-    /// A partition that is missing or forbidden, if this is certain. May send a request to the cluster.
+    /// Returns a partition that is unauthorized, or still missing after `PROPAGATION_TIME_MAX`. May send a request to
+    /// the cluster.
     pub(super) fn next_failure(&mut self, client: &Client) -> Option<(PartitionIndex, Failure)> {
-        if self.unresolved.is_empty() {
+        if self.missing_partitions.is_empty() {
             return None;
         }
-        let mut found = self.certain_failure();
-        if found.is_none() && Instant::now() >= self.retry_at {
+        let mut failure = self.confirmed_failure();
+        if failure.is_none() && Instant::now() >= self.retry_at {
             let partitions: Vec<_> =
-                self.unresolved.iter().map(|MissingPartition { partition, .. }| partition.clone()).collect();
+                self.missing_partitions.iter().map(|MissingPartition { partition, .. }| partition.clone()).collect();
             self.look_up(client, partitions.iter());
-            found = self.certain_failure();
+            failure = self.confirmed_failure();
         }
-        found
+        failure
     }
 
-    fn certain_failure(&mut self) -> Option<(PartitionIndex, Failure)> {
+    fn confirmed_failure(&mut self) -> Option<(PartitionIndex, Failure)> {
         let partition_counts = &self.partition_counts;
         let topic_errors = &self.topic_errors;
-        self.unresolved.retain(|MissingPartition { partition, .. }| {
+        self.missing_partitions.retain(|MissingPartition { partition, .. }| {
             partition_counts.get(&partition.topic).is_none_or(|count| partition.partition.0 as usize >= *count)
         });
-        self.unresolved.iter().find_map(|MissingPartition { slot, partition, since }| {
+        self.missing_partitions.iter().find_map(|MissingPartition { index, partition, since }| {
             let code = match (partition_counts.get(&partition.topic), topic_errors.get(&partition.topic)) {
                 (Some(_), _) => Code::UNKNOWN_PARTITION,
                 (None, code) => *code?,
             };
-            let is_certain = code == Code::TOPIC_AUTHORIZATION_FAILED || since.elapsed() >= PROPAGATION_TIME_MAX;
-            is_certain.then(|| (*slot, Failure { code, text: format!("{partition}: {code}") }))
+            let is_confirmed = code == Code::TOPIC_AUTHORIZATION_FAILED || since.elapsed() >= PROPAGATION_TIME_MAX;
+            is_confirmed.then(|| (*index, Failure { code, text: format!("{partition}: {code}") }))
         })
     }
 

@@ -17,7 +17,7 @@ pub use sockets::Sockets;
 #[derive(Default)]
 pub struct Context {
     pub sockets: Sockets,
-    /// The certificates, if the client uses TLS.
+    /// The trusted CAs and the client certificate, if the client uses TLS.
     pub local_certificates: Option<LocalCertificates>,
     /// Why the last certificate of a broker was rejected. librdkafka's error does not say that.
     rejection: Mutex<Option<String>>,
@@ -35,9 +35,9 @@ impl Context {
     }
 
     /// Whether to accept a certificate that OpenSSL rejects. If not, stores the reason.
-    pub fn accepts(&self, refused: &RejectedCertificate<'_>) -> bool {
+    pub fn accepts_certificate(&self, certificate: &RejectedCertificate<'_>) -> bool {
         let Some(local_certificates) = &self.local_certificates else { return false };
-        let Some(rejection) = tls::explain_broker_certificate(local_certificates, refused) else { return true };
+        let Some(rejection) = tls::explain_broker_certificate(local_certificates, certificate) else { return true };
         *self.rejection.lock() = Some(rejection);
         false
     }

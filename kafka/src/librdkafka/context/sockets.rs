@@ -3,9 +3,9 @@
 //! - **Dead connections.** Keepalive probes are frequent, and data that is not acknowledged ends the connection.
 //! - **Silent connections.** A proxy may acknowledge data that it no longer forwards. A connection that waits for a
 //!   response while no data flows is shut down. librdkafka then connects again and repeats the request. A slow link is
-//!   not silent, and neither is a broker that has announced a pause because of a quota.
+//!   not silent, and neither is a broker that throttles the client because of a quota.
 //! - **Backoff.** If no broker is left, librdkafka starts again from `bootstrap.servers` and forgets its backoff
-//!   (`rd_kafka_rebootstrap`). It would connect, or ask the name server, up to 90 times a second.
+//!   (`rd_kafka_rebootstrap`). It would connect, or query DNS, up to 90 times a second.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,14 +20,15 @@ use tokio::net::TcpSocket;
 
 use crate::{keepalive, throttle};
 
-/// A connection of this age counts as working. A failed SASL authentication or TLS handshake takes less time.
-const WORKING_AGE_MIN: Duration = Duration::from_secs(1);
+/// A connection counts as healthy once it has this age and has received a response. A failed SASL authentication or TLS
+/// handshake takes less time.
+const HEALTHY_AGE_MIN: Duration = Duration::from_secs(1);
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long sent data may stay without an acknowledgement.
 #[cfg(target_os = "linux")]
-const UNACKNOWLEDGED_MS_MAX: u32 = 5_000;
+const TCP_USER_TIMEOUT_MS: u32 = 5_000;
 
 const BACKOFF: Backoff = Backoff::from_millis(50, 1_000);
 
@@ -60,9 +61,9 @@ struct Socket {
     opened_at: Instant,
     thread: ThreadId,
     /// The number of requests in flight.
-    requests: usize,
+    requests_in_flight: usize,
     /// Since when the socket has been waiting for its next response.
-    waits_since: Instant,
+    waiting_since: Instant,
     has_response: bool,
 }
 
@@ -70,7 +71,7 @@ struct Socket {
 #[derive(Default)]
 struct Failures {
     count: u32,
-    last: Option<Instant>,
+    last_failed_at: Option<Instant>,
 }
 
 impl Sockets {
@@ -80,11 +81,12 @@ impl Sockets {
         let socket = if is_ipv6 { TcpSocket::new_v6() } else { TcpSocket::new_v4() }?;
         keepalive::set_times(socket.as_fd());
         #[cfg(target_os = "linux")]
-        let _ = rustix::net::sockopt::set_tcp_user_timeout(&socket, UNACKNOWLEDGED_MS_MAX);
+        let _ = rustix::net::sockopt::set_tcp_user_timeout(&socket, TCP_USER_TIMEOUT_MS);
         let fd = socket.as_raw_fd();
         let now = Instant::now();
         let thread = thread::current().id();
-        let socket = Socket { socket, opened_at: now, thread, requests: 0, waits_since: now, has_response: false };
+        let socket =
+            Socket { socket, opened_at: now, thread, requests_in_flight: 0, waiting_since: now, has_response: false };
         self.state().open.insert(fd, socket);
         Ok(fd)
     }
@@ -111,10 +113,10 @@ impl Sockets {
 
     pub fn on_request(&self, fd: RawFd) {
         if let Some(socket) = self.state().open.get_mut(&fd) {
-            if socket.requests == 0 {
-                socket.waits_since = Instant::now();
+            if socket.requests_in_flight == 0 {
+                socket.waiting_since = Instant::now();
             }
-            socket.requests += 1;
+            socket.requests_in_flight += 1;
         }
     }
 
@@ -122,8 +124,8 @@ impl Sockets {
     pub fn on_response(&self) {
         let thread = thread::current().id();
         if let Some(socket) = self.state().open.values_mut().find(|socket| socket.thread == thread) {
-            socket.requests = socket.requests.saturating_sub(1);
-            socket.waits_since = Instant::now();
+            socket.requests_in_flight = socket.requests_in_flight.saturating_sub(1);
+            socket.waiting_since = Instant::now();
             socket.has_response = true;
         }
     }
@@ -139,27 +141,27 @@ impl Sockets {
         self.state().throttled_until
     }
 
-    /// Shuts down idle connections that have waited for a response for `silence_max`. Returns whether a working
-    /// connection was found. Does nothing within a second of the last check.
-    pub fn check(&self, silence_max: Duration, is_idle: impl Fn(BorrowedFd<'_>) -> bool) -> bool {
+    /// Shuts down idle connections that have waited for a response for `response_timeout`. Returns whether a healthy
+    /// connection was found. Does nothing and returns `false` within a second of the last check.
+    pub fn check(&self, response_timeout: Duration, is_idle: impl Fn(BorrowedFd<'_>) -> bool) -> bool {
         let mut state = self.state();
         let now = Instant::now();
         if state.checked_at.is_some_and(|at| now.duration_since(at) < CHECK_INTERVAL) {
             return false;
         }
         state.checked_at = Some(now);
-        let is_long_ago = |time: Instant| now.duration_since(time) >= silence_max;
-        if state.throttled_until.is_none_or(is_long_ago) {
-            for Socket { socket, requests, waits_since, .. } in state.open.values() {
-                if *requests > 0 && is_long_ago(*waits_since) && is_idle(socket.as_fd()) {
+        let has_timed_out = |time: Instant| now.duration_since(time) >= response_timeout;
+        if state.throttled_until.is_none_or(has_timed_out) {
+            for Socket { socket, requests_in_flight, waiting_since, .. } in state.open.values() {
+                if *requests_in_flight > 0 && has_timed_out(*waiting_since) && is_idle(socket.as_fd()) {
                     let _ = shutdown(socket, Shutdown::Both);
                 }
             }
         }
-        state.open.values().any(|socket| socket.has_response && now.duration_since(socket.opened_at) >= WORKING_AGE_MIN)
+        state.open.values().any(|socket| socket.has_response && now.duration_since(socket.opened_at) >= HEALTHY_AGE_MIN)
     }
 
-    /// Ends all backoffs, and allows no further lookup: a name server may not respond.
+    /// Ends all backoffs, and allows no further DNS lookup: a name server may not respond.
     pub fn interrupt(&self) {
         self.state().is_interrupted = true;
         self.interrupted.notify_all();
@@ -182,16 +184,20 @@ impl Sockets {
 
 impl Failures {
     fn add(&mut self, now: Instant) {
-        *self = Self { count: self.recent(now) + 1, last: Some(now) };
+        *self = Self { count: self.recent_count(now) + 1, last_failed_at: Some(now) };
     }
 
     fn delay(&self, now: Instant) -> Duration {
-        let retries = self.recent(now).checked_sub(FAILURES_BEFORE_BACKOFF);
-        retries.map_or(Duration::ZERO, |retries| BACKOFF.jittered(retries, self.last))
+        let retries = self.recent_count(now).checked_sub(FAILURES_BEFORE_BACKOFF);
+        retries.map_or(Duration::ZERO, |retries| BACKOFF.jittered(retries, self.last_failed_at))
     }
 
-    fn recent(&self, now: Instant) -> u32 {
-        if self.last.is_some_and(|last| now.duration_since(last) < FAILURES_EXPIRE_AFTER) { self.count } else { 0 }
+    fn recent_count(&self, now: Instant) -> u32 {
+        if self.last_failed_at.is_some_and(|at| now.duration_since(at) < FAILURES_EXPIRE_AFTER) {
+            self.count
+        } else {
+            0
+        }
     }
 }
 
@@ -232,10 +238,10 @@ mod tests {
             sockets.state().open.get_mut(&fd).unwrap().opened_at = Instant::now() - age;
             sockets.check(Duration::MAX, |_| false)
         };
-        assert!(!works_at(WORKING_AGE_MIN));
+        assert!(!works_at(HEALTHY_AGE_MIN));
         sockets.on_response();
         assert!(!works_at(Duration::ZERO), "a refused login has a response, too");
-        assert!(works_at(WORKING_AGE_MIN));
+        assert!(works_at(HEALTHY_AGE_MIN));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use rdkafka::types::RDKafkaType;
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 use rdkafka_sys as sys;
 use rdkafka_sys::rd_kafka_vtype_t as Field;
-use rdkafka_sys::{rd_kafka_vu_s__bindgen_ty_1 as Value, rd_kafka_vu_s__bindgen_ty_1__bindgen_ty_1 as Memory};
+use rdkafka_sys::{rd_kafka_vu_s__bindgen_ty_1 as Value, rd_kafka_vu_s__bindgen_ty_1__bindgen_ty_1 as RawBytes};
 
 use super::event::Event;
 use super::failure::Failure;
@@ -56,7 +56,7 @@ impl Client {
         let client = inner.native_ptr();
         // SAFETY: the client is alive, and we own the queue and the error that it returns. `callbacks::on_new` has
         // added a reference to the context.
-        let (queue, started) = unsafe {
+        let (queue, sasl_result) = unsafe {
             Arc::decrement_strong_count(Arc::as_ptr(inner.context()));
             let queue = if kind == RDKafkaType::RD_KAFKA_CONSUMER {
                 sys::rd_kafka_poll_set_consumer(client);
@@ -64,14 +64,14 @@ impl Client {
             } else {
                 sys::rd_kafka_queue_get_main(client)
             };
-            let started = match inner.context().provider {
+            let sasl_result = match inner.context().provider {
                 Some(_) => Failure::take(sys::rd_kafka_sasl_background_callbacks_enable(client)),
                 None => Ok(()),
             };
-            (Handle::new(&inner, queue, sys::rd_kafka_queue_destroy), started)
+            (Handle::new(&inner, queue, sys::rd_kafka_queue_destroy), sasl_result)
         };
         let client = Self { queue: queue.expect("a consumer has a group id, and so a queue"), inner };
-        started.map_err(|failure| KafkaError::ClientCreation(failure.text))?;
+        sasl_result.map_err(|failure| KafkaError::ClientCreation(failure.text))?;
         Ok(client)
     }
 
@@ -79,25 +79,26 @@ impl Client {
         self.inner.context()
     }
 
-    /// The next event. Waits up to `wait` for it.
-    pub fn poll(&self, wait: Duration) -> Option<Event> {
+    /// The next event. Waits up to `timeout` for it.
+    pub fn poll(&self, timeout: Duration) -> Option<Event> {
         // SAFETY: the queue is alive, and we own the event that it returns.
         let event = unsafe {
-            let event = sys::rd_kafka_queue_poll(self.queue.as_ptr(), millis(wait));
+            let event = sys::rd_kafka_queue_poll(self.queue.as_ptr(), millis(timeout));
             Handle::new(&self.inner, event, sys::rd_kafka_event_destroy)
         };
         Some(Event::read(event?, self.context()))
     }
 
-    /// Replaces connections that have been silent for `silence_max`. Returns whether a working connection was found.
-    pub fn check_connections(&self, silence_max: Duration) -> bool {
-        self.context().sockets.check(silence_max, |socket| tcp::is_idle(socket, silence_max))
+    /// Closes connections that await a response and have received no data for `response_timeout`. Returns whether a healthy
+    /// connection was found.
+    pub fn check_connections(&self, response_timeout: Duration) -> bool {
+        self.context().sockets.check(response_timeout, |socket| tcp::is_idle(socket, response_timeout))
     }
 
     /// Requests a topic's metadata, which also updates the client's partition leaders. Returns `None` if no broker
-    /// responds within `wait`.
-    pub fn partition_count(&self, topic: &str, wait: Duration) -> Option<Result<usize, Code>> {
-        let metadata = self.inner.fetch_metadata(Some(topic), wait).ok()?;
+    /// responds within `timeout`.
+    pub fn partition_count(&self, topic: &str, timeout: Duration) -> Option<Result<usize, Code>> {
+        let metadata = self.inner.fetch_metadata(Some(topic), timeout).ok()?;
         let topic = metadata.topics().first()?;
         Some(topic.error().map_or_else(|| Ok(topic.partitions().len()), |code| Err(Code(code as i32))))
     }
@@ -116,7 +117,9 @@ impl Client {
             match operation {
                 Operation::Assign => Failure::take(sys::rd_kafka_incremental_assign(client, list))?,
                 Operation::Unassign => Failure::take(sys::rd_kafka_incremental_unassign(client, list))?,
-                Operation::Seek(wait) => Failure::take(sys::rd_kafka_seek_partitions(client, list, millis(wait)))?,
+                Operation::Seek(timeout) => {
+                    Failure::take(sys::rd_kafka_seek_partitions(client, list, millis(timeout)))?;
+                }
                 Operation::Pause => _ = sys::rd_kafka_pause_partitions(client, list),
                 Operation::Resume => _ = sys::rd_kafka_resume_partitions(client, list),
             }
@@ -145,16 +148,16 @@ impl Client {
                 count => sys::rd_kafka_headers_new(count),
             };
             for header in record.headers {
-                let name = memory(Some(header.name));
-                let value = memory(header.value);
+                let name = raw_bytes(Some(header.name));
+                let value = raw_bytes(header.value);
                 sys::rd_kafka_header_add(headers, name.ptr.cast(), name.size as isize, value.ptr, value.size as isize);
             }
             let fields = [
                 (Field::RD_KAFKA_VTYPE_RKT, Value { rkt: topic.0.as_ptr() }),
                 (Field::RD_KAFKA_VTYPE_PARTITION, Value { i32_: partition }),
                 (Field::RD_KAFKA_VTYPE_MSGFLAGS, Value { i: sys::RD_KAFKA_MSG_F_COPY }),
-                (Field::RD_KAFKA_VTYPE_KEY, Value { mem: memory(record.key) }),
-                (Field::RD_KAFKA_VTYPE_VALUE, Value { mem: memory(record.value) }),
+                (Field::RD_KAFKA_VTYPE_KEY, Value { mem: raw_bytes(record.key) }),
+                (Field::RD_KAFKA_VTYPE_VALUE, Value { mem: raw_bytes(record.value) }),
                 (Field::RD_KAFKA_VTYPE_HEADERS, Value { headers }),
                 (Field::RD_KAFKA_VTYPE_TIMESTAMP, Value { i64_: timestamp }),
                 (Field::RD_KAFKA_VTYPE_OPAQUE, Value { ptr: ptr::without_provenance_mut(opaque) }),
@@ -184,9 +187,14 @@ impl Drop for Client {
 }
 
 /// Appends a partition with its offset and leader epoch. Fails for a negative offset.
-pub fn add_position(list: &mut TopicPartitionList, topic: &str, partition: i32, at: Position) -> Result<(), Failure> {
-    list.add_partition(topic, partition).set_offset(Offset::Offset(at.next_offset.0))?;
-    if let Some(epoch) = at.leader_epoch {
+pub fn add_position(
+    list: &mut TopicPartitionList,
+    topic: &str,
+    partition: i32,
+    position: Position,
+) -> Result<(), Failure> {
+    list.add_partition(topic, partition).set_offset(Offset::Offset(position.next_offset.0))?;
+    if let Some(epoch) = position.leader_epoch {
         // SAFETY: the last element was just added.
         unsafe { sys::rd_kafka_topic_partition_set_leader_epoch((*list.ptr()).elems.add(list.count() - 1), epoch.0) };
     }
@@ -194,9 +202,9 @@ pub fn add_position(list: &mut TopicPartitionList, topic: &str, partition: i32, 
 }
 
 /// Converts `None` to a null pointer. An empty slice has a non-null pointer, so it stays distinct from null.
-fn memory(bytes: Option<&[u8]>) -> Memory {
+fn raw_bytes(bytes: Option<&[u8]>) -> RawBytes {
     let (ptr, size) = bytes.map_or((ptr::null(), 0), |bytes| (bytes.as_ptr(), bytes.len()));
-    Memory { ptr: ptr.cast_mut().cast(), size }
+    RawBytes { ptr: ptr.cast_mut().cast(), size }
 }
 
 fn millis(time: Duration) -> c_int {

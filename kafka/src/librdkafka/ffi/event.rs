@@ -49,7 +49,7 @@ pub struct Message {
     _event: RawEvent,
 }
 
-/// An error of the client or of a partition. The end of a partition is one, too.
+/// An error of the client or of a partition. librdkafka also reports the end of a partition this way (`PARTITION_EOF`).
 pub struct ErrorEvent {
     pub failure: Failure,
     /// Whether the client can no longer be used.
@@ -67,6 +67,7 @@ pub struct ErrorLocation {
 
 /// The outcome of one produced record.
 pub struct Report {
+    /// The value that was passed to `Client::produce`.
     pub opaque: usize,
     pub code: Code,
     /// The target offset. If the broker has returned none, the offsets of the batch start below 0.
@@ -117,8 +118,8 @@ impl Message {
                     let mut value = ptr::null();
                     let mut size = 0;
                     while sys::rd_kafka_header_get_all(list, headers.len(), &mut name, &mut value, &mut size) == OK {
-                        // The value follows the name and its terminator (`rdkafka_header.h`). So only the name of a
-                        // null value ends at its first NUL character.
+                        // The value follows the name and its terminator (`rdkafka_header.h`). That gives the length of
+                        // a name that contains NUL. If the value is null, the name is cut at its first NUL.
                         let name = if value.is_null() {
                             CStr::from_ptr(name).to_bytes()
                         } else {

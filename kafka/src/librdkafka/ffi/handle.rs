@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use crate::librdkafka::context::Context;
 
-/// The safe client. Destroyed with its last handle.
+/// The client of the `rdkafka` crate. It is destroyed with its last handle.
 pub type SharedClient = Arc<rdkafka::client::Client<Context>>;
 
-/// A queue, an event or a topic. Keeps its client alive, because it must be destroyed first.
+/// A queue, an event or a topic. Keeps its client alive, because the object must be destroyed before the client.
 pub struct Handle<T> {
     pointer: NonNull<T>,
     destroy: unsafe extern "C" fn(*mut T),

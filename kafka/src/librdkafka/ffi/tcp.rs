@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Whether all sent data is acknowledged, and nothing was received for this time.
 #[cfg(target_os = "linux")]
-pub fn is_idle(socket: BorrowedFd<'_>, time: Duration) -> bool {
+pub fn is_idle(socket: BorrowedFd<'_>, idle_time: Duration) -> bool {
     use std::os::fd::AsRawFd;
 
     /// `TCP_ESTABLISHED` of `tcp_states.h`.
@@ -20,7 +20,7 @@ pub fn is_idle(socket: BorrowedFd<'_>, time: Duration) -> bool {
         info
     };
     let since_received = Duration::from_millis(info.tcpi_last_data_recv.into());
-    info.tcpi_state == ESTABLISHED && info.tcpi_unacked == 0 && since_received >= time
+    info.tcpi_state == ESTABLISHED && info.tcpi_unacked == 0 && since_received >= idle_time
 }
 
 /// On other systems, only the timeouts of requests end a silent connection.

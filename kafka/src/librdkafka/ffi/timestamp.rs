@@ -1,8 +1,8 @@
 //! Produces records with timestamp 0, which means "now" to the C library (`rdkafka_msg.c: rd_kafka_msg_new0`).
 //!
 //! Such a record gets a placeholder, and an interceptor overwrites it before the message is queued. The field is
-//! private, but the library's version is pinned. If the public getter disagrees, the process stops: a wrong timestamp
-//! must not be written.
+//! private, but the library's version is pinned. If the public getter returns another value than the field, the process
+//! aborts: a wrong timestamp must not be written.
 
 use std::cell::Cell;
 use std::ffi::c_void;
@@ -50,11 +50,15 @@ pub unsafe extern "C" fn on_send(
         // SAFETY: the message is the first field of a new `rd_kafka_msg_t` that no other thread knows. `prepare` has
         // checked the version, so an `int64_t` is at this offset.
         unsafe {
-            let get = || sys::rd_kafka_message_timestamp(message, ptr::null_mut());
+            let public_timestamp = || sys::rd_kafka_message_timestamp(message, ptr::null_mut());
             let field = message.byte_add(FIELD_OFFSET).cast::<i64>();
-            assert_eq!((field.read(), get()), (PLACEHOLDER, PLACEHOLDER), "the timestamp is in another field");
+            assert_eq!(
+                (field.read(), public_timestamp()),
+                (PLACEHOLDER, PLACEHOLDER),
+                "the timestamp is in another field"
+            );
             field.write(0);
-            assert_eq!(get(), 0, "the timestamp is in another field");
+            assert_eq!(public_timestamp(), 0, "the timestamp is in another field");
         }
     }
     sys::rd_kafka_resp_err_t::RD_KAFKA_RESP_ERR_NO_ERROR

@@ -1,4 +1,4 @@
-//! Makes librdkafka check the certificates of brokers as Java does.
+//! Makes librdkafka check the certificates of brokers as Kafka's Java client does.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::slice;
@@ -63,14 +63,14 @@ unsafe extern "C" fn verify(
     // SAFETY: all arguments are valid during the call, and the error code is OpenSSL's. For the context, see
     // `callbacks`.
     unsafe {
-        let refused = RejectedCertificate {
+        let rejected_certificate = RejectedCertificate {
             broker: &CStr::from_ptr(broker).to_string_lossy(),
             error: *error,
             text: X509VerifyResult::from_raw(*error).error_string(),
             depth,
             certificate: slice::from_raw_parts(certificate.cast(), certificate_bytes),
         };
-        if *error != ssl::X509_V_OK && !(*context.cast::<Context>()).accepts(&refused) {
+        if *error != ssl::X509_V_OK && !(*context.cast::<Context>()).accepts_certificate(&rejected_certificate) {
             return 0;
         }
         *error = ssl::X509_V_OK;

@@ -33,10 +33,10 @@ pub(super) trait Query {
     /// The ACL operation that the request needs.
     const ACL_OPERATION: &'static str;
     /// The first version in which a request has many groups. In earlier ones, each query is a request.
-    const BATCHED_SINCE: i16 = i16::MAX;
+    const FIRST_BATCHED_VERSION: i16 = i16::MAX;
     /// More queries than this are spread over connections. A broker serves the requests of a connection one by one.
-    const PER_CONNECTION: usize = GROUPS_MAX;
-    /// The `key_type` of FindCoordinator. `group` returns the key.
+    const QUERIES_PER_CONNECTION: usize = GROUPS_MAX;
+    /// The `key_type` of FindCoordinator. The default, 0, is a group id. `group` returns the key.
     const KEY_TYPE: i8 = 0;
 
     fn group(&self) -> &str;
@@ -51,7 +51,7 @@ pub(super) trait Query {
     ) -> Vec<Result<Self::Output, Error>>;
 }
 
-/// The result from a broker, or why none was received.
+/// The outer error means that no response was received. The inner result is from the broker's response.
 type Attempt<T> = Result<Result<T, Error>, Error>;
 
 /// Sends each query to its group's coordinator, and retries while that is loading or has moved. A broker that fails
@@ -80,8 +80,8 @@ pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant)
         }
         let backoff = BACKOFF.delay(retries);
         let partial_deadline = *partial_deadline.get_or_insert_with(|| deadline.min(deadline_after(PARTIAL_RETRY_MAX)));
-        let end = if results.iter().any(Result::is_ok) { partial_deadline } else { deadline };
-        if pending.is_empty() || deadline_after(2 * backoff) > end {
+        let retry_deadline = if results.iter().any(Result::is_ok) { partial_deadline } else { deadline };
+        if pending.is_empty() || deadline_after(2 * backoff) > retry_deadline {
             break;
         }
         pool.prefer_another_broker();
@@ -96,7 +96,8 @@ pub(super) fn query_one<Q: Query>(pool: &Pool, query: Q, deadline: Instant) -> R
 }
 
 fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Attempt<Q::Output>> {
-    let coordinators = find(pool, Q::KEY_TYPE, queries.iter().map(|query| query.group()).collect(), deadline);
+    let coordinators =
+        find_coordinators(pool, Q::KEY_TYPE, queries.iter().map(|query| query.group()).collect(), deadline);
     let mut attempts = Vec::with_capacity(queries.len());
     let mut by_broker = BTreeMap::<&Broker, Vec<(usize, &Q)>>::new();
     for (index, query) in queries.iter().enumerate() {
@@ -108,7 +109,7 @@ fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Atte
     }
     let mut calls = Vec::new();
     for (broker, queries) in &by_broker {
-        let chunks = queries.chunks(queries.len().div_ceil(CONNECTIONS_MAX).max(Q::PER_CONNECTION));
+        let chunks = queries.chunks(queries.len().div_ceil(CONNECTIONS_MAX).max(Q::QUERIES_PER_CONNECTION));
         calls.extend(chunks.map(|chunk| (Some(*broker), chunk.iter().map(|(_, query)| *query).collect())));
     }
     attempts.extend(by_broker.values().flatten().map(|(index, _)| *index).zip(send(pool, &calls, deadline)));
@@ -117,7 +118,7 @@ fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Atte
 }
 
 /// Returns the coordinator of each group. Looks up those that are not cached.
-fn find<'a>(
+fn find_coordinators<'a>(
     pool: &Pool,
     key_type: i8,
     groups: BTreeSet<&'a str>,
@@ -146,17 +147,18 @@ fn find<'a>(
 
 /// Sends each list of queries over one connection. Returns the results of all queries, in order.
 fn send<Q: Query>(pool: &Pool, calls: &[(Option<&Broker>, Vec<&Q>)], deadline: Instant) -> Vec<Attempt<Q::Output>> {
-    let per_request = |version| if version >= Q::BATCHED_SINCE { GROUPS_MAX } else { 1 };
+    let queries_per_request = |version| if version >= Q::FIRST_BATCHED_VERSION { GROUPS_MAX } else { 1 };
     let requests = calls.iter().map(|(broker, queries)| {
-        let build =
-            move |version| queries.chunks(per_request(version)).map(|chunk| Q::request(chunk, version)).collect();
+        let build = move |version| {
+            queries.chunks(queries_per_request(version)).map(|chunk| Q::request(chunk, version)).collect()
+        };
         (*broker, build)
     });
     let mut attempts = Vec::new();
     for ((_, queries), outcome) in calls.iter().zip(pool.request_each(requests, deadline)) {
         match outcome {
             Ok(Reply { responses, version }) => {
-                let chunks = queries.chunks(per_request(version)).zip(responses);
+                let chunks = queries.chunks(queries_per_request(version)).zip(responses);
                 attempts.extend(chunks.flat_map(|(chunk, response)| Q::results(chunk, response, version)).map(Ok));
             }
             Err(error) => attempts.extend(queries.iter().map(|_| Err(error.clone()))),
@@ -180,7 +182,7 @@ impl Query for FindCoordinator<'_> {
     type Output = Broker;
     const ACTION: &'static str = "finding the coordinator of";
     const ACL_OPERATION: &'static str = "Describe";
-    const BATCHED_SINCE: i16 = 4;
+    const FIRST_BATCHED_VERSION: i16 = 4;
 
     fn group(&self) -> &str {
         self.key
@@ -188,7 +190,7 @@ impl Query for FindCoordinator<'_> {
 
     fn request(queries: &[&Self], version: i16) -> Self::Request {
         let request = Self::Request::default().with_key_type(queries[0].key_type);
-        if version >= Self::BATCHED_SINCE {
+        if version >= Self::FIRST_BATCHED_VERSION {
             request.with_coordinator_keys(queries.iter().map(|find| str_bytes(find.key)).collect())
         } else {
             request.with_key(str_bytes(queries[0].key))
@@ -197,7 +199,7 @@ impl Query for FindCoordinator<'_> {
 
     fn results(queries: &[&Self], response: FindCoordinatorResponse, version: i16) -> Vec<Result<Broker, Error>> {
         let broker = |code, id, host, port| check_code(code).map(|()| Broker::new(id, host, port));
-        if version < Self::BATCHED_SINCE {
+        if version < Self::FIRST_BATCHED_VERSION {
             return vec![broker(response.error_code, response.node_id, &response.host, response.port)];
         }
         let coordinators = response.coordinators.iter();

@@ -32,9 +32,10 @@ type OffsetResult = Result<NextOffset, Error>;
 pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult>, Error> {
     let deadline = deadline_after(READ_TIMEOUT);
     let mut results = attempt(pool, &Vec::from_iter(queries), deadline)?;
-    let kinds = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
-    let may_be_stale = |result: &OffsetResult| result.as_ref().is_err_and(|error| kinds.contains(&error.kind));
-    let (stale, queries): (Vec<_>, Vec<_>) =
+    let stale_metadata_errors = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
+    let may_be_stale =
+        |result: &OffsetResult| result.as_ref().is_err_and(|error| stale_metadata_errors.contains(&error.kind));
+    let (stale_results, queries): (Vec<_>, Vec<_>) =
         results.iter_mut().zip(queries).filter(|(result, _)| may_be_stale(result)).unzip();
     for (partition, _) in &queries {
         pool.leaders.lock().remove(partition.topic.as_str());
@@ -42,7 +43,7 @@ pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult
     if !queries.is_empty() && Instant::now() < deadline {
         pool.prefer_another_broker();
         let retried = attempt(pool, &queries, deadline).unwrap_or_else(|error| vec![Err(error); queries.len()]);
-        for (result, new_result) in stale.into_iter().zip(retried) {
+        for (result, new_result) in stale_results.into_iter().zip(retried) {
             *result = new_result;
         }
     }
@@ -59,20 +60,23 @@ fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<Off
             .map_err(|code| Error::new(code.kind(), code))
     };
     let mut results = vec![Err(omitted_error()); queries.len()];
-    let mut plans = BTreeMap::<&Broker, LeaderRequests<'_>>::new();
+    let mut requests_by_leader = BTreeMap::<&Broker, LeaderRequests<'_>>::new();
     for (index, (partition, query)) in queries.iter().copied().enumerate() {
         match leader(partition) {
-            Ok(broker) => plans.entry(broker).or_default().add(index, partition, *query),
+            Ok(broker) => requests_by_leader.entry(broker).or_default().add(index, partition, *query),
             Err(error) => results[index] = Err(with_context(error, partition)),
         }
     }
-    let calls = plans.iter().map(|(broker, plan)| (Some(*broker), |_| plan.requests()));
-    for (plan, outcome) in plans.values().zip(pool.request_each(calls, deadline.min(deadline_after(ATTEMPT_TIMEOUT)))) {
+    let calls =
+        requests_by_leader.iter().map(|(broker, leader_requests)| (Some(*broker), |_| leader_requests.requests()));
+    for (leader_requests, outcome) in
+        requests_by_leader.values().zip(pool.request_each(calls, deadline.min(deadline_after(ATTEMPT_TIMEOUT))))
+    {
         match outcome {
-            Ok(reply) => plan.read(&reply.responses, &mut results),
+            Ok(reply) => leader_requests.store_results(&reply.responses, &mut results),
             Err(error) if error.kind == ErrorKind::Unsupported => return Err(error),
             Err(error) => {
-                for lookup in plan.rounds.values().flat_map(BTreeMap::values) {
+                for lookup in leader_requests.rounds.values().flat_map(BTreeMap::values) {
                     results[lookup.index] = Err(error.clone());
                 }
             }
@@ -111,7 +115,8 @@ fn with_context(error: Error, partition: &TopicPartition) -> Error {
     error.context(format_args!("looking up an offset of {partition}")).with_acl_hint("Describe")
 }
 
-/// The requests to one leader. A request has one isolation level, and each partition at most once.
+/// The requests to one leader. A request has one isolation level, and each partition at most once. So the nth lookup of
+/// a partition goes into the nth request, which is called a round.
 #[derive(Default)]
 struct LeaderRequests<'a> {
     /// One request for each isolation level and round index.
@@ -166,7 +171,7 @@ impl<'a> LeaderRequests<'a> {
         requests.collect()
     }
 
-    fn read(&self, responses: &[ListOffsetsResponse], results: &mut [OffsetResult]) {
+    fn store_results(&self, responses: &[ListOffsetsResponse], results: &mut [OffsetResult]) {
         for (round, response) in self.rounds.values().zip(responses) {
             let offsets = response.topics.iter().flat_map(|topic| {
                 let partitions = topic.partitions.iter();
@@ -208,10 +213,10 @@ mod tests {
                 let topic = ListOffsetsTopicResponse::default().with_name(wire_name(&partition.topic));
                 ListOffsetsResponse::default().with_topics(vec![topic.with_partitions(partitions)])
             };
-            let mut plan = LeaderRequests::default();
+            let mut leader_requests = LeaderRequests::default();
             let mut results = [Err(omitted_error())];
-            plan.add(0, &partition, query);
-            plan.read(&Vec::from_iter(offsets.iter().map(response)), &mut results);
+            leader_requests.add(0, &partition, query);
+            leader_requests.store_results(&Vec::from_iter(offsets.iter().map(response)), &mut results);
             results[0].clone().ok().map(|offset| offset.0)
         };
         for query in [OffsetQuery::Earliest, OffsetQuery::LastStable, OffsetQuery::HighWatermark] {
@@ -230,11 +235,11 @@ mod tests {
             (topic_partition(1), OffsetQuery::Time(-5)),
             (topic_partition(0), OffsetQuery::LastStable),
         ];
-        let mut plan = LeaderRequests::default();
+        let mut leader_requests = LeaderRequests::default();
         for (index, (partition, query)) in queries.iter().enumerate() {
-            plan.add(index, partition, *query);
+            leader_requests.add(index, partition, *query);
         }
-        let rounds = plan
+        let rounds = leader_requests
             .rounds
             .iter()
             .map(|(key, round)| (key.0, Vec::from_iter(round.values().map(|lookup| (lookup.index, lookup.timestamp)))));

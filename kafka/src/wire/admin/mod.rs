@@ -1,8 +1,9 @@
-//! The admin client and the offset store of real clusters. They have no thread: each call blocks and runs its own I/O.
+//! The admin client and the offset store that use the Kafka protocol directly. They have no thread: each call blocks
+//! and runs its own I/O.
 //!
 //! ```text
 //!   WireAdmin ───┬─ topics, acls ─────────────────── any broker, or the controller ─┐
-//!                ├─ list_offsets ─────────────────── the leaders of partitions ─────┼─ pool ── Link
+//!                ├─ list_offsets ─────────────────── the leaders of partitions ─────┼─ pool ── Link (a connection)
 //!   WireOffsets ─┴─ offsets, groups ─ coordinators ─ the coordinators of groups ────┘
 //! ```
 //!
@@ -86,14 +87,16 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn describe_topics(&self, names: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
-        for_topics(names, "describing", "Describe", |chunk| {
-            let found = topics::describe(&self.0, &Vec::from_iter(chunk), deadline_after(READ_TIMEOUT))?;
-            Ok(found.into_iter().map(|topic| Ok(topic?.description)).collect())
+        query_topics_in_chunks(names, "describing", "Describe", |chunk| {
+            let descriptions = topics::describe(&self.0, &Vec::from_iter(chunk), deadline_after(READ_TIMEOUT))?;
+            Ok(descriptions.into_iter().map(|topic| Ok(topic?.description)).collect())
         })
     }
 
     fn topic_configs(&self, names: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
-        for_topics(names, "describing the settings of", "DescribeConfigs", |chunk| topics::configs(&self.0, chunk))
+        query_topics_in_chunks(names, "describing the settings of", "DescribeConfigs", |chunk| {
+            topics::configs(&self.0, chunk)
+        })
     }
 
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error> {
@@ -174,7 +177,7 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
-        unless_cluster_failed(&self.0, offsets::set_groups(&self.0, commits))
+        unless_cluster_failed(&self.0, offsets::commit_groups(&self.0, commits))
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {
@@ -183,7 +186,7 @@ impl ClusterAdmin for WireAdmin {
 }
 
 /// Queries topics in requests of limited size. Errors name the topic and the required ACL operation.
-fn for_topics<T>(
+fn query_topics_in_chunks<T>(
     topics: &[TopicName],
     action: &str,
     operation: &str,

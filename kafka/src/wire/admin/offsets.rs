@@ -24,10 +24,10 @@ use crate::client::offsets::{GroupOffset, OffsetStore};
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{Versioned, by_topic, topic_partition, wire_name};
 
-/// The timeout of the store. It exceeds the brokers' `offsets.commit.timeout.ms`.
+/// The timeout of a read or a commit of `WireOffsets`. It exceeds the brokers' `offsets.commit.timeout.ms`.
 const STORE_TIMEOUT: Duration = Duration::from_secs(8);
 /// What each group adds to a timeout. A commit waits for the replicas.
-const TIME_PER_GROUP: Duration = Duration::from_millis(5);
+const EXTRA_TIMEOUT_PER_GROUP: Duration = Duration::from_millis(5);
 /// The maximum number of offsets in one OffsetCommit request.
 const COMMIT_OFFSETS_MAX: usize = 500;
 /// The maximum size of one commit. The coordinator writes it as one batch, and rejects more than 1 MiB by default.
@@ -36,7 +36,7 @@ const COMMIT_BYTES_MAX: usize = 256 << 10;
 const STORED_OFFSET_BYTES: usize = 64;
 
 /// An offset with its group and partition.
-type Entry<'a> = (&'a str, &'a TopicPartition, GroupOffset);
+type CommitEntry<'a> = (&'a str, &'a TopicPartition, GroupOffset);
 
 /// The offset store of a real cluster.
 pub struct WireOffsets(pub(super) Pool);
@@ -64,7 +64,7 @@ impl OffsetStore for WireOffsets {
         in_order(keys.iter().map(|(group, partition)| (*group, key(partition))), results)
     }
 
-    fn commit(&mut self, offsets: &[Entry<'_>]) -> Vec<Result<(), Error>> {
+    fn commit(&mut self, offsets: &[CommitEntry<'_>]) -> Vec<Result<(), Error>> {
         commit(&self.0, offsets, STORE_TIMEOUT)
     }
 
@@ -74,8 +74,8 @@ impl OffsetStore for WireOffsets {
             Err(error) if error.kind == ErrorKind::Protocol => {}
             offsets => return offsets,
         }
-        // librdkafka's mock brokers cannot list all offsets of a group, and an empty result would be taken for a first
-        // start. So each partition is requested explicitly.
+        // librdkafka's mock brokers cannot list all offsets of a group, and an empty result would make the caller
+        // assume that nothing has been copied yet. So each partition is requested explicitly.
         let mut partitions = Vec::new();
         for (topic, count) in topics::list(&self.0)? {
             partitions.extend((0..count).map(|index| TopicPartition::new(topic.clone(), Partition(index))));
@@ -105,7 +105,7 @@ pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Ve
 }
 
 /// Commits offsets for groups. The result of a group is the first error of its partitions.
-pub(super) fn set_groups(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<(), Error>> {
+pub(super) fn commit_groups(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<(), Error>> {
     let mut entries = Vec::new();
     for (group, offsets) in groups {
         // An epoch of another cluster would make consumers assume a truncation.
@@ -116,11 +116,11 @@ pub(super) fn set_groups(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<
     groups.iter().map(|(_, offsets)| results.by_ref().take(offsets.len()).fold(Ok(()), Result::and)).collect()
 }
 
-fn commit(pool: &Pool, entries: &[Entry<'_>], timeout: Duration) -> Vec<Result<(), Error>> {
+fn commit(pool: &Pool, entries: &[CommitEntry<'_>], timeout: Duration) -> Vec<Result<(), Error>> {
     let mut sorted: Vec<_> = entries.iter().enumerate().collect();
     sorted.sort_by_key(|(_, (group, partition, _))| (*group, *partition));
-    let (indexes, sorted): (Vec<usize>, Vec<&Entry<'_>>) = sorted.into_iter().unzip();
-    let commits: Vec<_> = sorted.chunk_by(|a, b| a.0 == b.0).flat_map(commits).collect();
+    let (indexes, sorted): (Vec<usize>, Vec<&CommitEntry<'_>>) = sorted.into_iter().unzip();
+    let commits: Vec<_> = sorted.chunk_by(|a, b| a.0 == b.0).flat_map(split_into_commits).collect();
     let outcomes = coordinators::query_all(pool, &commits, deadline(timeout, commits.len()));
     let entry_results = commits.iter().zip(outcomes);
     let entry_results =
@@ -133,7 +133,7 @@ fn commit(pool: &Pool, entries: &[Entry<'_>], timeout: Duration) -> Vec<Result<(
 }
 
 /// Splits the offsets of a group into parts that a coordinator accepts in one request.
-fn commits<'a>(mut entries: &'a [&'a Entry<'a>]) -> impl Iterator<Item = OffsetCommit<'a>> {
+fn split_into_commits<'a>(mut entries: &'a [&'a CommitEntry<'a>]) -> impl Iterator<Item = OffsetCommit<'a>> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
         let mut count: usize = 0;
@@ -149,7 +149,7 @@ fn commits<'a>(mut entries: &'a [&'a Entry<'a>]) -> impl Iterator<Item = OffsetC
 }
 
 fn deadline(timeout: Duration, groups: usize) -> Instant {
-    deadline_after(timeout + TIME_PER_GROUP * groups as u32)
+    deadline_after(timeout + EXTRA_TIMEOUT_PER_GROUP * groups as u32)
 }
 
 /// Reads the offsets of a group for some partitions, or for all.
@@ -176,8 +176,8 @@ macro_rules! topics_of {
     ($fetch:expr, $topic:ty) => {
         $fetch.partitions.map(|partitions| {
             let topics = by_topic(partitions.iter().map(|partition| (*partition, ()))).map(|(topic, partitions)| {
-                let numbers = partitions.into_iter().map(|(index, ())| index).collect();
-                <$topic>::default().with_name(wire_name(topic)).with_partition_indexes(numbers)
+                let indexes = partitions.into_iter().map(|(index, ())| index).collect();
+                <$topic>::default().with_name(wire_name(topic)).with_partition_indexes(indexes)
             });
             topics.collect()
         })
@@ -219,14 +219,14 @@ impl Query for OffsetFetch<'_> {
     type Output = Vec<FetchedOffset>;
     const ACTION: &'static str = "reading the offsets of";
     const ACL_OPERATION: &'static str = "Describe";
-    const BATCHED_SINCE: i16 = 8;
+    const FIRST_BATCHED_VERSION: i16 = 8;
 
     fn group(&self) -> &str {
         self.group
     }
 
     fn request(queries: &[&Self], version: i16) -> Self::Request {
-        if version < Self::BATCHED_SINCE {
+        if version < Self::FIRST_BATCHED_VERSION {
             let request = Self::Request::default().with_group_id(str_bytes(queries[0].group).into());
             return request.with_topics(topics_of!(queries[0], OffsetFetchRequestTopic));
         }
@@ -242,7 +242,7 @@ impl Query for OffsetFetch<'_> {
         response: OffsetFetchResponse,
         version: i16,
     ) -> Vec<Result<Vec<FetchedOffset>, Error>> {
-        if version < Self::BATCHED_SINCE {
+        if version < Self::FIRST_BATCHED_VERSION {
             return vec![offsets_in!(queries[0].group, response)];
         }
         let fetched =
@@ -252,7 +252,7 @@ impl Query for OffsetFetch<'_> {
 }
 
 /// Offsets of one group, sorted by partition.
-struct OffsetCommit<'a>(&'a [&'a Entry<'a>]);
+struct OffsetCommit<'a>(&'a [&'a CommitEntry<'a>]);
 
 impl Versioned for OffsetCommitRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 2..=8;
@@ -264,7 +264,7 @@ impl Query for OffsetCommit<'_> {
     type Output = Vec<Result<(), Error>>;
     const ACTION: &'static str = "committing the offsets of";
     const ACL_OPERATION: &'static str = "Read";
-    const PER_CONNECTION: usize = 25;
+    const QUERIES_PER_CONNECTION: usize = 25;
 
     fn group(&self) -> &str {
         self.0[0].0
@@ -289,22 +289,25 @@ impl Query for OffsetCommit<'_> {
 
     fn results(queries: &[&Self], response: OffsetCommitResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
         let fetched = response.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|one| ((topic.name.as_str(), one.partition_index), check_code(one.error_code)))
+            topic
+                .partitions
+                .iter()
+                .map(|entry| ((topic.name.as_str(), entry.partition_index), check_code(entry.error_code)))
         });
         let results = in_order(queries[0].0.iter().map(|entry| key(entry.1)), fetched);
         // The response has no field for an error of the group. It repeats the error for the partitions.
         let group_error = results.iter().find(|result| {
-            let kinds = [ErrorKind::GroupDenied, ErrorKind::GroupHasMembers];
-            is_unreachable(result) || result.as_ref().is_err_and(|error| kinds.contains(&error.kind))
+            let group_level_errors = [ErrorKind::GroupDenied, ErrorKind::GroupHasMembers];
+            is_unreachable(result) || result.as_ref().is_err_and(|error| group_level_errors.contains(&error.kind))
         });
         if let Some(Err(error)) = group_error {
             return vec![Err(error.clone())];
         }
-        let named = results.into_iter().zip(queries[0].0).map(|(result, (group, partition, _))| {
+        let results_with_context = results.into_iter().zip(queries[0].0).map(|(result, (group, partition, _))| {
             let action = format_args!("committing the offset of {partition} of group {group}");
             result.map_err(|error| error.context(action).with_acl_hint("Read"))
         });
-        vec![Ok(named.collect())]
+        vec![Ok(results_with_context.collect())]
     }
 }
 
@@ -318,7 +321,7 @@ mod tests {
         let lengths = |count, metadata_bytes| {
             let metadata = "m".repeat(metadata_bytes);
             let entry = ("g", &partition, GroupOffset { next_offset: NextOffset(0), leader_epoch: None, metadata });
-            commits(&vec![&entry; count]).map(|commit| commit.0.len()).collect::<Vec<_>>()
+            split_into_commits(&vec![&entry; count]).map(|commit| commit.0.len()).collect::<Vec<_>>()
         };
         assert_eq!(lengths(0, 0), [0; 0]);
         assert_eq!(lengths(1_001, 100), [500, 500, 1]);

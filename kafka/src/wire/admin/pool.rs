@@ -1,4 +1,5 @@
-//! The connections of one client to the brokers of a cluster.
+//! The connections of one client to the brokers of a cluster. A `Link` is one connection, and a call is a list of
+//! requests to one broker.
 //!
 //! A call takes idle connections or opens new ones, and returns them after the last response. It runs its own I/O, so
 //! the pool has no thread, and calls from several threads do not wait for each other. Locks are never held during I/O.
@@ -30,29 +31,29 @@ use crate::wire::messages::{Versioned, Versions};
 use crate::wire::settings::{Address, Settings};
 
 /// The maximum number of idle connections to one broker.
-const IDLE_MAX: usize = 16;
+const IDLE_CONNECTIONS_MAX: usize = 16;
 /// A request that any broker can handle is also sent on a new connection after this time.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 /// How long a leader, a coordinator or a connection failure is cached.
-const CACHED_FOR: Duration = Duration::from_secs(60);
-/// The timeout when brokers are checked. TCP resends a lost packet after one second.
+const CACHE_TTL: Duration = Duration::from_secs(60);
+/// The connect timeout of `check_brokers`. TCP resends a lost packet after one second.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The number of brokers that are checked, all at the same time.
-const CHECKED_MAX: usize = 200;
+const CHECKED_BROKERS_MAX: usize = 200;
 
 pub(super) struct Pool {
     settings: Settings,
     /// The connections without a request. The most recently used one is last.
     idle: Mutex<Vec<IdleLink>>,
     /// The last connection failure of each address. The key `None` stands for the whole cluster.
-    failures: Cache<Option<Address>, Failure>,
-    /// Whether the last attempt to connect outlasted its call.
+    failures: Cache<Option<Address>, ConnectFailure>,
+    /// Whether the last attempt to connect ended after the deadline of its call.
     connects_slowly: AtomicBool,
     /// The brokers in the last metadata, by id.
     brokers: Mutex<Arc<BTreeMap<i32, Broker>>>,
     /// The coordinator of each group.
     pub coordinators: Cache<String, Broker>,
-    /// The share groups whose state may not be read. Brokers log each denied request.
+    /// The share groups whose state this client is not authorized to read. Brokers log each denied request.
     pub denied_share_states: Cache<String, ()>,
     /// For each topic, the broker id of each partition's leader.
     pub leaders: Cache<String, Arc<[i32]>>,
@@ -73,7 +74,7 @@ struct IdleLink {
 }
 
 /// The last failed attempt to connect.
-struct Failure {
+struct ConnectFailure {
     error: Error,
     retries: u32,
     retry_at: Instant,
@@ -153,7 +154,7 @@ impl Pool {
             let error = link::connect(address, CHECK_TIMEOUT, deadline, &self.settings).await.err()?;
             Some(error.context(format_args!("broker {id} advertises {address}")))
         };
-        let errors = self.block_on(join_all(brokers.values().take(CHECKED_MAX).map(check_broker)));
+        let errors = self.block_on(join_all(brokers.values().take(CHECKED_BROKERS_MAX).map(check_broker)));
         let have_all_failed = errors.iter().all(Option::is_some);
         let error = listener_errors::combine(errors.into_iter().flatten().collect());
         match error.map(|error| unreachable(error.text + ADVERTISED_REMEDY)) {
@@ -193,28 +194,28 @@ impl Pool {
         if Instant::now() >= deadline {
             return Err(unreachable("no response in time"));
         }
-        let Some(link) = self.take(broker) else { return self.send_on_new(broker, requests, deadline).await };
-        let mut on_idle = pin!(self.send(link, requests, deadline).fuse());
+        let Some(link) = self.take_idle(broker) else { return self.connect_and_send(broker, requests, deadline).await };
+        let mut first_attempt = pin!(self.send(link, requests, deadline).fuse());
         let outcome = match broker {
-            Some(_) => Some((&mut on_idle).await),
-            None => timeout(HEDGE_AFTER, &mut on_idle).await.ok(),
+            Some(_) => Some((&mut first_attempt).await),
+            None => timeout(HEDGE_AFTER, &mut first_attempt).await.ok(),
         };
         // A connection error is retried on a new connection, because the broker may have closed the idle one.
         if let Some(outcome) = outcome.filter(|outcome| !is_unreachable(outcome) || Instant::now() >= deadline) {
             return outcome;
         }
-        let on_new = tokio::select! {
-            Ok(outcome) = &mut on_idle => Ok(outcome),
-            outcome = self.send_on_new(broker, requests, deadline) => outcome,
+        let hedged_result = tokio::select! {
+            Ok(outcome) = &mut first_attempt => Ok(outcome),
+            outcome = self.connect_and_send(broker, requests, deadline) => outcome,
         };
-        match on_new {
-            Err(error) if !on_idle.is_terminated() => on_idle.await.map_err(|_| error),
+        match hedged_result {
+            Err(error) if !first_attempt.is_terminated() => first_attempt.await.map_err(|_| error),
             outcome => outcome,
         }
     }
 
     /// Takes the most recently used idle connection to the broker, or to any broker.
-    fn take(&self, broker: Option<&Broker>) -> Option<Link> {
+    fn take_idle(&self, broker: Option<&Broker>) -> Option<Link> {
         let mut idle = self.idle.lock();
         let now = Instant::now();
         idle.retain(|entry| now.duration_since(entry.idle_since) < self.settings.idle_max);
@@ -244,21 +245,21 @@ impl Pool {
                 idle.retain(|other| other.link.address != link.address);
                 return Err(error.context(link.address));
             }
-            _ if idle.iter().filter(|other| other.link.address == link.address).count() >= IDLE_MAX => {}
+            _ if idle.iter().filter(|other| other.link.address == link.address).count() >= IDLE_CONNECTIONS_MAX => {}
             _ => idle.push(IdleLink { link, idle_since: Instant::now() }),
         }
         outcome
     }
 
-    async fn send_on_new<R: Versioned>(
+    async fn connect_and_send<R: Versioned>(
         &self,
         broker: Option<&Broker>,
         requests: &impl Fn(i16) -> Vec<R>,
         deadline: Instant,
     ) -> CallResult<R> {
-        let time = deadline.saturating_duration_since(Instant::now());
+        let time_left = deadline.saturating_duration_since(Instant::now());
         let link = self.connect(broker, deadline).await?;
-        let deadline = if self.connects_slowly.load(Ordering::Relaxed) { Instant::now() + time } else { deadline };
+        let deadline = if self.connects_slowly.load(Ordering::Relaxed) { Instant::now() + time_left } else { deadline };
         let address = link.address.clone();
         let outcome = self.send(link, requests, deadline).await;
         if is_unreachable(&outcome) {
@@ -294,7 +295,7 @@ impl Pool {
             Err(error) => {
                 let retry_at =
                     Instant::now() + self.settings.reconnect_backoff.jittered(retries, std::ptr::from_ref(self));
-                failures.insert(key, Failure { error: error.clone(), retries, retry_at })
+                failures.insert(key, ConnectFailure { error: error.clone(), retries, retry_at })
             }
         };
         link
@@ -337,24 +338,24 @@ impl Broker {
     }
 }
 
-/// A map that is emptied every `CACHED_FOR`, which also bounds its size.
+/// A map that is emptied every `CACHE_TTL`, which also bounds its size.
 pub(super) struct Cache<K, V> {
-    emptied: Mutex<Instant>,
+    cleared_at: Mutex<Instant>,
     entries: Mutex<HashMap<K, V>>,
 }
 
 impl<K, V> Default for Cache<K, V> {
     fn default() -> Self {
-        Self { emptied: Mutex::new(Instant::now()), entries: Mutex::default() }
+        Self { cleared_at: Mutex::new(Instant::now()), entries: Mutex::default() }
     }
 }
 
 impl<K, V> Cache<K, V> {
     pub fn lock(&self) -> MutexGuard<'_, HashMap<K, V>> {
-        let mut emptied = self.emptied.lock();
+        let mut cleared_at = self.cleared_at.lock();
         let mut entries = self.entries.lock();
-        if emptied.elapsed() >= CACHED_FOR {
-            *emptied = Instant::now();
+        if cleared_at.elapsed() >= CACHE_TTL {
+            *cleared_at = Instant::now();
             *entries = HashMap::new();
         }
         entries

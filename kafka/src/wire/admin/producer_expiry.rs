@@ -12,7 +12,7 @@ use super::topics::{self, BROKER};
 use crate::error::Error;
 
 /// Before Kafka 3.4 (KIP-854), the second setting applied to all producers.
-const KEYS: [&str; 2] = ["producer.id.expiration.ms", "transactional.id.expiration.ms"];
+const CONFIG_KEYS: [&str; 2] = ["producer.id.expiration.ms", "transactional.id.expiration.ms"];
 /// The timeout is short because offset commits wait for these requests, which also go to brokers that the commits do
 /// not need.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ fn request(broker: i32) -> DescribeConfigsRequest {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(BROKER)
         .with_resource_name(str_bytes(&broker.to_string()))
-        .with_configuration_keys(Some(KEYS.map(str_bytes).into()));
+        .with_configuration_keys(Some(CONFIG_KEYS.map(str_bytes).into()));
     DescribeConfigsRequest::default().with_resources(vec![resource])
 }
 
@@ -42,5 +42,5 @@ fn expiry(response: &DescribeConfigsResponse) -> Result<Option<Duration>, Error>
     check_code_and_message(result.error_code, &result.error_message)
         .map_err(|error| error.context("describing the settings of a broker").with_acl_hint("DescribeConfigs"))?;
     let value = |key| result.configs.iter().find(|config| config.name.as_str() == key)?.value.as_deref();
-    Ok(KEYS.into_iter().find_map(value).and_then(|value| value.parse().ok()).map(Duration::from_millis))
+    Ok(CONFIG_KEYS.into_iter().find_map(value).and_then(|value| value.parse().ok()).map(Duration::from_millis))
 }

@@ -14,7 +14,7 @@ use crate::wire::link::unreachable;
 
 /// The timeout of a request that changes nothing. A healthy broker responds in milliseconds.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout of a change. The controller waits until all brokers know of it.
+/// The timeout of a request that changes metadata. The Kafka controller waits until all brokers know of it.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn deadline_after(timeout: Duration) -> Instant {

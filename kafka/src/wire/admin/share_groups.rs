@@ -112,7 +112,7 @@ impl Query for Describe<'_> {
     type Output = Vec<SharePartition>;
     const ACTION: &'static str = "reading the start offsets of share";
     const ACL_OPERATION: &'static str = "Describe";
-    const BATCHED_SINCE: i16 = 0;
+    const FIRST_BATCHED_VERSION: i16 = 0;
 
     fn group(&self) -> &str {
         self.0
@@ -234,7 +234,7 @@ impl Query for Alter<'_> {
     type Output = ();
     const ACTION: &'static str = "setting the start offsets of share";
     const ACL_OPERATION: &'static str = "Read";
-    const PER_CONNECTION: usize = 25;
+    const QUERIES_PER_CONNECTION: usize = 25;
 
     fn group(&self) -> &str {
         self.group
