@@ -89,8 +89,8 @@ impl Client {
         Some(Event::read(event?, self.context()))
     }
 
-    /// Closes connections that await a response and have received no data for `response_timeout`. Returns whether a healthy
-    /// connection was found.
+    /// Closes connections that await a response and have received no data for `response_timeout`. Returns whether a
+    /// healthy connection was found.
     pub fn check_connections(&self, response_timeout: Duration) -> bool {
         self.context().sockets.check(response_timeout, |socket| tcp::is_idle(socket, response_timeout))
     }

@@ -18,7 +18,7 @@
 //! | `callbacks` | background token refresh | `a_silent_identity_provider_blocks_neither_poll_nor_drop_timed` |
 //! | `callbacks`, `tcp` | silent connections | `a_connection_that_gives_no_answer_is_replaced_within_seconds_timed` |
 //! | `tls` | the cause of a rejected certificate | `a_rejected_certificate_is_explained` |
-//! | `tls` | trusted non-root certificates | `a_topic_is_copied_whatever_trust_store_holds_a_certificate_of_the_chain` |
+//! | `tls` | non-root trust anchors | `a_topic_is_copied_whatever_trust_store_holds_a_certificate_of_the_chain` |
 //!
 //! `handle` frees the C objects of the other modules.
 //! `the_safe_api_loses_timestamp_0_header_names_and_the_position_of_an_end` shows three of these losses on
