@@ -91,7 +91,7 @@ impl<'a> RouteCopies<'a> {
             copied_until: next.0,
             offset_syncs,
             originals: switched.and_then(|route| self.copied_by(route, &target)),
-            provenance: self.provenance.as_ref().map(|provenance| provenance.marker(&id.topic, &target.topic)),
+            provenance: self.provenance.as_ref().map(|provenance| provenance.for_topic(&id.topic, &target.topic)),
             is_shared: self.other_writers.contains_key(&target.topic) || !topic.former_writers.is_empty(),
             target,
         })

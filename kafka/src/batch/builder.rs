@@ -40,6 +40,7 @@ impl Builder {
         let offset_delta = i64::from(offset_delta);
         let size = 1 + varint::size(timestamp_delta) + varint::size(offset_delta) + body.len();
         varint::put(size as i64, &mut self.records);
+        // The attributes of a record are unused.
         self.records.put_u8(0);
         varint::put(timestamp_delta, &mut self.records);
         varint::put(offset_delta, &mut self.records);
@@ -62,14 +63,14 @@ impl Builder {
     /// # Errors
     /// If the codec fails.
     pub fn finish(self, base_offset: i64, leader_epoch: i32) -> Result<Batch, String> {
-        self.finish_as(base_offset, leader_epoch, |_| ())
+        self.finish_with_header(base_offset, leader_epoch, |_| ())
     }
 
     /// Builds the batch like `finish`, but lets `edit_header` edit the header before the checksum is computed.
     ///
     /// # Errors
     /// If the codec fails.
-    pub fn finish_as(
+    pub fn finish_with_header(
         self,
         base_offset: i64,
         leader_epoch: i32,

@@ -3,8 +3,8 @@
 /// The polynomial, with the lowest power in the highest bit.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
 
-/// x^(8 * 2^n) modulo the polynomial: what 2^n bytes of zeros do to a checksum.
-const ZEROS: [u32; 32] = {
+/// Entry n is x^(8 * 2^n) modulo the polynomial. Appending 2^n zero bytes multiplies a CRC by this factor.
+const ZERO_PADDING_FACTORS: [u32; 32] = {
     let mut powers = [0; 32];
     // x^8
     powers[0] = 1 << 23;
@@ -24,9 +24,9 @@ pub(super) fn of(bytes: &[u8]) -> u32 {
 /// three arguments are checksums. A CRC is linear, so only the length of the suffix is needed.
 pub(super) fn replace_prefix(whole: u32, old_prefix: u32, new_prefix: u32, suffix_bytes: usize) -> u32 {
     let mut difference = old_prefix ^ new_prefix;
-    for (n, zeros) in ZEROS.iter().enumerate() {
+    for (n, factor) in ZERO_PADDING_FACTORS.iter().enumerate() {
         if suffix_bytes >> n & 1 == 1 {
-            difference = product(difference, *zeros);
+            difference = product(difference, *factor);
         }
     }
     whole ^ difference
@@ -53,8 +53,8 @@ mod tests {
     #[test]
     fn a_checksum_follows_a_change_of_the_start_whatever_the_length() {
         for length in [0, 1, 7, 8, 255, 4_096, 65_537, 1_000_003] {
-            let rest: Vec<u8> = (0..length).map(|at: usize| (at * 31 + at / 256) as u8).collect();
-            let whole = |start: &[u8]| of(&[start, &rest].concat());
+            let suffix: Vec<u8> = (0..length).map(|at: usize| (at * 31 + at / 256) as u8).collect();
+            let whole = |start: &[u8]| of(&[start, &suffix].concat());
             let old = b"old start";
             let new = b"new start";
             assert_eq!(replace_prefix(whole(old), of(old), of(new), length), whole(new), "{length}");

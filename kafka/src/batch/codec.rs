@@ -5,7 +5,7 @@ use std::io::Read;
 
 use bytes::Bytes;
 
-/// How much an `Decompressor` decompresses at a time.
+/// How many bytes a `Decompressor` decompresses at a time.
 const STEP_BYTES: u64 = 64 << 10;
 /// Kafka's limit for the records of a batch.
 const BATCH_BYTES_MAX: u64 = i32::MAX as u64;
@@ -34,8 +34,8 @@ impl Codec {
         }
     }
 
-    pub(super) fn from_id(number: i16) -> Option<Self> {
-        Self::ALL.get(usize::try_from(number).ok()?).copied()
+    pub(super) fn from_id(id: i16) -> Option<Self> {
+        Self::ALL.get(usize::try_from(id).ok()?).copied()
     }
 
     pub(super) fn id(self) -> i16 {
@@ -96,8 +96,8 @@ impl<'a> Decompressor<'a> {
     }
 }
 
-fn decompression_error(codec: Codec, why: impl std::fmt::Display) -> String {
-    format!("its records cannot be decompressed ({codec:?}): {why}")
+fn decompression_error(codec: Codec, reason: impl std::fmt::Display) -> String {
+    format!("its records cannot be decompressed ({codec:?}): {reason}")
 }
 
 fn too_large(bytes_max: usize) -> String {
@@ -142,8 +142,8 @@ mod backend {
         }
     }
 
-    /// Returns a streaming decoder. Snappy alone is decompressed in one piece, up to `bytes_max`; its compression ratio
-    /// is below 22.
+    /// Returns a streaming decoder. Snappy alone is decompressed in one piece, up to `bytes_max`; that is acceptable
+    /// because its data expands less than 22 times.
     pub fn decoder(codec: Codec, compressed: &[u8], bytes_max: usize) -> Result<Box<dyn Read + '_>, String> {
         Ok(match codec {
             Codec::None => Box::new(compressed),
@@ -157,17 +157,17 @@ mod backend {
     }
 
     fn decompress_snappy(compressed: &[u8], bytes_max: usize) -> Result<Bytes, String> {
-        let snappy_error = |why: String| decompression_error(Codec::Snappy, why);
+        let snappy_error = |reason: String| decompression_error(Codec::Snappy, reason);
         // Some clients write one raw block without the stream header.
-        let Some(mut rest) = compressed.strip_prefix(SNAPPY_HEADER) else {
+        let Some(mut remaining) = compressed.strip_prefix(SNAPPY_HEADER) else {
             return decompress_block(compressed, bytes_max).map(Bytes::from).map_err(snappy_error);
         };
         let mut decompressed = Vec::new();
-        while let Some((size, after_size)) = rest.split_first_chunk() {
+        while let Some((size, after_size)) = remaining.split_first_chunk() {
             let size = u32::from_be_bytes(*size) as usize;
             let block = after_size.get(..size).ok_or_else(|| snappy_error("a block is cut off".to_owned()))?;
             decompressed.extend(decompress_block(block, bytes_max - decompressed.len()).map_err(snappy_error)?);
-            rest = &after_size[size..];
+            remaining = &after_size[size..];
         }
         Ok(decompressed.into())
     }
@@ -183,9 +183,9 @@ mod backend {
     pub fn repair_lz4_header(frame: &[u8]) -> Option<Bytes> {
         /// The size of the magic number, which precedes the flags.
         const MAGIC_BYTES: usize = 4;
-        const HAS_SIZE: u8 = 1 << 3;
+        const CONTENT_SIZE_FLAG: u8 = 1 << 3;
         let flags = frame.get(MAGIC_BYTES)?;
-        let checksum_at = MAGIC_BYTES + 2 + if flags & HAS_SIZE != 0 { 8 } else { 0 };
+        let checksum_at = MAGIC_BYTES + 2 + if flags & CONTENT_SIZE_FLAG != 0 { 8 } else { 0 };
         let checksum = twox_hash::XxHash32::oneshot(0, frame.get(MAGIC_BYTES..checksum_at)?) >> 8;
         let mut frame = frame.to_vec();
         *frame.get_mut(checksum_at)? = checksum as u8;
@@ -229,11 +229,11 @@ mod backend {
 
     use super::Codec;
 
-    pub fn decompress(codec: Codec, _packed: &[u8], _bytes_max: usize) -> Result<Bytes, String> {
+    pub fn decompress(codec: Codec, _compressed: &[u8], _bytes_max: usize) -> Result<Bytes, String> {
         Err(format!("this build has no codec {codec:?}"))
     }
 
-    pub fn decoder(codec: Codec, _packed: &[u8], _bytes_max: usize) -> Result<Box<dyn std::io::Read>, String> {
+    pub fn decoder(codec: Codec, _compressed: &[u8], _bytes_max: usize) -> Result<Box<dyn std::io::Read>, String> {
         Err(format!("this build has no codec {codec:?}"))
     }
 

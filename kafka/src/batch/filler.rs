@@ -16,8 +16,9 @@ pub const FILLERS_MAX: u32 = 500_000;
 const FILLER_PRODUCER_IDS: Range<i64> = 1 << 61..1 << 62;
 /// An empty key, because a compacted topic needs one; no value, and no headers.
 const FILLER_BODY: [u8; 3] = [0, 1, 0];
-/// Deleted fillers stay in the segment of the first records. A broker searches for a time only in the first segment
-/// with a later timestamp, so a current one would hide the records of all further segments.
+/// Fillers have no timestamp. After DeleteRecords, they stay in the segment of the first copied records. ListOffsets
+/// searches for a time only in the first segment with a later timestamp, so fillers with the current time would hide
+/// the records of all further segments.
 const NO_TIMESTAMP: i64 = -1;
 
 /// Builds a batch of fillers for `offsets`, for a log that starts at `log_start` and contains only fillers. The

@@ -1,5 +1,8 @@
-//! Estimates the disk space that a log needs at the target if offsets are kept identical. The target then gets an abort
-//! marker for each source offset without a committed record, and these markers count towards `retention.bytes`.
+//! Estimates the disk space that a log needs at the target if each record keeps its source offset. The target then gets
+//! an abort marker for each source offset without a committed record, and these markers count towards
+//! `retention.bytes`.
+//!
+//! *Fillers* are empty records with which Replisome uses up offsets.
 
 use std::ops::Range;
 
@@ -20,7 +23,7 @@ pub struct Footprint {
     /// Whether a committed record was seen.
     pub has_record: bool,
     /// The number of control batches in the original log.
-    pub own_markers: u64,
+    pub source_markers: u64,
     /// The number of offsets of aborted or compacted records. Only the copy has markers at these offsets.
     pub added_markers: u64,
     /// The size of the committed records in the copy.
@@ -60,14 +63,14 @@ impl Footprint {
         let size = batch.size() as u64;
         if records > 0 {
             self.has_record = true;
-            // The copy has a new batch after each hole.
+            // The copy has a new batch after each offset gap.
             let headers = gap_offsets.min(records - 1) * HEADER_BYTES as u64;
             self.record_bytes = self.record_bytes.saturating_add(size + headers);
         } else if self.has_record {
             self.hidden_bytes = self.hidden_bytes.saturating_add(size);
         }
         if batch.header.is_control() {
-            self.own_markers = self.own_markers.saturating_add(1);
+            self.source_markers = self.source_markers.saturating_add(1);
             self.add_marker_bytes(1);
         } else {
             self.add_gap(gap_offsets);
@@ -90,7 +93,7 @@ impl Footprint {
     pub fn add_sample(&mut self, sample: &Self, factor: f64) {
         let add = |sum: &mut u64, part: u64| *sum = sum.saturating_add((part as f64 * factor) as u64);
         self.has_record |= sample.has_record;
-        add(&mut self.own_markers, sample.own_markers);
+        add(&mut self.source_markers, sample.source_markers);
         add(&mut self.added_markers, sample.added_markers);
         add(&mut self.record_bytes, sample.record_bytes);
         add(&mut self.hidden_bytes, sample.hidden_bytes);
@@ -125,7 +128,7 @@ mod tests {
             for offset in first..first + count {
                 builder.push(&RawRecord { offset, timestamp_ms: 0, body: &[0, 1, 0] });
             }
-            let batch = builder.finish_as(first, 0, |header| {
+            let batch = builder.finish_with_header(first, 0, |header| {
                 header.producer = 7;
                 header.attributes = attributes;
             });
@@ -146,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leading_gap_a_small_gap_and_commits_push_nothing_out() {
+    fn a_leading_gap_a_small_gap_and_commit_markers_need_no_extra_retention() {
         for (log, added_markers) in [
             ([(1_000, 1, 0), (1_001, 1, 0)], 1_000),
             ([(0, 1_000, 0), (1_001, 1, 0)], 1),

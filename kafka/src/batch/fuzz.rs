@@ -56,10 +56,10 @@ fn mark(record: &RawRecord<'_>) {
     let topic = TopicName::new("t").expect("a valid name");
     let [there, back] = [["a", "b"], ["b", "a"]].map(|names| {
         let [source, target] = names.map(|name| ClusterName::new(name).expect("a valid name"));
-        Provenance { source, target, left_out: [].into() }.marker(&topic, &topic)
+        Provenance { source, target, left_out: [].into() }.for_topic(&topic, &topic)
     });
-    if let Ok(Some(copy)) = there.mark(record, &mut BytesMut::new()) {
-        assert_eq!(back.mark(&copy, &mut BytesMut::new()), Ok(None), "a copy has returned");
+    if let Ok(Some(copy)) = there.add_to(record, &mut BytesMut::new()) {
+        assert_eq!(back.add_to(&copy, &mut BytesMut::new()), Ok(None), "a copy has returned");
     }
 }
 

@@ -7,16 +7,16 @@ use super::{Codec, ProducerSequence};
 
 /// The size of a header.
 pub const HEADER_BYTES: usize = 61;
-/// The checksum covers everything from here on.
+/// The checksum covers everything from this byte position on.
 pub(super) const CHECKSUMMED_FROM: usize = 21;
 
-const CHECKSUM_AT: usize = 17;
-const FORMAT_AT: usize = 16;
+const CHECKSUM_POSITION: usize = 17;
+const MAGIC_POSITION: usize = 16;
 /// The size of the base offset and the length field, which the length of a batch does not include.
 pub(super) const LOG_OVERHEAD_BYTES: usize = 12;
 
 // The attributes.
-const CODEC: i16 = 0b111;
+const CODEC_MASK: i16 = 0b111;
 pub(crate) const APPEND_TIME: i16 = 1 << 3;
 pub(crate) const TRANSACTIONAL: i16 = 1 << 4;
 pub(crate) const CONTROL: i16 = 1 << 5;
@@ -58,12 +58,12 @@ pub(super) struct Prefix {
 pub(super) fn read_prefix(bytes: &[u8]) -> Option<Prefix> {
     let base_offset = i64::from_be_bytes(*bytes.first_chunk()?);
     let length = i32::from_be_bytes(*bytes.get(8..)?.first_chunk()?);
-    let format = *bytes.get(FORMAT_AT)? as i8;
+    let format = *bytes.get(MAGIC_POSITION)? as i8;
     Some(Prefix { base_offset, size: i64::from(length) + LOG_OVERHEAD_BYTES as i64, format })
 }
 
 pub(super) fn write_checksum(header: &mut [u8; HEADER_BYTES], checksum: u32) {
-    header[CHECKSUM_AT..CHECKSUMMED_FROM].copy_from_slice(&checksum.to_be_bytes());
+    header[CHECKSUM_POSITION..CHECKSUMMED_FROM].copy_from_slice(&checksum.to_be_bytes());
 }
 
 impl Header {
@@ -71,10 +71,10 @@ impl Header {
     /// format.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let Prefix { base_offset, size, format } = read_prefix(bytes)?;
-        let mut rest = bytes.get(..HEADER_BYTES)?.get(LOG_OVERHEAD_BYTES..)?;
+        let mut remaining = bytes.get(..HEADER_BYTES)?.get(LOG_OVERHEAD_BYTES..)?;
         let mut read_field = |count: usize| {
-            let (field, tail) = rest.split_at(count);
-            rest = tail;
+            let (field, tail) = remaining.split_at(count);
+            remaining = tail;
             field.iter().fold(0u64, |value, byte| value << 8 | u64::from(*byte))
         };
         let leader_epoch = read_field(4) as i32;
@@ -108,11 +108,11 @@ impl Header {
     pub(super) fn encode(&self) -> [u8; HEADER_BYTES] {
         let length = i32::try_from(self.size as usize - LOG_OVERHEAD_BYTES).expect("a batch is smaller than 2 GiB");
         let mut header = [0; HEADER_BYTES];
-        let mut rest = &mut header[..];
+        let mut remaining = &mut header[..];
         let mut write = |field: &[u8]| {
-            let (destination, tail) = std::mem::take(&mut rest).split_at_mut(field.len());
+            let (destination, tail) = std::mem::take(&mut remaining).split_at_mut(field.len());
             destination.copy_from_slice(field);
-            rest = tail;
+            remaining = tail;
         };
         write(&self.base_offset.to_be_bytes());
         write(&length.to_be_bytes());
@@ -135,7 +135,7 @@ impl Header {
         Self {
             base_offset: 0,
             leader_epoch: -1,
-            attributes: self.attributes & CODEC,
+            attributes: self.attributes & CODEC_MASK,
             producer: sequence.producer,
             producer_epoch: 0,
             base_sequence: sequence.wire_sequence(),
@@ -148,14 +148,14 @@ impl Header {
         (self.leader_epoch >= 0).then_some(LeaderEpoch(self.leader_epoch))
     }
 
-    /// The offset after the last one.
+    /// The offset after the last offset of the batch.
     pub fn next_offset(&self) -> i64 {
         self.base_offset.saturating_add(i64::from(self.last_offset_delta)).saturating_add(1)
     }
 
     /// The codec's number, as in the attributes.
     pub(super) fn codec_id(&self) -> i16 {
-        self.attributes & CODEC
+        self.attributes & CODEC_MASK
     }
 
     /// The codec, if it is known.
@@ -168,8 +168,8 @@ impl Header {
         self.attributes & CONTROL != 0
     }
 
-    /// Whether the batch has one of Replisome's producer ids and a sequence. A broker that does not store sequences
-    /// returns -1 or 0.
+    /// Whether the batch has a positive sequence and a producer id that Replisome has computed, without InitProducerId.
+    /// A broker that does not store sequences returns -1 or 0.
     pub fn has_computed_sequence(&self) -> bool {
         is_computed(self.producer) && self.base_sequence > 0
     }

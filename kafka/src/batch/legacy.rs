@@ -8,7 +8,7 @@ use super::records::DECOMPRESSED_BYTES_MAX;
 use super::{Batch, Builder, Codec, Damaged, RawRecord, body, codec};
 use crate::record::Record;
 
-const CODEC: i8 = 0b111;
+const CODEC_MASK: i8 = 0b111;
 const APPEND_TIME: i8 = 1 << 3;
 /// Brokers return this for records without a timestamp.
 const NO_TIMESTAMP: i64 = -1;
@@ -39,9 +39,9 @@ pub(super) fn take(from: &mut Bytes) -> Option<Result<Batch, Damaged>> {
 fn join(first: Message, from: &mut Bytes) -> Result<Batch, Damaged> {
     let mut bytes = first.size();
     let mut messages = vec![first];
-    let mut rest = from.clone();
-    while let Some(Prefix { format: 0 | 1, .. }) = read_prefix(&rest) {
-        let Some(Ok(next)) = Message::take(&mut rest) else { break };
+    let mut remaining = from.clone();
+    while let Some(Prefix { format: 0 | 1, .. }) = read_prefix(&remaining) {
+        let Some(Ok(next)) = Message::take(&mut remaining) else { break };
         let can_join = next.codec() == Some(Codec::None)
             && next.offset > messages[messages.len() - 1].offset
             && bytes + next.size() <= JOINED_BYTES_MAX;
@@ -50,18 +50,18 @@ fn join(first: Message, from: &mut Bytes) -> Result<Batch, Damaged> {
         }
         bytes += next.size();
         messages.push(next);
-        *from = rest.clone();
+        *from = remaining.clone();
     }
     build(Codec::None, &messages, 0, None)
 }
 
 /// Builds a batch from compressed messages.
-fn decompress(outer: Message) -> Result<Batch, Damaged> {
-    let damaged = |why: String| Damaged::new(outer.offset, why);
-    let codec = outer.codec().ok_or_else(|| damaged(format!("unknown codec {}", outer.attributes & CODEC)))?;
-    let compressed = outer.value.clone().ok_or_else(|| damaged("it has no records".to_owned()))?;
+fn decompress(wrapper: Message) -> Result<Batch, Damaged> {
+    let damaged = |why: String| Damaged::new(wrapper.offset, why);
+    let codec = wrapper.codec().ok_or_else(|| damaged(format!("unknown codec {}", wrapper.attributes & CODEC_MASK)))?;
+    let compressed = wrapper.value.clone().ok_or_else(|| damaged("it has no records".to_owned()))?;
     let compressed =
-        if outer.format == 0 && codec == Codec::Lz4 { codec::repair_lz4_header(&compressed) } else { compressed };
+        if wrapper.format == 0 && codec == Codec::Lz4 { codec::repair_lz4_header(&compressed) } else { compressed };
     let mut decompressed = codec::decompress(codec, compressed, DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
     let mut messages = Vec::new();
     while let Some(message) = Message::take(&mut decompressed) {
@@ -71,8 +71,8 @@ fn decompress(outer: Message) -> Result<Batch, Damaged> {
     let last = messages.last().filter(|_| decompressed.is_empty());
     let last = last.ok_or_else(|| damaged("its records are cut off".to_owned()))?;
     // The outer offset is that of the last record. Format 1 counts the inner ones from 0.
-    let shift = outer.offset.wrapping_sub(last.offset);
-    build(codec, &messages, shift, outer.has_append_time().then_some(outer.timestamp_ms))
+    let shift = wrapper.offset.wrapping_sub(last.offset);
+    build(codec, &messages, shift, wrapper.has_append_time().then_some(wrapper.timestamp_ms))
 }
 
 /// Builds a batch, and adds `shift` to each offset. If `append_time` is set, it replaces each timestamp.
@@ -123,8 +123,8 @@ impl Message {
             1 => from.try_get_i64().ok()?,
             _ => return None,
         };
-        let key = field(from)?;
-        let value = field(from)?;
+        let key = take_field(from)?;
+        let value = take_field(from)?;
         Some(Self { offset, format, attributes, timestamp_ms, key, value })
     }
 
@@ -134,7 +134,7 @@ impl Message {
     }
 
     fn codec(&self) -> Option<Codec> {
-        Codec::from_id((self.attributes & CODEC).into())
+        Codec::from_id((self.attributes & CODEC_MASK).into())
     }
 
     fn has_append_time(&self) -> bool {
@@ -144,7 +144,7 @@ impl Message {
 
 /// Splits a length-prefixed field off `from`. Returns `None` if it is truncated, and `Some(None)` if it is null.
 #[expect(clippy::option_option, reason = "a field that is null differs from one that is missing")]
-fn field(from: &mut Bytes) -> Option<Option<Bytes>> {
+fn take_field(from: &mut Bytes) -> Option<Option<Bytes>> {
     match from.try_get_i32().ok()? {
         -1 => Some(None),
         length => {
@@ -182,17 +182,17 @@ mod tests {
     }
 
     /// The offset, the timestamp and the value of each record.
-    fn shown(batch: &Batch) -> Vec<(i64, i64, Option<Vec<u8>>)> {
+    fn decoded(batch: &Batch) -> Vec<(i64, i64, Option<Vec<u8>>)> {
         batch.check().expect("a valid batch");
         let records = batch.records().expect("readable");
-        let shown = |record: RawRecord<'_>| {
+        let decoded = |record: RawRecord<'_>| {
             let value = record.read(|record| {
                 assert_eq!(record.key, Some(&b"k"[..]));
                 record.value.map(<[u8]>::to_vec)
             });
             (record.offset, record.timestamp_ms, value.expect("a valid record"))
         };
-        records.iter().map(|record| shown(record.expect("a valid record"))).collect()
+        records.iter().map(|record| decoded(record.expect("a valid record"))).collect()
     }
 
     fn take_one(bytes: Vec<u8>) -> (Batch, usize) {
@@ -205,9 +205,9 @@ mod tests {
     fn uncompressed_messages_become_one_batch_with_the_same_gaps() {
         let messages =
             [message(7, 1, 0, 100, Some(b"a")), message(8, 1, APPEND_TIME, 300, None), message(11, 0, 0, 0, Some(b""))];
-        let (batch, rest) = take_one(messages.concat());
-        assert_eq!(shown(&batch), [(7, 100, Some(b"a".to_vec())), (8, 300, None), (11, -1, Some(Vec::new()))]);
-        assert_eq!((rest, batch.header.next_offset(), batch.header.is_gapless()), (0, 12, false));
+        let (batch, remaining) = take_one(messages.concat());
+        assert_eq!(decoded(&batch), [(7, 100, Some(b"a".to_vec())), (8, 300, None), (11, -1, Some(Vec::new()))]);
+        assert_eq!((remaining, batch.header.next_offset(), batch.header.is_gapless()), (0, 12, false));
     }
 
     #[test]
@@ -231,20 +231,20 @@ mod tests {
         };
         let value = || Some(b"v".to_vec());
         for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4] {
-            let number = codec.id() as i8;
+            let codec_id = codec.id() as i8;
             let compressed = codec::compress(codec, inner(1, [0, 2])).expect("packed");
-            let (batch, _) = take_one(message(12, 1, number, 60, Some(&compressed)));
-            assert_eq!(shown(&batch), [(10, 50, value()), (12, 52, value())]);
+            let (batch, _) = take_one(message(12, 1, codec_id, 60, Some(&compressed)));
+            assert_eq!(decoded(&batch), [(10, 50, value()), (12, 52, value())]);
             assert_eq!(batch.header.codec(), Some(codec));
-            let (batch, _) = take_one(message(12, 1, number | APPEND_TIME, 60, Some(&compressed)));
-            assert_eq!(shown(&batch), [(10, 60, value()), (12, 60, value())]);
+            let (batch, _) = take_one(message(12, 1, codec_id | APPEND_TIME, 60, Some(&compressed)));
+            assert_eq!(decoded(&batch), [(10, 60, value()), (12, 60, value())]);
             let mut compressed = codec::compress(codec, inner(0, [11, 12])).expect("packed").to_vec();
             if codec == Codec::Lz4 {
                 // Old clients computed the checksum of the header wrongly.
                 compressed[6] ^= 0x55;
             }
-            let (batch, _) = take_one(message(12, 0, number, 0, Some(&compressed)));
-            assert_eq!(shown(&batch), [(11, -1, value()), (12, -1, value())]);
+            let (batch, _) = take_one(message(12, 0, codec_id, 0, Some(&compressed)));
+            assert_eq!(decoded(&batch), [(11, -1, value()), (12, -1, value())]);
         }
     }
 

@@ -4,8 +4,10 @@
 //! Its value is `west,east/orders`: the record was produced in `west`, was copied to `east`, and from there to the
 //! topic `orders` that contains it now. No record is copied to a cluster that it came through, so every loop ends.
 //!
-//! Applications often pass headers on to the records that they write to other topics. The topic shows that these are
-//! new records.
+//! Applications often pass headers on to the records that they write to other topics. The topic name in the header then
+//! differs, which shows that these are new records.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -60,7 +62,7 @@ impl Provenance {
         Some(Self { source: route.source.name.clone(), target: route.target.name.clone(), left_out })
     }
 
-    pub fn marker(&self, source_topic: &TopicName, target_topic: &TopicName) -> ProvenanceHeader {
+    pub fn for_topic(&self, source_topic: &TopicName, target_topic: &TopicName) -> ProvenanceHeader {
         ProvenanceHeader { route: self.clone(), source_topic: source_topic.clone(), target_topic: target_topic.clone() }
     }
 }
@@ -71,20 +73,24 @@ impl ProvenanceHeader {
     ///
     /// # Errors
     /// If the record cannot be read.
-    pub fn mark<'a>(&self, record: &RawRecord<'_>, buffer: &'a mut BytesMut) -> Result<Option<RawRecord<'a>>, Damaged> {
+    pub fn add_to<'a>(
+        &self,
+        record: &RawRecord<'_>,
+        buffer: &'a mut BytesMut,
+    ) -> Result<Option<RawRecord<'a>>, Damaged> {
         let parts = RecordParts::of(record)?;
         let path = parts.path(&self.source_topic);
         if path.is_some_and(|path| self.skips(path)) {
             return Ok(None);
         }
-        let replaced = parts.provenance.as_ref().map_or(0..0, |header| header.range.clone());
-        let before = path.map_or(["", ""], |path| [path, ","]);
-        let value = [before[0], before[1], self.route.source.as_str(), "/", self.target_topic.as_str()];
+        let replaced_range = parts.provenance.as_ref().map_or(0..0, |header| header.range.clone());
+        let path_prefix = path.map_or(["", ""], |path| [path, ","]);
+        let value = [path_prefix[0], path_prefix[1], self.route.source.as_str(), "/", self.target_topic.as_str()];
         buffer.clear();
         buffer.put_slice(parts.key_and_value);
-        varint::put(parts.header_count + i64::from(replaced.is_empty()), buffer);
-        buffer.put_slice(&parts.headers[..replaced.start]);
-        buffer.put_slice(&parts.headers[replaced.end..]);
+        varint::put(parts.header_count + i64::from(replaced_range.is_empty()), buffer);
+        buffer.put_slice(&parts.headers[..replaced_range.start]);
+        buffer.put_slice(&parts.headers[replaced_range.end..]);
         put(Some(HEADER_NAME), buffer);
         varint::put(value.iter().map(|part| part.len() as i64).sum(), buffer);
         for part in value.iter() {
@@ -107,7 +113,7 @@ impl ProvenanceHeader {
         for record in batch.records()?.iter() {
             let record = record?;
             let copy = match side {
-                Side::Source => self.mark(&record, &mut buffer)?,
+                Side::Source => self.add_to(&record, &mut buffer)?,
                 Side::Target => self.is_copy_from_source(&record)?.then_some(record),
             };
             if let Some(copy) = copy {
@@ -141,23 +147,25 @@ impl<'a> RecordParts<'a> {
     }
 
     fn read(body: &'a [u8]) -> Option<Self> {
-        let mut rest = body;
-        let _key = field(&mut rest)?;
-        let _value = field(&mut rest)?;
-        let key_and_value = &body[..body.len() - rest.len()];
-        let header_count = varint::take(&mut rest).filter(|count| *count >= 0)?;
-        let headers = rest;
+        let mut remaining = body;
+        let _key = field(&mut remaining)?;
+        let _value = field(&mut remaining)?;
+        let key_and_value = &body[..body.len() - remaining.len()];
+        let header_count = varint::take(&mut remaining).filter(|count| *count >= 0)?;
+        let headers = remaining;
         let mut provenance = None;
         for _ in 0..header_count {
-            let start = headers.len() - rest.len();
-            let name = field(&mut rest)??;
-            let value = field(&mut rest)?;
+            let start = headers.len() - remaining.len();
+            let name = field(&mut remaining)??;
+            let value = field(&mut remaining)?;
             if name == HEADER_NAME {
-                provenance =
-                    Some(ExistingHeader { range: start..headers.len() - rest.len(), value: value.unwrap_or_default() });
+                provenance = Some(ExistingHeader {
+                    range: start..headers.len() - remaining.len(),
+                    value: value.unwrap_or_default(),
+                });
             }
         }
-        rest.is_empty().then_some(Self { key_and_value, header_count, headers, provenance })
+        remaining.is_empty().then_some(Self { key_and_value, header_count, headers, provenance })
     }
 
     /// The clusters that a record of this topic came through. `None` if it was produced there.
@@ -173,10 +181,10 @@ mod tests {
     use crate::record::{Header, Record};
 
     /// From topic `t` of cluster `b` to topic `u` of cluster `c`. The records of `x` take another route.
-    fn marker() -> ProvenanceHeader {
+    fn provenance_header() -> ProvenanceHeader {
         let cluster = |name: &str| ClusterName::new(name).unwrap();
         let route = Provenance { source: cluster("b"), target: cluster("c"), left_out: [cluster("x")].into() };
-        route.marker(&TopicName::new("t").unwrap(), &TopicName::new("u").unwrap())
+        route.for_topic(&TopicName::new("t").unwrap(), &TopicName::new("u").unwrap())
     }
 
     fn body_with(headers: &[Header<'_>]) -> bytes::Bytes {
@@ -201,7 +209,9 @@ mod tests {
             let headers: Vec<_> = [Some(first), given.map(mark), Some(last)].into_iter().flatten().collect();
             let body = body_with(&headers);
             let mut buffer = BytesMut::new();
-            let copy = marker().mark(&RawRecord { offset: 7, timestamp_ms: 1, body: &body }, &mut buffer).unwrap();
+            let copy = provenance_header()
+                .add_to(&RawRecord { offset: 7, timestamp_ms: 1, body: &body }, &mut buffer)
+                .unwrap();
             let expected = expected.map(|value| body_with(&[first, last, mark(value)]));
             assert_eq!(copy, expected.as_ref().map(|body| RawRecord { offset: 7, timestamp_ms: 1, body }), "{given:?}");
         }
@@ -212,7 +222,7 @@ mod tests {
         let body = body_with(&[Header { name: HEADER_NAME, value: Some(b"c/t") }]);
         for end in 0..body.len() {
             let record = RawRecord { offset: 0, timestamp_ms: 0, body: &body[..end] };
-            assert!(marker().mark(&record, &mut BytesMut::new()).is_err(), "{end}");
+            assert!(provenance_header().add_to(&record, &mut BytesMut::new()).is_err(), "{end}");
         }
     }
 }

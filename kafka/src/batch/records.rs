@@ -11,7 +11,7 @@ use crate::record::{self, Record};
 /// The maximum size of the decompressed data of a batch in memory. Kafka's batches have at most 2 GiB, and usually 1
 /// MiB.
 pub(super) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
-/// A null key, value or header value.
+/// The length that encodes a null key, value or header value.
 const NULL: i64 = -1;
 
 /// The decompressed records of a batch.
@@ -39,9 +39,9 @@ impl Records {
 
     /// The records in order.
     pub fn iter(&self) -> impl Iterator<Item = Result<RawRecord<'_>, Damaged>> {
-        let mut rest = &self.bytes[..];
+        let mut remaining = &self.bytes[..];
         (0..self.header.records)
-            .map(move |index| take(&self.header, &mut rest).ok_or_else(|| truncated_record(&self.header, index)))
+            .map(move |index| take(&self.header, &mut remaining).ok_or_else(|| truncated_record(&self.header, index)))
     }
 }
 
@@ -55,10 +55,10 @@ pub(super) fn each<E: From<Damaged>>(
     let mut decompressor = Decompressor::new(codec_of(header)?, compressed, DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
     let mut index = 0;
     while index < header.records {
-        let mut rest = decompressor.bytes();
-        if let Some(record) = take(header, &mut rest) {
+        let mut remaining = decompressor.bytes();
+        if let Some(record) = take(header, &mut remaining) {
             visit(record)?;
-            decompressor.consume(decompressor.bytes().len() - rest.len());
+            decompressor.consume(decompressor.bytes().len() - remaining.len());
             index += 1;
             continue;
         }
@@ -91,8 +91,8 @@ fn truncated_record(header: &Header, index: i32) -> Damaged {
 /// Reads the first record of `from`, and advances `from` past it.
 fn take<'a>(header: &Header, from: &mut &'a [u8]) -> Option<RawRecord<'a>> {
     let size = usize::try_from(varint::take(from)?).ok()?;
-    let (record, rest) = from.split_at_checked(size)?;
-    *from = rest;
+    let (record, remaining) = from.split_at_checked(size)?;
+    *from = remaining;
     read(header, record)
 }
 
@@ -129,11 +129,11 @@ impl RawRecord<'_> {
 
     /// Decodes the body and calls `visit` with the record. Returns `None` if the body is corrupt.
     pub fn read<T>(&self, visit: impl FnOnce(&Record<'_>) -> T) -> Option<T> {
-        let mut rest = self.body;
-        let key = field(&mut rest)?;
-        let value = field(&mut rest)?;
-        let count = usize::try_from(varint::take(&mut rest)?).ok().filter(|count| *count <= rest.len())?;
-        let header = |_| Some(record::Header { name: field(&mut rest)??, value: field(&mut rest)? });
+        let mut remaining = self.body;
+        let key = field(&mut remaining)?;
+        let value = field(&mut remaining)?;
+        let count = usize::try_from(varint::take(&mut remaining)?).ok().filter(|count| *count <= remaining.len())?;
+        let header = |_| Some(record::Header { name: field(&mut remaining)??, value: field(&mut remaining)? });
         let headers = (0..count).map(header).collect::<Option<Vec<_>>>()?;
         let timestamp_ms = Some(self.timestamp_ms).filter(|time| *time >= 0);
         Some(visit(&Record { offset: self.offset, leader_epoch: None, timestamp_ms, key, value, headers: &headers }))
@@ -147,8 +147,8 @@ pub(super) fn field<'a>(from: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     if size == NULL {
         return Some(None);
     }
-    let (field, rest) = from.split_at_checked(usize::try_from(size).ok()?)?;
-    *from = rest;
+    let (field, remaining) = from.split_at_checked(usize::try_from(size).ok()?)?;
+    *from = remaining;
     Some(Some(field))
 }
 

@@ -23,7 +23,7 @@ pub struct Transactions {
 }
 
 impl Transactions {
-    /// Starts with the list of a Fetch response.
+    /// Takes the `aborted_transactions` of a Fetch response.
     pub fn new(mut aborted: Vec<Aborted>) -> Self {
         aborted.sort_by(|a, b| b.cmp(a));
         Self { upcoming: aborted, aborted: BTreeSet::new() }
@@ -44,7 +44,7 @@ impl Transactions {
             }
             return false;
         }
-        // Fillers are padding from another route that has this partition as its target.
+        // Fillers are empty records with which Replisome has used up offsets while it copied to this partition.
         if header.is_filler() {
             return false;
         }
@@ -72,7 +72,10 @@ mod tests {
         let batch = |offset, attributes| {
             let mut builder = Builder::new(Codec::None);
             builder.push(&RawRecord { offset, timestamp_ms: 0, body: &[9] });
-            let batch = builder.finish_as(offset, 0, |header| (header.producer, header.attributes) = (7, attributes));
+            let batch = builder.finish_with_header(offset, 0, |header| {
+                header.producer = 7;
+                header.attributes = attributes;
+            });
             batch.expect("there is no codec")
         };
         let mut transactions = Transactions::new(vec![Aborted { first_offset: 0, producer: 7 }]);

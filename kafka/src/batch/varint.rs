@@ -6,8 +6,8 @@ use bytes::{BufMut, BytesMut};
 pub(super) fn take(from: &mut &[u8]) -> Option<i64> {
     let mut value = 0u64;
     for shift in (0..64).step_by(7) {
-        let (byte, rest) = from.split_first()?;
-        *from = rest;
+        let (byte, remaining) = from.split_first()?;
+        *from = remaining;
         value |= u64::from(byte & 0x7F) << shift;
         if byte & 0x80 == 0 {
             return Some((value >> 1) as i64 ^ -((value & 1) as i64));
@@ -16,27 +16,27 @@ pub(super) fn take(from: &mut &[u8]) -> Option<i64> {
     None
 }
 
-pub(super) fn put(number: i64, into: &mut BytesMut) {
-    put_unsigned(zigzag(number), into);
+pub(super) fn put(value: i64, into: &mut BytesMut) {
+    put_unsigned(zigzag(value), into);
 }
 
 /// Writes an unsigned varint, without zigzag encoding.
-pub(crate) fn put_unsigned(number: u64, into: &mut BytesMut) {
-    let mut rest = number;
-    while rest >= 0x80 {
-        into.put_u8(rest as u8 | 0x80);
-        rest >>= 7;
+pub(crate) fn put_unsigned(value: u64, into: &mut BytesMut) {
+    let mut remaining = value;
+    while remaining >= 0x80 {
+        into.put_u8(remaining as u8 | 0x80);
+        remaining >>= 7;
     }
-    into.put_u8(rest as u8);
+    into.put_u8(remaining as u8);
 }
 
 /// The number of bytes that `put` writes.
-pub(super) fn size(number: i64) -> usize {
-    (64 - zigzag(number).max(1).leading_zeros()).div_ceil(7) as usize
+pub(super) fn size(value: i64) -> usize {
+    (64 - zigzag(value).max(1).leading_zeros()).div_ceil(7) as usize
 }
 
-fn zigzag(number: i64) -> u64 {
-    (number << 1 ^ number >> 63) as u64
+fn zigzag(value: i64) -> u64 {
+    (value << 1 ^ value >> 63) as u64
 }
 
 #[cfg(test)]
@@ -45,11 +45,11 @@ mod tests {
 
     #[test]
     fn each_number_is_read_as_written() {
-        for number in [0, -1, 1, 63, 64, -64, -65, 300, i64::from(i32::MAX), i64::MAX, i64::MIN] {
+        for value in [0, -1, 1, 63, 64, -64, -65, 300, i64::from(i32::MAX), i64::MAX, i64::MIN] {
             let mut bytes = BytesMut::new();
-            put(number, &mut bytes);
-            assert_eq!(bytes.len(), size(number));
-            assert_eq!(take(&mut &bytes[..]), Some(number));
+            put(value, &mut bytes);
+            assert_eq!(bytes.len(), size(value));
+            assert_eq!(take(&mut &bytes[..]), Some(value));
             assert_eq!(take(&mut &bytes[..bytes.len() - 1]), None, "it is cut off");
         }
         assert_eq!(take(&mut &[0xFF; 11][..]), None);

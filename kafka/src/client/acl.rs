@@ -5,7 +5,7 @@ use std::fmt;
 /// The name for all resources, and the address of all hosts.
 pub const WILDCARD: &str = "*";
 /// The principal for all users.
-pub const ANYBODY: &str = "User:*";
+pub const WILDCARD_PRINCIPAL: &str = "User:*";
 
 /// The names of Kafka's `AclOperation`, indexed by their code.
 const OPERATIONS: [&str; 16] = [
@@ -38,7 +38,7 @@ pub struct Acl {
     pub host: String,
     /// The code of the `AclOperation`.
     pub operation: i8,
-    /// Whether it allows or denies the operation.
+    /// True for the permission type ALLOW, false for DENY.
     pub allows: bool,
 }
 
@@ -75,13 +75,13 @@ impl Acl {
         (self.resource, self.allows) == (other.resource, other.allows)
             && self.applies_to(&other.name)
             && (is_literal(other) || !is_literal(self))
-            && (self.principal == other.principal || self.principal == ANYBODY)
+            && (self.principal == other.principal || self.principal == WILDCARD_PRINCIPAL)
             && (self.host == other.host || self.host == WILDCARD)
             && has_operation
     }
 
     fn operation_name(&self) -> &'static str {
-        usize::try_from(self.operation).ok().and_then(|number| OPERATIONS.get(number)).unwrap_or(&OPERATIONS[0])
+        usize::try_from(self.operation).ok().and_then(|code| OPERATIONS.get(code)).unwrap_or(&OPERATIONS[0])
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
             Acl { is_prefix: true, ..describe.clone() },
             Acl { name: WILDCARD.to_owned(), ..describe.clone() },
             Acl { host: WILDCARD.to_owned(), ..describe.clone() },
-            Acl { principal: ANYBODY.to_owned(), ..describe.clone() },
+            Acl { principal: WILDCARD_PRINCIPAL.to_owned(), ..describe.clone() },
         ] {
             assert!(wider.covers(&describe) && !describe.covers(&wider), "{wider}");
         }

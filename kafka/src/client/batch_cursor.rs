@@ -22,7 +22,8 @@ pub struct BatchCursor {
 
 pub struct LogBatch {
     pub batch: Batch,
-    /// False for control batches, for fillers, and for batches of the aborted transactions that the response lists.
+    /// False for control batches, for fillers (empty records that only use up offsets), and for batches of the aborted
+    /// transactions that the response lists.
     pub is_visible: bool,
 }
 
@@ -99,7 +100,7 @@ mod tests {
         for offset in offsets.clone() {
             builder.push(&RawRecord { offset, timestamp_ms: 0, body: BODY });
         }
-        let batch = builder.finish_as(offsets.start, 0, |header| {
+        let batch = builder.finish_with_header(offsets.start, 0, |header| {
             header.producer = PRODUCER;
             header.attributes = attributes;
         });

@@ -11,7 +11,8 @@ use common::reason::Side;
 use crate::batch::{Aborted, SequencedBatch};
 use crate::error::Error;
 
-/// Identifies a request. The caller chooses it, and never reuses it.
+/// Identifies one fetch, write or log operation of one partition; it is not a Kafka correlation id. The caller chooses
+/// it, and never reuses it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestId(pub u64);
 
@@ -40,7 +41,7 @@ pub trait BatchClient: Send {
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch);
 
     /// Advances the log start offset or the log end offset of a target partition. One `Written` event follows, with the
-    /// new offset. Markers must not be in flight together with a batch of the same partition.
+    /// new offset. Abort markers must not be in flight together with a batch of the same partition.
     fn send_log_operation(&mut self, request_id: RequestId, target: &TopicPartition, operation: LogOperation);
 
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
@@ -48,7 +49,7 @@ pub trait BatchClient: Send {
 
     /// Limits the size of Fetch responses from the source while memory is short. `None` lifts the limit. With 0, no
     /// further request is sent to the source, and its fetches stay pending.
-    fn limit_source(&mut self, bytes: Option<usize>);
+    fn limit_source_fetch_bytes(&mut self, bytes: Option<usize>);
 
     /// Returns why a cluster does not respond, if that is known.
     fn last_error(&self, side: Side) -> Option<&str>;
@@ -77,7 +78,7 @@ pub trait BatchClient: Send {
 }
 
 /// The error text for a partition whose Fetch responses stay empty before its end.
-pub fn only_empty_responses(partition: &TopicPartition, offset: i64) -> String {
+pub fn empty_responses_message(partition: &TopicPartition, offset: i64) -> String {
     format!(
         "the broker returns no records of {partition} from offset {offset} on, although it has more offsets; with tiered \
          storage, raise remote.fetch.max.wait.ms or remote.log.manager.fetch.max.bytes.per.second of the brokers; if \
@@ -85,7 +86,7 @@ pub fn only_empty_responses(partition: &TopicPartition, offset: i64) -> String {
     )
 }
 
-/// The maximum number of markers in one `LogOperation`. A broker needs about a tenth of a second for them.
+/// The maximum number of abort markers in one `LogOperation`. A broker needs about a tenth of a second for them.
 pub const MARKERS_MAX: i64 = 5_000;
 
 /// A request that changes the offsets of a log without producing records: DeleteRecords or WriteTxnMarkers.
@@ -93,8 +94,8 @@ pub const MARKERS_MAX: i64 = 5_000;
 pub enum LogOperation {
     /// Deletes the records before this offset. A compacted topic refuses that with `InvalidRecord`.
     Delete { before: i64 },
-    /// Appends one abort marker for each of these offsets, with its `marker_epoch`. A broker refuses them after markers
-    /// with a greater producer epoch.
+    /// Appends one abort marker for each of these offsets, with `marker_epoch(offset)` as its coordinator epoch. A
+    /// broker refuses them after markers with a greater producer epoch.
     Markers { producer: i64, producer_epoch: i16, offsets: Range<i64> },
 }
 
@@ -125,7 +126,7 @@ impl Event {
 /// One partition's part of a Fetch response.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Fetched {
-    /// Whole batches in order; the last one may be cut off. The first one contains the requested offset or follows it.
+    /// The batches in order; the last one may be truncated. The first one contains the requested offset or follows it.
     /// Empty only if the offset is outside of the partition or at its end.
     pub batches: Bytes,
     /// Aborted transactions that these batches belong to.

@@ -9,7 +9,7 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 
 use crate::batch::Batch;
-use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, only_empty_responses};
+use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, empty_responses_message};
 use crate::error::{Error, ErrorKind};
 
 /// The timeout of one poll, which is also the backoff after an empty response.
@@ -49,7 +49,7 @@ impl Reader {
                 end if end <= offset => {
                     read_error(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}"))
                 }
-                _ => Error::new(ErrorKind::Unreachable, only_empty_responses(partition, offset)),
+                _ => Error::new(ErrorKind::Unreachable, empty_responses_message(partition, offset)),
             };
             self.client.poll(POLL_INTERVAL);
         }

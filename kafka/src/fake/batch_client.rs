@@ -202,7 +202,7 @@ impl BatchClient for FakeBatchClient {
         self.poll_own()
     }
 
-    fn limit_source(&mut self, bytes: Option<usize>) {
+    fn limit_source_fetch_bytes(&mut self, bytes: Option<usize>) {
         self.is_source_paused = bytes == Some(0);
     }
 

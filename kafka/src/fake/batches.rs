@@ -278,7 +278,7 @@ impl Log {
             let body = body(&record.as_record());
             builder.push(&RawRecord { offset: 0, timestamp_ms: record.timestamp_ms.unwrap_or(-1), body: &body });
         }
-        let batch = builder.finish_as(first.offset, first.leader_epoch.0, |header| {
+        let batch = builder.finish_with_header(first.offset, first.leader_epoch.0, |header| {
             if let Some(Numbered { producer, sequence, has_append_time }) = first.number {
                 header.attributes |= if has_append_time { APPEND_TIME } else { 0 };
                 header.producer = producer;
@@ -301,5 +301,5 @@ fn build(
     let mut builder = Builder::new(Codec::None);
     let record = Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: Some(key), value, headers: &[] };
     builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &body(&record) });
-    builder.finish_as(offset, epoch.0, change).expect("there is no codec")
+    builder.finish_with_header(offset, epoch.0, change).expect("there is no codec")
 }

@@ -170,7 +170,7 @@ impl BatchClient for WireBatchClient {
         self.target.write(request_id, target, WriteContent::LogOperation(operation));
     }
 
-    fn limit_source(&mut self, bytes: Option<usize>) {
+    fn limit_source_fetch_bytes(&mut self, bytes: Option<usize>) {
         self.source.free_bytes = bytes;
     }
 

@@ -21,7 +21,7 @@ use kafka_protocol::ResponseError;
 use super::fetch_response::PartitionResponse;
 use super::messages::IsolationLevel;
 use crate::batch::HEADER_BYTES;
-use crate::client::batches::{FetchPosition, Fetched, RequestId, only_empty_responses};
+use crate::client::batches::{FetchPosition, Fetched, RequestId, empty_responses_message};
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 
@@ -336,7 +336,7 @@ impl Read {
             self.pause(if self.empty_responses > EMPTY_RESPONSES_REPORTED { broker_time } else { Duration::ZERO }, now);
         }
         if self.empty_responses >= EMPTY_RESPONSES_REPORTED {
-            self.note_delay(only_empty_responses(&self.partition, self.position.offset).into(), now);
+            self.note_delay(empty_responses_message(&self.partition, self.position.offset).into(), now);
         } else {
             self.delay = None;
         }

@@ -496,7 +496,7 @@ fn records_without_sequences_in_the_place_of_lost_ones_are_not_taken_for_copies(
     assert!(!reports_hidden_sequences(&mut world));
 }
 
-fn only_empty_responses() -> Faults {
+fn empty_responses_message() -> Faults {
     Faults { empty_answer: 1_000, ..Faults::none() }
 }
 
@@ -507,7 +507,7 @@ fn empty_responses_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_not
         let cluster = if side == Side::Source { world.source.clone() } else { world.target.clone() };
         crash_before_commit(&mut world);
         fill(&world, 0, 60..70);
-        cluster.set_faults(only_empty_responses());
+        cluster.set_faults(empty_responses_message());
         world.start(1);
         world.run_for(MINUTE);
         assert_eq!((world.committed_offset(0), world.target.end("t", 0).0), (Some(50), 60), "{side}");
@@ -523,7 +523,7 @@ fn a_batch_is_read_back_until_the_target_returns_it() {
     let mut world = copied_world_with("LogAppendTime");
     crash_before_commit(&mut world);
     restart_without_duplicates(&mut world);
-    world.target.set_faults(only_empty_responses());
+    world.target.set_faults(empty_responses_message());
     fill(&world, 0, 70..71);
     world.run_for(MINUTE);
     assert_eq!((world.committed_offset(0), world.target.end("t", 0).0), (Some(70), 71));

@@ -182,7 +182,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
             self.memory.on_scan(now);
             self.reclaim_memory(now);
         }
-        self.client.limit_source(self.memory.free_bytes_under_pressure());
+        self.client.limit_source_fetch_bytes(self.memory.free_bytes_under_pressure());
 
         let next_timer = self.timers.first().map_or(WAIT_IDLE, |timer| timer.deadline - now.instant);
         let wait_max = self.partitions.wait_max(now).min(next_timer).min(self.scheduler.wait_max());

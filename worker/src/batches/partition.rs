@@ -222,7 +222,7 @@ impl Partition {
         let source = claim.assignment.grant.partition.source();
         let target = claim.assignment.grant.target();
         Self {
-            provenance: Provenance::of(&claim.assignment.route).map(|it| it.marker(&source.topic, &target.topic)),
+            provenance: Provenance::of(&claim.assignment.route).map(|it| it.for_topic(&source.topic, &target.topic)),
             claim,
             source,
             target,

@@ -13,7 +13,7 @@ fn batch_with(values: &[u8], offset: i64, change: i16) -> Batch {
     for value in values {
         builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &[1, 2, *value, 0] });
     }
-    builder.finish_as(offset, 0, |header| header.attributes |= change).expect("there is no codec")
+    builder.finish_with_header(offset, 0, |header| header.attributes |= change).expect("there is no codec")
 }
 
 fn batch(values: &[u8], offset: i64) -> Batch {

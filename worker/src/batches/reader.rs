@@ -162,7 +162,7 @@ impl Reader {
                 return Ok(());
             }
             let record = match provenance {
-                Some(provenance) => provenance.mark(&record, &mut buffer)?,
+                Some(provenance) => provenance.add_to(&record, &mut buffer)?,
                 None => Some(record),
             };
             let Some(record) = record else { return Ok(()) };

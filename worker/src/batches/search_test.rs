@@ -24,7 +24,7 @@ fn log(offset_syncs: &OffsetSyncs, batches: &[(bool, u64, u32)]) -> Vec<Batch> {
         for _ in 0..count {
             builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &[1, 1, 0] });
         }
-        let batch = builder.finish_as(offset, 0, |header| {
+        let batch = builder.finish_with_header(offset, 0, |header| {
             header.producer = if is_ours { offset_syncs.producer } else { OTHER };
             header.base_sequence = wire_sequence(sequence);
         });

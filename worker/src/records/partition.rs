@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use common::backoff::Backoff;
 use common::offsets::{NextOffset, Position};
-use kafka::client::batches::only_empty_responses;
+use kafka::client::batches::empty_responses_message;
 use kafka::client::record::Record;
 use tracing::Level;
 
@@ -130,7 +130,7 @@ impl Partition {
         // A stale end offset means that the source did not respond to the last request for it, which is another fault.
         let is_lasting = self.restarts > 1 && self.is_waiting_for_source() && !self.claim.report.source_end?.is_stale;
         let source = &self.claim.assignment.grant.partition;
-        is_lasting.then(|| only_empty_responses(&source.source(), self.in_flight.acked_offset().next_offset.0))
+        is_lasting.then(|| empty_responses_message(&source.source(), self.in_flight.acked_offset().next_offset.0))
     }
 
     /// Whether all records that were read are acknowledged, and the source has more.

@@ -148,7 +148,11 @@ impl<'a> Verifier<'a> {
             copied_until: copied_until.unwrap_or(0),
             offset_syncs: committed.and_then(|committed| committed.offset_syncs),
             originals: None,
-            provenance: self.plan.provenance.as_ref().map(|provenance| provenance.marker(&source.topic, &target.topic)),
+            provenance: self
+                .plan
+                .provenance
+                .as_ref()
+                .map(|provenance| provenance.for_topic(&source.topic, &target.topic)),
             is_shared: self.plan.other_sources.contains_key(&id.topic) || self.plan.formerly_shared.contains(&id.topic),
             source,
             target,

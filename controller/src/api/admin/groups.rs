@@ -58,7 +58,7 @@ pub async fn note_on_removal(
         for (other, result) in &leading.handle.groups() {
             for group in result.groups.iter() {
                 for position in &group.positions {
-                    if (position.repeats == held || position.waits_for.as_ref() == Some(&route))
+                    if (position.reread_reason == held || position.waits_for.as_ref() == Some(&route))
                         && shared.contains(&(other, &position.source.topic))
                     {
                         let offset = position.committed_at_target.unwrap_or(position.target_start);
@@ -107,7 +107,7 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
         (None, GroupState::Incomplete) => lacking(group.missing(), &left_out),
         (None, GroupState::Copying) => waiting(group),
         (None, GroupState::Synced) => {
-            let repeats = group.positions.iter().find_map(|position| position.repeats.as_ref());
+            let repeats = group.positions.iter().find_map(|position| position.reread_reason.as_ref());
             repeats.map(|why| format!("can read records again: {why}")).unwrap_or_default()
         }
         (None, GroupState::InUse | GroupState::Ahead) => String::new(),
@@ -120,7 +120,7 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
         target_offset: position.next_at_target,
         stored_offset: position.committed_at_target,
         missing_records: position.missing,
-        repeats: position.repeats.as_ref().map(ToString::to_string).unwrap_or_default(),
+        repeats: position.reread_reason.as_ref().map(ToString::to_string).unwrap_or_default(),
     };
     v1::Group {
         route: route.to_string(),

@@ -1,4 +1,6 @@
-//! Decides which offsets of a group are committed at the target. Pure.
+//! Decides which offsets of a group are committed at the target. It does no I/O.
+//!
+//! A `Position` is the committed offset of a group in one source partition, with its translation to a target offset.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +18,12 @@ pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
 pub(super) struct TargetState<'a> {
     /// The committed offsets that the target has now.
     pub current: &'a Offsets,
-    /// The offsets that this leader has committed last. A difference from `current` shows a commit by someone else.
+    /// The offsets that this controller has committed last. A difference from `current` shows a commit by someone else.
     pub last_committed: &'a Offsets,
     /// Whether offsets may go back, and replace what others have committed.
-    pub rewinds: bool,
+    pub may_rewind: bool,
     /// Whether unchanged offsets are committed again, so that they do not expire.
-    pub renews: bool,
+    pub recommits_unchanged: bool,
 }
 
 pub(super) struct CommitPlan {
@@ -29,7 +31,7 @@ pub(super) struct CommitPlan {
     /// The state of the group if the commit succeeds.
     pub state: GroupState,
     /// Whether `offsets` includes the unchanged offsets.
-    pub renews: bool,
+    pub recommits_unchanged: bool,
 }
 
 /// Decides for each partition of a group whether its translated offset replaces the one at the target.
@@ -56,16 +58,16 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
         };
         let is_up_to_date = current.next_offset == next_offset && current.metadata == new_offset.metadata;
         if is_up_to_date {
-            if target.renews {
+            if target.recommits_unchanged {
                 commits.push((position.target.clone(), new_offset));
             }
             continue;
         }
         let was_reset = last_committed.is_some_and(|last| current.next_offset < last.next_offset);
         let was_metadata_replaced = current.next_offset == next_offset && last_committed == Some(&new_offset);
-        if !target.rewinds && current.next_offset > next_offset {
+        if !target.may_rewind && current.next_offset > next_offset {
             is_ahead = true;
-        } else if !target.rewinds && (was_reset || was_metadata_replaced) {
+        } else if !target.may_rewind && (was_reset || was_metadata_replaced) {
             is_in_use = true;
         } else {
             commits.push((position.target.clone(), new_offset));
@@ -78,7 +80,7 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
     } else {
         GroupState::Synced
     };
-    CommitPlan { offsets: commits, state, renews: target.renews }
+    CommitPlan { offsets: commits, state, recommits_unchanged: target.recommits_unchanged }
 }
 
 #[cfg(test)]
@@ -89,12 +91,12 @@ mod tests {
 
     type Commit = Option<(i64, &'static str)>;
 
-    /// The plan for a group that belongs at offset 50, with the metadata `new`.
+    /// The plan for a group whose translated offset is 50, with the metadata `new`.
     fn planned(
         is_exact: bool,
         current: Commit,
         last_committed: Commit,
-        rewinds: bool,
+        may_rewind: bool,
     ) -> (Option<(i64, String)>, GroupState) {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
         let offsets = |commit: Commit| {
@@ -117,13 +119,13 @@ mod tests {
             missing: 0,
             target_start: 0,
             waits_for: None,
-            repeats: None,
+            reread_reason: None,
         };
         let target = TargetState {
             current: &offsets(current),
             last_committed: &offsets(last_committed),
-            rewinds,
-            renews: false,
+            may_rewind,
+            recommits_unchanged: false,
         };
         let CommitPlan { offsets: mut commits, state, .. } = plan(&[position], &target);
         (commits.pop().map(|(_, offset)| (offset.next_offset.0, offset.metadata)), state)
@@ -150,7 +152,7 @@ mod tests {
         for (current, state) in
             [((60, ""), GroupState::Ahead), ((30, "new"), GroupState::InUse), ((50, "newer"), GroupState::InUse)]
         {
-            let plan = |rewinds| planned(true, Some(current), Some((50, "new")), rewinds);
+            let plan = |may_rewind| planned(true, Some(current), Some((50, "new")), may_rewind);
             assert_eq!(plan(false), (None, state), "{current:?}");
             assert_eq!(plan(true), (Some((50, "new".to_owned())), GroupState::Synced), "{current:?}");
         }

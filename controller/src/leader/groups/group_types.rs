@@ -1,4 +1,5 @@
-//! Reads and commits the offsets of consumer groups and share groups, which need different requests. Calls block.
+//! Reads and commits the offsets of consumer groups and share groups, which need different requests. The functions do
+//! blocking I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,11 +37,11 @@ pub(super) fn read(
     }
     let share_groups = names_of(GroupType::Share);
     for (name, offsets) in share_groups.iter().zip(cluster.admin().start_offsets(&share_groups)?) {
-        results.insert(name, offsets.map(|offsets| of_share_group(offsets, side)));
+        results.insert(name, offsets.map(|offsets| share_group_offsets(offsets, side)));
     }
     Ok(groups
         .iter()
-        .map(|&(name, group_type)| results.remove(name).unwrap_or_else(|| Err(unknown_type(group_type))))
+        .map(|&(name, group_type)| results.remove(name).unwrap_or_else(|| Err(unknown_type_error(group_type))))
         .collect())
 }
 
@@ -64,11 +65,11 @@ pub(super) fn commit(
     outcomes.extend(names.zip(target.admin().set_start_offsets(&share_groups)?));
     let groups = commits.iter().map(|(group, _)| group);
     Ok(groups
-        .map(|group| outcomes.remove(&group.name).unwrap_or_else(|| Err(unknown_type(&group.group_type))))
+        .map(|group| outcomes.remove(&group.name).unwrap_or_else(|| Err(unknown_type_error(&group.group_type))))
         .collect())
 }
 
-fn of_share_group(starts: StartOffsets, side: Side) -> CommittedOffsets {
+fn share_group_offsets(starts: StartOffsets, side: Side) -> CommittedOffsets {
     let mut offsets = GroupOffsets::new();
     let mut inexact = BTreeSet::new();
     for (partition, start) in starts {
@@ -83,7 +84,7 @@ fn of_share_group(starts: StartOffsets, side: Side) -> CommittedOffsets {
     CommittedOffsets { offsets: Arc::new(offsets), inexact }
 }
 
-fn unknown_type(group_type: &GroupType) -> Error {
+fn unknown_type_error(group_type: &GroupType) -> Error {
     Error::new(
         ErrorKind::Unsupported,
         format_args!("this release does not know the group type {:?}", group_type.name()),
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_cannot_move_fails_alone() {
+    fn an_unsupported_group_does_not_fail_the_others() {
         let names = ["a", "b", "c"].map(str::to_owned);
         let types = [GroupType::Unknown("queue".to_owned()), GroupType::Consumer, GroupType::Share];
         let groups = Vec::from_iter(names.iter().zip(&types));

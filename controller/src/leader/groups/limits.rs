@@ -1,4 +1,7 @@
-//! Decides the offset of a group in a target partition that several routes write. Pure.
+//! Decides the offset of a group in a target partition that several routes write. It does no I/O.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. Its *copies* are the records that it has
+//! written. Its *limit* is the target offset up to which a group can advance without skipping an unread copy.
 //!
 //! ```text
 //!   target:  w w n n W n W N N      lowercase: the group has read this record at its source
@@ -16,7 +19,8 @@ use common::ids::RouteName;
 pub(super) struct Limit {
     /// No unread copy is before this offset.
     pub offset: i64,
-    /// Whether an unread copy is at `offset`. If not, `offset` is only a lower bound, and a group may stay after it.
+    /// Whether an unread copy is at `offset`. If not, `offset` is only a lower bound, and a greater committed offset is
+    /// kept.
     pub is_unread: bool,
     /// The copies that the group has read are before this offset.
     pub read_until: i64,
@@ -26,7 +30,7 @@ pub(super) struct Limit {
 pub(super) struct CombinedLimit<'a> {
     pub offset: i64,
     /// The route whose limit keeps the group before records that it may have read.
-    pub held_by: Option<&'a RouteName>,
+    pub limiting_route: Option<&'a RouteName>,
 }
 
 /// Combines the limits of all routes into one offset. `current` is the group's committed offset at the target.
@@ -34,10 +38,10 @@ pub(super) fn combine<'a>(limits: &[(&'a RouteName, Limit)], current: Option<i64
     let (route, lowest) = *limits.iter().min_by_key(|(_, limit)| limit.offset)?;
     // The records after the last copy are from producers at the target, so the group must not skip them.
     let read_until = limits.iter().map(|(_, limit)| limit.read_until).max()?;
-    let skips = |current: &i64| limits.iter().any(|(_, limit)| limit.is_unread && limit.offset < *current);
-    let safe_current = current.filter(|current| !skips(current)).unwrap_or(0);
+    let skips_unread = |current: &i64| limits.iter().any(|(_, limit)| limit.is_unread && limit.offset < *current);
+    let safe_current = current.filter(|current| !skips_unread(current)).unwrap_or(0);
     let offset = lowest.offset.min(read_until).max(safe_current);
-    Some(CombinedLimit { offset, held_by: (offset < read_until).then_some(route) })
+    Some(CombinedLimit { offset, limiting_route: (offset < read_until).then_some(route) })
 }
 
 #[cfg(test)]
@@ -55,7 +59,7 @@ mod tests {
     #[test]
     fn a_group_gets_the_first_unread_copy_of_any_route() {
         let [west, north]: [RouteName; 2] = ["west", "north"].map(|name| name.parse().unwrap());
-        for (case, of_west, of_north, current, offset, held_by) in [
+        for (case, west_limit, north_limit, current, offset, limiting_route) in [
             ("both have unread copies", unread(20), unread(190), None, 20, Some(&west)),
             ("the current offset skips some", unread(20), unread(190), Some(190), 20, Some(&west)),
             ("one source is read", read(100, 200), unread(190), Some(20), 190, None),
@@ -64,10 +68,10 @@ mod tests {
             ("a copy is in flight", read(100, 100), read(200, 200), Some(200), 200, None),
             ("a source has stopped responding", read(100, 200), read(300, 300), Some(200), 200, Some(&west)),
         ] {
-            let mut limits = [(&west, of_west), (&north, of_north)];
-            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, held_by }), "{case}");
+            let mut limits = [(&west, west_limit), (&north, north_limit)];
+            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, limiting_route }), "{case}");
             limits.reverse();
-            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, held_by }), "{case}");
+            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, limiting_route }), "{case}");
         }
     }
 }

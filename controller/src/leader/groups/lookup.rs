@@ -1,9 +1,14 @@
-//! Translates source offsets for `replisome offset translate`, in the same way as those of groups. Calls block.
+//! Translates source offsets for `replisome offset translate`, in the same way as those of groups. The functions do
+//! blocking I/O.
 //!
 //! ```text
 //!   search:   the route's committed offsets ──> offset syncs, counts and comparisons ──> exact
 //!   estimate: worker reports or checkpoints ──> offset syncs that the target confirms ─> exact, or earlier
 //! ```
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
+//! its target offset and its *sequence*, the number of records copied before it. A *checkpoint* is a partition's
+//! progress as the controllers have stored it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -27,7 +32,7 @@ use crate::state::TopicFacts;
 
 /// The timeout of one fetch, including its retries.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
-/// No further search starts after this time.
+/// No further search starts once a lookup has run for this long.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The source offsets to translate, with the state of their route.
@@ -41,11 +46,13 @@ pub(crate) struct Lookup {
     pub topics: BTreeMap<TopicName, CopiedTopic>,
     /// The progress of each partition, from the last worker report or checkpoint.
     pub reached: BTreeMap<TopicPartition, Reached>,
+    /// The source batches that the route does not copy.
     pub filters: Filters,
 }
 
 pub(crate) struct CopiedTopic {
     pub target_name: TopicName,
+    /// Has the topic ids with which the topic was copied.
     pub facts: TopicFacts,
 }
 
@@ -66,6 +73,7 @@ pub(crate) enum InexactReason {
     #[error("the search has not ended; records can be read again")]
     Searching,
     #[error("{0}; records can be read again")]
+    /// The result is only a lower bound, for the given reason.
     Earlier(String),
     #[error("{} not at the target", counted_with(*.0, "unread record", ["is", "are"]))]
     Missing(u64),
@@ -80,7 +88,7 @@ impl Lookup {
         target: &dyn ClusterAdmin,
     ) -> Result<Vec<TargetOffset>, Error> {
         let deadline = Instant::now() + SEARCH_TIME_MAX;
-        self.check_ids(source, Side::Source)?;
+        self.check_topic_ids(source, Side::Source)?;
         let committed = source.group_offsets(&self.group)?;
         // The target is read first, so each copy before its end offset is of a record before the source's end offset.
         let requests = self.requests(target)?;
@@ -98,8 +106,8 @@ impl Lookup {
             if offset_syncs.is_none() {
                 without_offset_syncs.insert(partition);
             }
-            // The engine `records` commits no offset syncs. A substitute at the end of both logs makes the translator
-            // compare records for all earlier offsets.
+            // A route with `--engine records` commits no offset syncs. A substitute at the end of both logs makes the
+            // translator compare records for all earlier offsets.
             let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, OffsetSync { source, sequence: 0, target }));
             progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs });
         }
@@ -155,7 +163,7 @@ impl Lookup {
         }
         let mut client = access.target_reader(&self.target)?;
         let last_copies = last_copy::find(&mut *client, &mut searches, SEARCH_TIME_MAX);
-        let confirmed = |request: &TranslationRequest| {
+        let confirmed_progress = |request: &TranslationRequest| {
             let checkpoint = last_copies.get(&request.target)?.as_ref().ok()?.checkpoint;
             let sync = checkpoint.offset_syncs?.newest;
             let mut offset_syncs = self.reached[&request.source].offset_syncs?;
@@ -164,7 +172,7 @@ impl Lookup {
             Some((request.source.clone(), CopyProgress { next_offset: checkpoint.next_offset.0, offset_syncs }))
         };
         let mut translator = Translator::default();
-        translator.update(&requests.iter().filter_map(confirmed).collect());
+        translator.update(&requests.iter().filter_map(confirmed_progress).collect());
         let estimate = |(request, end): (&TranslationRequest, i64)| {
             let last_copy = last_copies.get(&request.target);
             let fallback_reason = match last_copy {
@@ -187,7 +195,7 @@ impl Lookup {
     }
 
     fn requests(&self, target: &dyn ClusterAdmin) -> Result<Vec<TranslationRequest>, Error> {
-        self.check_ids(target, Side::Target)?;
+        self.check_topic_ids(target, Side::Target)?;
         let request = |(source, source_offset): &(TopicPartition, i64)| {
             let target = TopicPartition::new(self.topics[&source.topic].target_name.clone(), source.partition);
             TranslationRequest {
@@ -208,7 +216,7 @@ impl Lookup {
     }
 
     /// Fails if a topic of this cluster no longer has the topic id with which it was copied.
-    fn check_ids(&self, cluster: &dyn ClusterAdmin, side: Side) -> Result<(), Error> {
+    fn check_topic_ids(&self, cluster: &dyn ClusterAdmin, side: Side) -> Result<(), Error> {
         let expected_ids: BTreeMap<_, _> = self
             .topics
             .iter()

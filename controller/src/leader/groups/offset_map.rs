@@ -1,8 +1,10 @@
-//! Maps source offsets of one partition to target offsets, as far as that is possible without reading records. Pure.
+//! Maps source offsets of one partition to target offsets, as far as that is possible without reading records. It does
+//! no I/O.
 //!
-//! The metadata of a route's committed offset contains offset syncs. Each has a source offset, its target offset, and a
-//! sequence, which counts the records copied before it. If all three grow by the same amount between two offset syncs,
-//! the range is *gapless*, and each target offset in it can be computed.
+//! A *route* replicates topics from a source cluster to a target cluster. It commits its progress like a consumer, and
+//! the metadata of each commit contains offset syncs. Each has a source offset, its target offset, and a sequence,
+//! which counts the records copied before it. If all three grow by the same amount between two offset syncs, the range
+//! is *gapless*, and each target offset in it can be computed.
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 
@@ -19,8 +21,8 @@ pub struct OffsetMap {
     /// The source offset up to which everything is copied.
     committed_offset: i64,
     syncs: Vec<OffsetSync>,
-    /// The offset syncs of the last commit, if the route keeps offsets identical.
-    identical: Option<OffsetSyncs>,
+    /// The offset syncs of the last commit, if the route gives each record the same offset as at the source.
+    identical_offset_syncs: Option<OffsetSyncs>,
 }
 
 /// The target offset of a source offset.
@@ -31,7 +33,7 @@ pub enum Mapping {
     Between(OffsetSync, OffsetSync),
     /// The offset is before this offset sync, which is the first one. Records must be compared.
     Before(OffsetSync),
-    /// The partition has no offset syncs. Only the engine `batches` commits them.
+    /// The partition has no offset syncs. Only a route with `--engine batches` commits them.
     Unknown,
 }
 
@@ -43,7 +45,7 @@ impl OffsetMap {
             *self = Self { producer: offset_syncs.producer, ..Self::default() };
         }
         self.committed_offset = next_offset;
-        self.identical = offset_syncs.diverged.is_some().then_some(*offset_syncs);
+        self.identical_offset_syncs = offset_syncs.diverged.is_some().then_some(*offset_syncs);
         self.hides_sequences = offset_syncs.hides_sequences;
         // If the target has lost records, they were copied again, possibly to other offsets.
         let newest = offset_syncs.newest();
@@ -87,7 +89,10 @@ impl OffsetMap {
 
     /// Locates the copy of the first record at or after this source offset.
     pub fn locate(&self, source: i64) -> Mapping {
-        if self.identical.is_some_and(|offset_syncs| offset_syncs.is_identical_at(source, self.committed_offset)) {
+        if self
+            .identical_offset_syncs
+            .is_some_and(|offset_syncs| offset_syncs.is_identical_at(source, self.committed_offset))
+        {
             return Mapping::At(source);
         }
         let after = self.syncs.partition_point(|sync| sync.source <= source);
@@ -106,7 +111,8 @@ impl OffsetMap {
     /// Like `locate`, for a partition that other routes write, too. Their records can be between an offset sync and
     /// this route's next copy, so even the source offset of an offset sync can need a search.
     pub fn locate_next_copy(&self, source: i64) -> Mapping {
-        let sync = self.syncs.iter().rfind(|sync| sync.source == source).filter(|_| self.identical.is_none());
+        let sync =
+            self.syncs.iter().rfind(|sync| sync.source == source).filter(|_| self.identical_offset_syncs.is_none());
         match sync.and_then(|sync| Some((*sync, self.sync_after(sync.sequence)?))) {
             Some((sync, after)) if !sync.is_gapless_to(after) => Mapping::Between(sync, after),
             _ => self.locate(source),
@@ -225,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn without_the_source_each_gap_counts_as_if_it_were_ahead() {
+    fn the_lower_bound_assumes_that_all_gaps_precede_the_offset() {
         let offset_map = offset_map(&[sync(10, 0, 100), sync(130, 100, 200)]);
         let found = [5, 10, 20, 70, 129, 130].map(|source| offset_map.lower_bound(source));
         assert_eq!(found, [None, Some(100), Some(100), Some(140), Some(199), Some(200)]);

@@ -1,5 +1,9 @@
 //! Computes the limits of one route in the target partitions that other routes write, too. A limit is the target offset
-//! up to which a group can advance without skipping an unread record of this route. Calls block.
+//! up to which a group can advance without skipping an unread record of this route. The functions do blocking I/O.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. `View` is a snapshot of its settings. An
+//! *offset sync* pairs a source offset with its target offset and its *sequence*, the number of records copied before
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +22,7 @@ pub(super) struct SharedLogs(BTreeMap<TopicPartition, SharedLog>);
 
 struct SharedLog {
     /// The request to translate the log start offset of the source.
-    start: TranslationRequest,
+    start_request: TranslationRequest,
     source_end: i64,
     target_end: i64,
 }
@@ -33,14 +37,17 @@ impl SharedLogs {
         let mut logs = BTreeMap::new();
         for ((source, target), offsets) in sources.into_iter().zip(targets).zip(at_source.zip(at_target)) {
             let ((Ok(source_start), Ok(source_end)), (Ok(target_start), Ok(target_end))) = offsets else { continue };
-            let start = TranslationRequest {
+            let start_request = TranslationRequest {
                 source,
                 source_offset: source_start.0,
                 target,
                 target_start: target_start.0,
                 is_shared: true,
             };
-            logs.insert(start.source.clone(), SharedLog { start, source_end: source_end.0, target_end: target_end.0 });
+            logs.insert(
+                start_request.source.clone(),
+                SharedLog { start_request, source_end: source_end.0, target_end: target_end.0 },
+            );
         }
         Ok(Self(logs))
     }
@@ -50,52 +57,57 @@ impl SharedLogs {
         let mut requests = Vec::new();
         for log in self.0.values() {
             requests.push(log.request(log.first_offset(translator)));
-            requests.extend(translator.first_sync(&log.start.source).map(|first| log.request(first.source)));
+            requests.extend(translator.first_sync(&log.start_request.source).map(|first| log.request(first.source)));
         }
         requests
     }
 
-    /// Returns the limits by target partition. `is_complete` is true if the source has listed all its groups.
+    /// Returns the limits by target partition. `has_all_groups` is false if ListGroups has failed at the source.
     pub fn limits(
         &self,
         view: &View,
         translator: &Translator,
         groups: &[GroupStatus],
-        is_complete: bool,
+        has_all_groups: bool,
     ) -> BTreeMap<TopicPartition, Limits> {
-        let unreadable = groups.iter().filter(|group| group.positions.is_empty() && group.failure().is_some());
-        let unknown_limits: BTreeMap<_, _> = unreadable.map(|group| (group.name.clone(), None)).collect();
-        let mut all = BTreeMap::new();
+        let unreadable_groups = groups.iter().filter(|group| group.positions.is_empty() && group.failure().is_some());
+        let unknown_limits: BTreeMap<_, _> = unreadable_groups.map(|group| (group.name.clone(), None)).collect();
+        let mut limits_by_partition = BTreeMap::new();
         for log in self.0.values() {
-            let first = log.limit(view, translator, log.first_offset(translator)).filter(|_| is_complete);
+            let first = log.limit(view, translator, log.first_offset(translator)).filter(|_| has_all_groups);
             let other_groups = first.map(|limit| Limit { read_until: 0, ..limit });
-            all.insert(log.start.target.clone(), Limits { groups: unknown_limits.clone(), other_groups });
+            limits_by_partition
+                .insert(log.start_request.target.clone(), Limits { groups: unknown_limits.clone(), other_groups });
         }
         for group in groups {
             for position in &group.positions {
-                let Some((log, limits)) = self.0.get(&position.source).zip(all.get_mut(&position.target)) else {
+                let Some((log, limits)) =
+                    self.0.get(&position.source).zip(limits_by_partition.get_mut(&position.target))
+                else {
                     continue;
                 };
                 limits.groups.insert(group.name.clone(), log.limit(view, translator, position.next_at_source));
             }
         }
-        all
+        limits_by_partition
     }
 }
 
 impl SharedLog {
     fn request(&self, source_offset: i64) -> TranslationRequest {
-        TranslationRequest { source_offset, ..self.start.clone() }
+        TranslationRequest { source_offset, ..self.start_request.clone() }
     }
 
     /// The source offset of a group that has read nothing. The target can have records that the source has deleted.
     fn first_offset(&self, translator: &Translator) -> i64 {
-        translator.first_sync(&self.start.source).map_or(0, |first| first.source.min(self.start.source_offset))
+        translator
+            .first_sync(&self.start_request.source)
+            .map_or(0, |first| first.source.min(self.start_request.source_offset))
     }
 
     /// The limit for a group with this source offset.
     fn limit(&self, view: &View, translator: &Translator, source_offset: i64) -> Option<Limit> {
-        let source = &self.start.source;
+        let source = &self.start_request.source;
         let has_read_source = source_offset >= self.source_end;
         let Some((first, newest)) = translator.first_sync(source).zip(translator.newest_sync(source)) else {
             if has_read_source {
@@ -109,7 +121,7 @@ impl SharedLog {
             // Records of other routes can be between the first offset sync and the first copy.
             translated = translate(first.source)?;
         }
-        let translated = translated.max(self.start.target_start);
+        let translated = translated.max(self.start_request.target_start);
         let is_unread = translated < newest.target;
         let has_read_all = !is_unread && (has_read_source || translator.has_copied(source, self.source_end));
         let offset = if has_read_all { translated.max(self.target_end) } else { translated };

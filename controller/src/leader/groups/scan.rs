@@ -1,4 +1,7 @@
-//! Fetches batches to count source records, and to find their copies at the target. Calls block.
+//! Fetches batches to count source records, and to find their copies at the target. The functions do blocking I/O.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
+//! its target offset and its *sequence*, the number of records copied before it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,13 +17,13 @@ use kafka::client::batches::{BatchClient, Fetched};
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
 
-/// How many bytes one count or comparison may fetch. A longer count continues in the next sync.
+/// How many bytes one count or comparison may fetch. A longer count continues in a later call.
 const BYTES_MAX: u64 = 64 << 20;
 /// How many source records are searched for at the target at a time. One is not enough, because compaction may have
 /// removed its copy.
 const CANDIDATES_MAX: usize = 10_000;
 
-/// For a reverse route: the batches of each source partition that it must not copy back.
+/// The batches of each source partition that came from the target, and must not be copied back after a failover.
 pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
 
 /// Reads from both clusters of a route. Callers must not pass offsets beyond the end of a log.
@@ -67,7 +70,7 @@ impl Scanner {
         Self { reader: Reader::new(client, timeout), source_cache: None, target_cache: None, filters: Filters::new() }
     }
 
-    /// Drops the cached responses, because the logs can change before the next sync.
+    /// Drops the cached responses, because the logs can change before the next search.
     pub fn clear_cache(&mut self) {
         self.source_cache = None;
         self.target_cache = None;
@@ -98,7 +101,7 @@ impl Scanner {
                 let is_filtered = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
                 count.skip_gap(header.base_offset);
                 if is_visible && !is_filtered {
-                    count.add_records(&batch, to).map_err(damaged)?;
+                    count.add_records(&batch, to).map_err(corrupt_batch_error)?;
                 }
                 count.until = header.next_offset();
             }
@@ -121,10 +124,11 @@ impl Scanner {
         from: OffsetSync,
         to: OffsetSync,
     ) -> Result<i64, Error> {
-        let offset_by = |sync: OffsetSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
+        let extrapolate_from =
+            |sync: OffsetSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
         // The record is in `first..=last`. It is at `first` unless other producers have written to the partition.
-        let first = offset_by(from);
-        let last = offset_by(to);
+        let first = extrapolate_from(from);
+        let last = extrapolate_from(to);
         // The range is open, because a batch after the second offset sync also shows where the sequence is.
         let mut cursor = BatchCursor::new(first..i64::MAX);
         while cursor.position() < to.target {
@@ -157,7 +161,7 @@ impl Scanner {
         self.find_sequence(partition, wanted, from, to)
     }
 
-    /// Finds the first record in `source_offsets` that has a copy in `target_offsets`, by comparing fingerprints. Both
+    /// Finds the first record in `source_offsets` that has a copy in `target_offsets`, by comparing hashes. Both
     /// clusters must have the records in the same order.
     pub fn find_record(
         &mut self,
@@ -212,7 +216,7 @@ impl Scanner {
         while !offsets.is_empty() {
             let mut fetched = self.read(Side::Target, target, offsets.start)?;
             if let Some(batch) = Batch::take(&mut fetched.batches) {
-                return Ok(batch.map_err(damaged)?.header.has_append_time());
+                return Ok(batch.map_err(corrupt_batch_error)?.header.has_append_time());
             }
             offsets.start = fetched.log_start_offset;
         }
@@ -240,8 +244,8 @@ impl Scanner {
                 if !is_visible {
                     continue;
                 }
-                for record in batch.records().map_err(damaged)?.iter() {
-                    let record = record.map_err(damaged)?;
+                for record in batch.records().map_err(corrupt_batch_error)?.iter() {
+                    let record = record.map_err(corrupt_batch_error)?;
                     if !unvisited_offsets.contains(&record.offset) {
                         continue;
                     }
@@ -315,7 +319,7 @@ fn offset_of_sequence(batch: &Batch, wanted: ProducerSequence) -> Option<i64> {
     (distance <= header.last_offset_delta).then(|| header.base_offset + i64::from(distance))
 }
 
-fn damaged(error: Damaged) -> Error {
+fn corrupt_batch_error(error: Damaged) -> Error {
     Error::new(ErrorKind::Corrupt, error)
 }
 

@@ -59,7 +59,7 @@ impl BatchClient for Logs {
         self.responses.pop_front()
     }
 
-    fn limit_source(&mut self, _: Option<usize>) {}
+    fn limit_source_fetch_bytes(&mut self, _: Option<usize>) {}
 
     fn last_error(&self, _: Side) -> Option<&str> {
         None
@@ -72,7 +72,7 @@ fn batch(offset: i64, values: &str, change: impl FnOnce(&mut kafka::batch::Heade
     for value in values.bytes() {
         builder.push(&RawRecord { offset: 0, timestamp_ms: 7, body: &[1, 2, value, 0] });
     }
-    builder.finish_as(offset, 0, change).expect("there is no codec")
+    builder.finish_with_header(offset, 0, change).expect("there is no codec")
 }
 
 fn sequenced(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {

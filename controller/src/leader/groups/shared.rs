@@ -1,8 +1,11 @@
 //! The state that the routes into one target topic share: their last commits, and their limits. A limit is the target
 //! offset up to which a group can advance without skipping an unread record of that route.
 //!
-//! Each route reads only its own source, so a source that does not respond delays no other sync. A route holds the
+//! Each route reads only its own source, so a source that does not respond delays no other route. A route holds the
 //! locks of its shared topics from reading the target's offsets until its commits have ended.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. It is *switched* after a failover to that
+//! target. `View` is a snapshot of its settings.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -105,7 +108,7 @@ impl LockedTopics<'_> {
             let current = current.get(&target);
             let current_offset = current.map(|current| current.next_offset.0);
             match partition.limits_of(&group.name, current_offset, &view.route, view.other_writers(&target)) {
-                Ok(limits) => apply(&limits, current, position),
+                Ok(limits) => apply_limits(&limits, current, position),
                 Err(route) => {
                     position.next_at_target = None;
                     position.is_copied = false;
@@ -139,9 +142,9 @@ impl LockedTopics<'_> {
 impl SharedPartition {
     /// Replaces the limits of a route. A group whose new limit is unknown keeps its previous one.
     fn publish(&mut self, route: &RouteName, mut limits: Limits, others: &[OtherWriter]) {
-        let before = self.limits.remove(route).unwrap_or_default();
+        let previous_limits = self.limits.remove(route).unwrap_or_default();
         for (group, limit) in &mut limits.groups {
-            *limit = limit.or(before.groups.get(group).copied().flatten());
+            *limit = limit.or(previous_limits.groups.get(group).copied().flatten());
         }
         self.limits.retain(|route, _| others.iter().any(|other| other.route == *route));
         self.limits.insert(route.clone(), limits);
@@ -153,21 +156,21 @@ impl SharedPartition {
         &self,
         group: &str,
         current: Option<i64>,
-        own: &'a RouteName,
+        own_route: &'a RouteName,
         others: &'a [OtherWriter],
     ) -> Result<Vec<(&'a RouteName, Limit)>, &'a RouteName> {
-        let published = |route: &RouteName| {
+        let published_limit = |route: &RouteName| {
             let limits = self.limits.get(route)?;
             limits.groups.get(group).copied().unwrap_or(limits.other_groups)
         };
-        let mut limits = vec![(own, published(own).ok_or(own)?)];
+        let mut limits = vec![(own_route, published_limit(own_route).ok_or(own_route)?)];
         for other in others {
             let route = &other.route;
             if !other.is_switched {
-                limits.push((route, published(route).ok_or(route)?));
+                limits.push((route, published_limit(route).ok_or(route)?));
             } else if other.copies_end.is_none_or(|end| current.unwrap_or(0) < end) {
                 // The group reads the remaining copies of a switched route at the target.
-                limits.push((route, Limit { is_unread: false, ..published(route).unwrap_or_default() }));
+                limits.push((route, Limit { is_unread: false, ..published_limit(route).unwrap_or_default() }));
             }
         }
         Ok(limits)
@@ -175,7 +178,7 @@ impl SharedPartition {
 }
 
 /// Replaces the translated offset of a position with the offset that the limits of all routes allow.
-fn apply(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position: &mut Position) {
+fn apply_limits(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position: &mut Position) {
     let combined = limits::combine(limits, current.map(|current| current.next_offset.0));
     let Some(combined) = combined.filter(|_| position.next_at_target.is_some()) else { return };
     let offset = combined.offset.max(position.target_start);
@@ -183,8 +186,8 @@ fn apply(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position
     // The metadata of one source does not describe the records of the others.
     let kept = current.filter(|current| current.next_offset.0 <= offset);
     position.metadata = kept.map(|current| current.metadata.clone()).unwrap_or_default();
-    if let Some(route) = combined.held_by {
-        position.repeats = Some(RereadReason::HeldBy(route.clone()));
+    if let Some(route) = combined.limiting_route {
+        position.reread_reason = Some(RereadReason::HeldBy(route.clone()));
     }
 }
 
@@ -214,8 +217,8 @@ mod tests {
         let mut partition = SharedPartition::default();
         let west = writer("west");
         assert_eq!(offset(&mut partition, &west, None), None);
-        for (published, expected) in [(None, None), (Some(20), Some(20)), (None, Some(20))] {
-            partition.publish(&west.route, unread_at(published), &[writer("north")]);
+        for (published_limit, expected) in [(None, None), (Some(20), Some(20)), (None, Some(20))] {
+            partition.publish(&west.route, unread_at(published_limit), &[writer("north")]);
             assert_eq!(offset(&mut partition, &west, None), expected);
         }
     }

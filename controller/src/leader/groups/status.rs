@@ -1,4 +1,7 @@
 //! The state of the consumer groups of a route.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. A *sync* translates the committed offsets of
+//! its groups, and commits them at the target.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,12 +72,13 @@ pub struct Position {
     pub committed_at_target: Option<i64>,
     /// How many unread records the target lacks and will not get.
     pub missing: u64,
-    /// Another route into the partition that has not found its first unread copy yet.
+    /// Another route that writes the partition, and has not located the group's first unread record yet. No offset is
+    /// committed until it has.
     pub waits_for: Option<RouteName>,
-    pub repeats: Option<RereadReason>,
+    pub reread_reason: Option<RereadReason>,
 }
 
-/// Why a group can get records at the target that it has processed.
+/// Why a group can get records at the target that it has already processed at the source.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RereadReason {
     #[error("several routes write one topic, and the group must not skip the unread records of route {0}")]
@@ -103,7 +107,7 @@ impl GroupStatus {
     }
 
     /// Of several states that apply, a group shows the most severe one.
-    pub(super) fn worsen(&mut self, state: GroupState) {
+    pub(super) fn escalate_state(&mut self, state: GroupState) {
         if state.severity() > self.state.severity() {
             self.state = state;
         }

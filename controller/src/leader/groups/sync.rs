@@ -1,7 +1,11 @@
 //! Runs one sync of a route's consumer groups: reads their committed offsets at the source, translates them, and
-//! commits them at the target. Calls block, so they run outside of the async runtime.
+//! commits them at the target. The functions do blocking I/O, so they run outside of the async runtime.
 //!
 //! Each step sends the requests for all groups together, so more groups need no more round trips.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. `View` is a snapshot of its settings. A
+//! `Position` is a group's offset in one partition. A target topic is *shared* if several routes write it. Each of them
+//! then publishes a *limit*: the offset up to which a group skips none of its unread records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,8 +33,8 @@ use crate::leader::topics::NameMatcher;
 
 /// How often unchanged offsets are committed again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
-const RENEW_INTERVAL: Duration = Duration::from_secs(3_600);
-/// The timeout of one fetch of a search. All groups of the route wait meanwhile.
+const RECOMMIT_INTERVAL: Duration = Duration::from_secs(3_600);
+/// The timeout of one fetch, if a translation must read records. All groups of the route wait meanwhile.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could
@@ -40,7 +44,7 @@ const ROUTE_GROUP_PREFIX: &str = "replisome.";
 /// The state that one route keeps from one sync to the next.
 pub(super) struct Syncer {
     access: Arc<dyn ClusterAccess>,
-    all_shared: Arc<SharedTopics>,
+    all_shared_topics: Arc<SharedTopics>,
     shared: OpenTopics,
     /// The compiled group filters. They are kept so that each pattern is compiled only once.
     matchers: Vec<NameMatcher>,
@@ -61,14 +65,14 @@ struct Mm2Checkpoints {
     written: BTreeSet<Checkpoint>,
 }
 
-/// A group of the last sync, with the offsets that this leader has committed for it at the target.
+/// A group of the last sync, with the offsets that this controller has committed for it at the target.
 #[derive(Default)]
 struct TrackedGroup {
     group_type: GroupType,
     /// Whether this route commits the group's offsets. If not, it only computes limits for another route that does.
-    is_kept: bool,
+    is_synced_by_route: bool,
     offsets: Offsets,
-    renewed_at: Option<Instant>,
+    recommitted_at: Option<Instant>,
 }
 
 /// The log start offsets of a partition at the source and at the target.
@@ -79,10 +83,10 @@ struct LogStarts {
 }
 
 impl Syncer {
-    pub fn new(access: Arc<dyn ClusterAccess>, all_shared: Arc<SharedTopics>) -> Self {
+    pub fn new(access: Arc<dyn ClusterAccess>, all_shared_topics: Arc<SharedTopics>) -> Self {
         Self {
             access,
-            all_shared,
+            all_shared_topics,
             shared: OpenTopics::default(),
             matchers: Vec::new(),
             source_groups: Vec::new(),
@@ -98,11 +102,11 @@ impl Syncer {
     pub fn announce_requests(&self, route_group: String, [source, target]: &mut [Expected; 2]) {
         source.route_groups.insert(route_group);
         source.groups.extend(self.source_groups.iter().cloned());
-        let kept = self
+        let synced_groups = self
             .tracked_groups
             .iter()
-            .filter(|(_, tracked)| tracked.is_kept && tracked.group_type == GroupType::Consumer);
-        target.groups.extend(kept.map(|(name, _)| name.clone()));
+            .filter(|(_, tracked)| tracked.is_synced_by_route && tracked.group_type == GroupType::Consumer);
+        target.groups.extend(synced_groups.map(|(name, _)| name.clone()));
         source.partitions.extend(self.source_partitions.iter().cloned());
         target.partitions.extend(self.target_partitions.iter().cloned());
     }
@@ -110,7 +114,7 @@ impl Syncer {
     /// Translates the offsets of all selected groups, and commits them at the target.
     pub fn sync(&mut self, view: &View, clusters: &[Cluster; 2]) -> Result<SyncResult, Error> {
         let [source, target] = clusters;
-        self.shared = self.all_shared.open(view);
+        self.shared = self.all_shared_topics.open(view);
         // If ListGroups fails at a broker, the groups of the last sync are still synced.
         let (listed, list_error) = match source.list_groups() {
             Ok(listed) => (listed, None),
@@ -120,12 +124,12 @@ impl Syncer {
             Err(error) => (&[][..], Some(error)),
         };
         let mut groups = self.read_source_groups(view, source, listed)?;
-        // The route's progress is read after the groups' offsets, so that it has passed more of them.
+        // The route's progress is read after the groups' offsets, so that more of those offsets count as copied.
         self.update_progress(&*source.offsets_of_route(&view.route_group)?);
         let logs = SharedLogs::read(view, clusters)?;
         self.translate(view, clusters, &logs, &mut groups)?;
         let limits = logs.limits(view, &self.translator, &groups, list_error.is_none());
-        groups.retain(|group| self.tracked_groups[&group.name].is_kept);
+        groups.retain(|group| self.tracked_groups[&group.name].is_synced_by_route);
         let open = self.shared.clone();
         let mut shared = open.lock(view);
         shared.publish(limits);
@@ -146,12 +150,12 @@ impl Syncer {
         let matchers: Result<_, _> = view.filter.iter().chain(&view.other_filters).map(NameMatcher::new).collect();
         self.matchers = matchers.map_err(|error| Error::new(ErrorKind::Config, error))?;
         // `import mm2` keeps the positions of MirrorMaker in such groups.
-        let imported = format!("mm2.{}-", view.source.name);
+        let import_prefix = format!("mm2.{}-", view.source.name);
         // The groups of the last sync stay, because no broker lists a group while its coordinator is replaced.
         let mut types: BTreeMap<_, _> =
             self.tracked_groups.iter().map(|(name, tracked)| (name, &tracked.group_type)).collect();
         types.extend(listed.iter().map(|group| (&group.name, &group.group_type)));
-        types.retain(|name, _| !name.starts_with(ROUTE_GROUP_PREFIX) && !name.starts_with(&imported));
+        types.retain(|name, _| !name.starts_with(ROUTE_GROUP_PREFIX) && !name.starts_with(&import_prefix));
         types.retain(|name, _| self.matchers.iter().any(|matcher| matcher.selects(name) != Ok(false)));
         let selected = Vec::from_iter(types);
         let consumer_groups = selected.iter().filter(|(_, group_type)| **group_type == GroupType::Consumer);
@@ -160,18 +164,18 @@ impl Syncer {
         let groups = committed.filter_map(|(&(name, group_type), found)| status_of(view, name, group_type, found));
         let mut groups: Vec<GroupStatus> = groups.collect();
         let own_matcher = self.matchers.first().filter(|_| view.filter.is_some());
-        let mut before = std::mem::take(&mut self.tracked_groups);
+        let mut previous_groups = std::mem::take(&mut self.tracked_groups);
         for group in &mut groups {
             let selection = own_matcher.map_or(Ok(false), |matcher| matcher.selects(&group.name));
-            let mut tracked = before.remove(&group.name).unwrap_or_default();
+            let mut tracked = previous_groups.remove(&group.name).unwrap_or_default();
             tracked.group_type = group.group_type.clone();
-            tracked.is_kept = selection != Ok(false);
+            tracked.is_synced_by_route = selection != Ok(false);
             self.tracked_groups.insert(group.name.clone(), tracked);
             match selection {
                 Ok(true) => {}
                 Ok(false) => group.positions.retain(|position| view.is_shared(&position.target)),
-                Err(undecided) => {
-                    group.state = GroupState::Failing(Error::new(ErrorKind::Config, undecided));
+                Err(match_error) => {
+                    group.state = GroupState::Failing(Error::new(ErrorKind::Config, match_error));
                     group.positions.clear();
                 }
             }
@@ -251,7 +255,7 @@ impl Syncer {
         position.missing = first_unread.missing + u64::try_from(deleted_until - first_unread.offset).unwrap_or(0);
         if newest_sync.is_some_and(|newest| newest.target <= translation.offset) {
             // The target has no further copy that the group could read again.
-            position.repeats = None;
+            position.reread_reason = None;
         }
         position.is_copied = self.translator.has_copied(&committed.source, committed.source_offset);
         position.is_exact = position.is_copied && translation.is_exact;
@@ -305,14 +309,14 @@ impl Syncer {
             return read(&target.fresh(), groups.iter().collect());
         }
         let mut current = read(target, groups.iter().collect())?;
-        let (changing, outdated): (Vec<_>, Vec<_>) = groups
+        let (groups_to_commit, outdated): (Vec<_>, Vec<_>) = groups
             .iter()
             .zip(&mut current)
             .filter(|(group, current)| {
                 current.as_ref().is_ok_and(|current| !self.plan(view, group, current, now).offsets.is_empty())
             })
             .unzip();
-        for (outdated, fresh) in outdated.into_iter().zip(read(&target.fresh(), changing)?) {
+        for (outdated, fresh) in outdated.into_iter().zip(read(&target.fresh(), groups_to_commit)?) {
             *outdated = fresh;
         }
         Ok(current)
@@ -320,12 +324,16 @@ impl Syncer {
 
     /// Decides which offsets of a group to commit.
     fn plan(&self, view: &View, group: &GroupStatus, current: &Offsets, now: Instant) -> CommitPlan {
-        let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
+        let may_rewind = view.rewinds && group.positions.iter().all(|position| position.is_exact);
         let tracked = &self.tracked_groups[&group.name];
         // The start offsets of a share group do not expire, and setting one drops the acknowledgements after it.
         let expires = group.group_type == GroupType::Consumer;
-        let renews = expires && tracked.renewed_at.is_none_or(|renewed_at| now - renewed_at >= RENEW_INTERVAL);
-        commits::plan(&group.positions, &TargetState { current, last_committed: &tracked.offsets, rewinds, renews })
+        let recommits_unchanged =
+            expires && tracked.recommitted_at.is_none_or(|recommitted_at| now - recommitted_at >= RECOMMIT_INTERVAL);
+        commits::plan(
+            &group.positions,
+            &TargetState { current, last_committed: &tracked.offsets, may_rewind, recommits_unchanged },
+        )
     }
 
     /// Commits the translated offsets at the target, and decides the state of each group.
@@ -336,7 +344,7 @@ impl Syncer {
         mut shared: LockedTopics<'_>,
         groups: &mut [GroupStatus],
     ) -> Result<(), Error> {
-        let mut committing = Vec::new();
+        let mut pending_commits = Vec::new();
         let now = Instant::now();
         let current = self.read_target_offsets(view, target, groups, now)?;
         for (group, current) in groups.iter_mut().zip(current) {
@@ -345,30 +353,30 @@ impl Syncer {
             let current = match current {
                 Ok(current) => current,
                 Err(error) => {
-                    group.worsen(GroupState::Failing(error));
+                    group.escalate_state(GroupState::Failing(error));
                     continue;
                 }
             };
             for position in &mut group.positions {
                 position.committed_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
             }
-            let CommitPlan { offsets, state, renews } = self.plan(view, group, &current, now);
-            group.worsen(state);
+            let CommitPlan { offsets, state, recommits_unchanged } = self.plan(view, group, &current, now);
+            group.escalate_state(state);
             if !group.positions.iter().all(|position| position.is_copied) {
-                group.worsen(GroupState::Copying);
+                group.escalate_state(GroupState::Copying);
             } else if group.missing() > 0 {
-                group.worsen(GroupState::Incomplete);
+                group.escalate_state(GroupState::Incomplete);
             }
             if !offsets.is_empty() {
-                committing.push((group, offsets, renews));
+                pending_commits.push((group, offsets, recommits_unchanged));
             }
         }
-        let commits: Vec<_> = committing.iter().map(|(group, offsets, _)| (&**group, offsets)).collect();
+        let commits: Vec<_> = pending_commits.iter().map(|(group, offsets, _)| (&**group, offsets)).collect();
         let outcomes = group_types::commit(target, &commits)?;
-        for ((group, offsets, renews), outcome) in committing.into_iter().zip(outcomes) {
+        for ((group, offsets, recommits_unchanged), outcome) in pending_commits.into_iter().zip(outcomes) {
             match outcome {
-                Err(error) if error.kind == ErrorKind::GroupHasMembers => group.worsen(GroupState::InUse),
-                Err(error) => group.worsen(GroupState::Failing(error)),
+                Err(error) if error.kind == ErrorKind::GroupHasMembers => group.escalate_state(GroupState::InUse),
+                Err(error) => group.escalate_state(GroupState::Failing(error)),
                 Ok(()) => {
                     let offsets: Offsets = offsets.into_iter().collect();
                     for position in &mut group.positions {
@@ -378,14 +386,14 @@ impl Syncer {
                     shared.record_commit(&group.name, &offsets);
                     let tracked = self.tracked_groups.entry(group.name.clone()).or_default();
                     tracked.offsets.extend(offsets);
-                    if renews {
-                        tracked.renewed_at = Some(Instant::now());
+                    if recommits_unchanged {
+                        tracked.recommitted_at = Some(Instant::now());
                     }
                 }
             }
         }
         drop(shared);
-        detect_moved_groups(target, groups);
+        detect_groups_active_at_target(target, groups);
         Ok(())
     }
 
@@ -414,7 +422,7 @@ impl Syncer {
 }
 
 /// Changes `Ahead` to `InUse` for groups with members at the target. If ListGroups fails, they stay `Ahead`.
-fn detect_moved_groups(target: &Cluster, groups: &mut [GroupStatus]) {
+fn detect_groups_active_at_target(target: &Cluster, groups: &mut [GroupStatus]) {
     if !groups.iter().any(|group| group.state == GroupState::Ahead) {
         return;
     }
@@ -440,10 +448,11 @@ fn status_of(
     group_type: &GroupType,
     committed: Result<CommittedOffsets, Error>,
 ) -> Option<GroupStatus> {
-    let concerns = |topic| view.topics.contains_key(topic) || view.copies_of_target.contains(topic);
+    let is_relevant_topic = |topic| view.topics.contains_key(topic) || view.copies_of_target.contains(topic);
     let (mut state, offsets) = match committed.as_ref().map(|committed| &committed.offsets) {
-        Ok(offsets) if !offsets.iter().any(|(partition, _)| concerns(&partition.topic)) => return None,
-        // An owner in the metadata shows that Replisome commits its own progress in this group, as a mirror does.
+        Ok(offsets) if !offsets.iter().any(|(partition, _)| is_relevant_topic(&partition.topic)) => return None,
+        // An owner in the metadata shows that Replisome commits its own progress in this group, as `replisome mirror`
+        // does.
         Ok(offsets) if offsets.iter().any(|(_, offset)| parse_metadata(offset).owner().is_some()) => return None,
         Ok(offsets) => (GroupState::Synced, offsets.as_slice()),
         Err(error) => (GroupState::Failing(error.clone()), &[][..]),
@@ -459,7 +468,7 @@ fn status_of(
     let is_inexact = |source: &TopicPartition| committed.as_ref().is_ok_and(|found| found.inexact.contains(source));
     let position = |(source, offset): (TopicPartition, GroupOffset)| Position {
         target: view.at_target(&source),
-        repeats: is_inexact(&source).then_some(RereadReason::StartOffset),
+        reread_reason: is_inexact(&source).then_some(RereadReason::StartOffset),
         source,
         next_at_source: offset.next_offset.0,
         metadata: offset.metadata,

@@ -2,7 +2,11 @@
 //! blocking search: a *count* of source records, which gives the sequence of the copy, or a *comparison* of records.
 //!
 //! - A result is exact or too early, never too late. A failed fetch is an error. An unfinished search has no result.
-//! - Each sync has a time limit for searches, so that a slow partition does not delay the other groups for long.
+//! - Each round has a time limit for searches, so that a slow partition does not delay the other groups for long.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
+//! its target offset and its *sequence*, the number of records copied before it. A *round* is one periodic translation
+//! of all its groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -17,9 +21,9 @@ use super::offset_map::{Mapping, OffsetMap};
 use super::scan::{Filters, Match, Scanner};
 use crate::leader::topics::configs::is_compacted;
 
-/// For how long one sync starts searches for new offsets.
+/// After this time, a round starts no further search for a new offset.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
-/// For how long one sync starts to repeat earlier comparisons.
+/// After repeating comparisons for this time, a round repeats no further one.
 const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
 /// How often a comparison is repeated, because compaction can change its result.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
@@ -71,7 +75,7 @@ pub(super) struct Translator {
     results: BTreeMap<SourceOffset, SearchResult>,
     /// The partitions whose last search has failed.
     failures: BTreeMap<TopicPartition, SearchFailure>,
-    /// The partition at which the time of the last sync ran out. The next sync begins after it.
+    /// The partition at which the time of the last round ran out. The next round begins after it.
     interrupted_at: Option<TopicPartition>,
 }
 
@@ -181,8 +185,12 @@ impl Translator {
             new_requests.partition_point(|request| Some(&request.source) <= self.interrupted_at.as_ref());
         new_requests.rotate_left(resume_index);
         refreshes.sort();
-        self.interrupted_at = self.search_for(SEARCH_TIME_MAX, new_requests, &mut search);
-        self.search_for(REFRESH_TIME_MAX, refreshes.into_iter().map(|(_, request)| request).collect(), &mut search);
+        self.interrupted_at = self.search_with_time_limit(SEARCH_TIME_MAX, new_requests, &mut search);
+        self.search_with_time_limit(
+            REFRESH_TIME_MAX,
+            refreshes.into_iter().map(|(_, request)| request).collect(),
+            &mut search,
+        );
         search.scanner.clear_cache();
         self.scanner = Some(search.scanner);
         Ok(())
@@ -215,7 +223,7 @@ impl Translator {
     }
 
     /// Searches in this order until the time is up. Returns the partition at which that happened.
-    fn search_for(
+    fn search_with_time_limit(
         &mut self,
         time: Duration,
         requests: Vec<&TranslationRequest>,
@@ -315,21 +323,21 @@ impl Search<'_> {
         after: OffsetSync,
     ) -> Result<Translation, Error> {
         let from = from.max(request.target_start);
-        let (matched, offset) = match self.find(request, from, after)? {
+        let (matched, offset) = match self.find_first_unread(request, from, after)? {
             Match::At { source, target } => (source, target),
             Match::None => (after.source, after.target),
             Match::Unknown => return Ok(Translation { is_exact: false, ..Translation::at(from) }),
         };
-        let unread = first_needed(request, matched, offset, self.admin)?;
+        let unread = first_needed_offset(request, matched, offset, self.admin)?;
         let missing = self.scanner.count(&request.source, unread..matched, None)?.records;
         Ok(Translation { missing, ..Translation::at(offset) })
     }
 
-    /// Compares records before the first offset sync. Another engine or tool may have copied them, or nobody.
+    /// Compares records before the first offset sync. They were copied without offset syncs, or not at all.
     fn compare_before(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<Translation, Error> {
-        let found = self.find(request, request.target_start, first)?;
+        let found = self.find_first_unread(request, request.target_start, first)?;
         let (unread, offset) = match found {
-            Match::At { source, target } => (first_needed(request, source, target, self.admin)?, target),
+            Match::At { source, target } => (first_needed_offset(request, source, target, self.admin)?, target),
             Match::None => (request.source_offset, first.target),
             Match::Unknown => (request.source_offset, request.target_start),
         };
@@ -342,20 +350,21 @@ impl Search<'_> {
 
     /// Finds the first unread record at the target, from the offset `from` up to an offset sync. A ListOffsets request
     /// by timestamp narrows the range first.
-    fn find(&mut self, request: &TranslationRequest, from: i64, end: OffsetSync) -> Result<Match, Error> {
+    fn find_first_unread(&mut self, request: &TranslationRequest, from: i64, end: OffsetSync) -> Result<Match, Error> {
         let TranslationRequest { source, source_offset, target, .. } = request;
         let unread_offsets = *source_offset..end.source;
         if from < end.target
             && let Some(time @ 0..) = self.scanner.min_timestamp(source, unread_offsets.clone())?
-            && let Some(by_time) =
+            && let Some(offset_for_time) =
                 self.admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
-            && by_time.0 > from
+            && offset_for_time.0 > from
         {
-            let found = self.scanner.find_record(source, unread_offsets.clone(), target, by_time.0..end.target)?;
-            // With `LogAppendTime`, copies of earlier unread records can be before `by_time`. The match then counts
+            let found =
+                self.scanner.find_record(source, unread_offsets.clone(), target, offset_for_time.0..end.target)?;
+            // With `LogAppendTime`, copies of earlier unread records can be before `offset_for_time`. The match then counts
             // only if no unread record precedes it at the source.
             if let Match::At { source: matched, .. } = found
-                && (!self.scanner.has_append_time(target, by_time.0..end.target)?
+                && (!self.scanner.has_append_time(target, offset_for_time.0..end.target)?
                     || self.scanner.count(source, *source_offset..matched, None)?.records == 0)
             {
                 return Ok(found);
@@ -367,7 +376,7 @@ impl Search<'_> {
 
 /// The source offset from which records count as missing. `source` and `target` are the offsets of the group's first
 /// unread record that the target has. Unread records before it are not missing if compaction has replaced them.
-fn first_needed(
+fn first_needed_offset(
     request: &TranslationRequest,
     source: i64,
     target: i64,

@@ -179,7 +179,7 @@ impl Locator<'_> {
     /// `None` if the route leaves this source record out.
     fn fingerprint_of_copy(&self, record: &RawRecord<'_>, without_time: bool) -> Result<Option<u64>, Damaged> {
         let Some(marker) = &self.marker else { return Ok(Some(record.fingerprint(without_time))) };
-        Ok(marker.mark(record, &mut BytesMut::new())?.map(|copy| copy.fingerprint(without_time)))
+        Ok(marker.add_to(record, &mut BytesMut::new())?.map(|copy| copy.fingerprint(without_time)))
     }
 }
 

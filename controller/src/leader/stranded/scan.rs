@@ -252,7 +252,8 @@ impl<'a> PartitionScan<'a> {
                 .request(|| Ok(scan.target.starts(&copy)?.remove(0)?.0..scan.target.ends(&copy)?.remove(0)?.0))?,
             fetch: &|offset| scan.fetch(Side::Target, &copy[0], offset),
         };
-        let marker = Provenance::of(&scan.view.config).map(|it| it.marker(&self.partition.topic, &self.topic.target));
+        let marker =
+            Provenance::of(&scan.view.config).map(|it| it.for_topic(&self.partition.topic, &self.topic.target));
         let at_switch = known
             .offset_syncs
             .zip(known.sequence)

@@ -51,7 +51,7 @@ impl Partition {
 fn batch(offset: i64, letter: u8, producer: i64, sequence: i32) -> Batch {
     let mut builder = Builder::new(Codec::None);
     builder.push(&RawRecord { offset: 0, timestamp_ms: 7, body: &[1, 2, letter.to_ascii_lowercase(), 0] });
-    let built = builder.finish_as(offset, 0, |header| {
+    let built = builder.finish_with_header(offset, 0, |header| {
         header.producer = producer;
         header.base_sequence = sequence;
     });

@@ -175,7 +175,7 @@ impl<'a> Surveyor<'a> {
             footprint = self.scan(&original, copied.clone(), fetches, before)?;
             if footprint.added_markers > 0 {
                 let found = self.scan(&copy, copied, fetches, before)?;
-                let surplus = found.own_markers.saturating_sub(footprint.own_markers);
+                let surplus = found.source_markers.saturating_sub(footprint.source_markers);
                 footprint.added_markers = footprint.added_markers.min(surplus);
                 footprint.record_bytes = found.record_bytes;
                 footprint.marker_bytes = found.hidden_bytes;
@@ -184,7 +184,7 @@ impl<'a> Surveyor<'a> {
         if !subject.retention.deletes || target.end < next_offset {
             let earlier = self.scan(&copy, target.start..target.end.min(source.start), 1, Footprint::default())?;
             if !earlier.has_record {
-                footprint.added_markers = footprint.added_markers.saturating_add(earlier.own_markers);
+                footprint.added_markers = footprint.added_markers.saturating_add(earlier.source_markers);
             }
             let takes_fillers = subject.retention.deletes && !earlier.has_record && !footprint.has_record;
             if !takes_fillers {

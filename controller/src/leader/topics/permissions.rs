@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::TopicName;
-use kafka::client::acl::{ANYBODY, Acl, Resource, ScramUser, WILDCARD};
+use kafka::client::acl::{Acl, Resource, ScramUser, WILDCARD, WILDCARD_PRINCIPAL};
 
 use crate::name_matcher::NameMatcher;
 
@@ -120,7 +120,9 @@ fn principals<'a>(acls: &BTreeSet<&'a Acl>) -> BTreeSet<&'a str> {
 }
 
 fn is_among(principal: &str, principals: &BTreeSet<&str>) -> bool {
-    principals.contains(principal) || principals.contains(ANYBODY) || principal == ANYBODY && !principals.is_empty()
+    principals.contains(principal)
+        || principals.contains(WILDCARD_PRINCIPAL)
+        || principal == WILDCARD_PRINCIPAL && !principals.is_empty()
 }
 
 /// ACLs by name.

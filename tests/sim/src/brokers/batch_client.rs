@@ -125,8 +125,8 @@ impl BatchClient for ViewedBatchClient {
         event.inspect(|event| self.report_failure(event))
     }
 
-    fn limit_source(&mut self, bytes: Option<usize>) {
-        self.inner.limit_source(bytes);
+    fn limit_source_fetch_bytes(&mut self, bytes: Option<usize>) {
+        self.inner.limit_source_fetch_bytes(bytes);
     }
 
     fn last_error(&self, side: Side) -> Option<&str> {
