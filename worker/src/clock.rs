@@ -1,5 +1,5 @@
 //! The clocks of a worker. `Instant` stops while the machine is suspended, so after a wake-up, outdated information
-//! would look recent. `Moment` goes on.
+//! would look recent. `Moment` also counts the suspended time.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -28,7 +28,7 @@ impl Now {
     }
 }
 
-/// A point in time.
+/// A point in time on a monotonic clock that keeps running during a suspension.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Moment {
     instant: Instant,
@@ -41,7 +41,7 @@ impl Moment {
         Self::at(Instant::now())
     }
 
-    /// The moment of an `Instant` since which the machine was not suspended.
+    /// Converts an `Instant`. The machine must not have been suspended since then.
     pub fn at(instant: Instant) -> Self {
         Self { instant, suspended: suspended() }
     }

@@ -5,11 +5,11 @@
 //!
 //! | point | state |
 //! | --- | --- |
-//! | `after-claim` | the claim is committed, but nothing was read yet |
+//! | `after-claim` | the new owner has committed its start offset, but nothing was read yet |
 //! | `after-poll` | a record was read, but not produced yet |
 //! | `after-produce` | a record was produced, but its delivery is unknown |
 //! | `before-checkpoint` | records were acknowledged, but their offset is not committed |
-//! | `after-checkpoint` | the offset is committed, but the lane does not know it yet |
+//! | `after-checkpoint` | the offset is committed, but the copy thread does not know it yet |
 //! | `in-release` | a stopped partition has no in-flight records, but its last offset is not committed |
 
 /// Kills the process at this point if `REPLISOME_CRASH_AT` selects it.

@@ -1,13 +1,16 @@
-//! Finds the leader: contacts all controllers at once and keeps the connection to the one that serves this worker.
+//! Finds the leader of Replisome's controllers: contacts all controllers at once and keeps the connection to the one
+//! that serves this worker.
 //!
 //! Owns the gRPC connection from start to end. Does not interpret its messages.
 //!
 //! A controller that does not lead refuses at once and can name the leader, which is then contacted too. A removed
-//! controller names a current member. Each renewal contains the addresses of all controllers. The worker contacts them
-//! in addition to the configured ones, so it finds the fleet even after all controllers have been replaced.
+//! controller names a current member. Each lease renewal (a heartbeat response) contains the addresses of all
+//! controllers. The worker contacts them in addition to the configured ones, so it finds its *fleet* (the Replisome
+//! deployment) even after all controllers have been replaced.
 //!
-//! A deposed leader has no quorum and closes its streams within a second. Its snapshots have a lower controller epoch,
-//! so they are ignored. The session detects a frozen leader by missing responses to its heartbeats.
+//! A deposed leader has no quorum and closes its streams within a second. Its *snapshots* (partition assignments) have
+//! a lower controller epoch, so they are ignored. The session detects a frozen leader by missing responses to its
+//! heartbeats.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -42,7 +45,6 @@ pub trait Dial: Send {
 /// The controllers of a fleet, by address (`host:port`).
 #[derive(Clone, Debug)]
 pub struct Controllers {
-    /// The configured addresses.
     configured_addresses: Vec<String>,
     /// The addresses from the last renewal, and leaders that controllers have named since.
     discovered_addresses: Vec<String>,
@@ -142,8 +144,9 @@ async fn attach_to(wire: Arc<dyn Wire>, address: String) -> Result<Connection, A
         .tcp_nodelay(true)
         .connect_timeout(wire::CONNECT_TIMEOUT);
     let (link, leader_end) = in_process();
-    let (up, down) = leader_end.split();
-    let outgoing = ReceiverStream::new(up).flat_map(|message| stream::iter(WorkerMessage::from(message).parts()));
+    let (from_worker, to_worker) = leader_end.split();
+    let outgoing =
+        ReceiverStream::new(from_worker).flat_map(|message| stream::iter(WorkerMessage::from(message).parts()));
     let attach = async {
         let mut client = FleetClient::new(wire::channel(&wire, &endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -153,7 +156,7 @@ async fn attach_to(wire: Arc<dyn Wire>, address: String) -> Result<Connection, A
     };
     match timeout(ATTACH_TIMEOUT, attach).await {
         Ok(Ok(response)) => {
-            tokio::spawn(forward_messages(response.into_inner(), down, wire.renewed()));
+            tokio::spawn(forward_messages(response.into_inner(), to_worker, wire.renewed()));
             Ok(Connection { link, address })
         }
         Ok(Err(refusal)) => Err(refusal),
@@ -161,14 +164,14 @@ async fn attach_to(wire: Arc<dyn Wire>, address: String) -> Result<Connection, A
     }
 }
 
-/// Passes messages of the leader on, until either side closes.
-async fn forward_messages(mut incoming: Streaming<LeaderMessage>, link: ToWorker, mut renewed: Renewed) {
+/// Passes messages of the leader on, until either side closes or the worker's certificate is renewed.
+async fn forward_messages(mut incoming: Streaming<LeaderMessage>, link: ToWorker, mut certificate_renewed: Renewed) {
     let mut snapshot = Parts::<Snapshot>::default();
     loop {
         let message = tokio::select! {
             message = incoming.message() => message,
             () = link.closed() => return,
-            () = &mut renewed => {
+            () = &mut certificate_renewed => {
                 tracing::info!("connecting again, with the new certificate");
                 return;
             }

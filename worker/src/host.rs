@@ -1,5 +1,5 @@
-//! What a worker uses of its host: threads for its loops, and the memory size. A simulation runs many workers in one
-//! thread, with each loop as a task.
+//! Abstracts the operating system: threads for a worker's loops, and its memory usage. So a simulation can run many
+//! workers in one thread, with each loop as a task.
 
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(crate) fn receive<T>(channel: &Receiver<T>, timeout: Duration) -> Result<T, 
     }
 }
 
-/// The host of a worker.
+/// The operating system, or a simulation of it.
 pub trait Host: Send + Sync + 'static {
     /// Runs a loop in the background until it ends. Returns its thread, if it has its own.
     fn start(&self, name: String, work: Box<dyn Work>) -> Option<JoinHandle<()>>;

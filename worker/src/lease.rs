@@ -1,4 +1,5 @@
-//! Stores when the leader last renewed this worker's lease. It shows whether the worker is attached or detached.
+//! Stores when the controller leader last renewed this worker's lease by responding to a heartbeat. A worker without a
+//! recent renewal is *detached*.
 
 use std::time::Duration;
 
@@ -12,8 +13,9 @@ const DEFAULT_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// The lease until the leader sends one.
 const DEFAULT_LEASE: Duration = Duration::from_secs(5);
 
-/// The state of the connection to the leader. The session updates it, and the copying threads read it, because they are
-/// more careful while they are detached. A lease is not a permission to write: its end stops no partition.
+/// The state of the connection to the leader. The session updates it, and the copying threads read it, because stricter
+/// rules apply to the offset commits of a detached worker. A lease is not a permission to write: its end stops no
+/// partition.
 #[derive(Debug)]
 pub struct Lease(Mutex<State>);
 
@@ -65,7 +67,7 @@ impl Lease {
         self.state().heartbeat_interval
     }
 
-    /// How long the leader keeps the partitions of a silent session.
+    /// How long the leader waits for a heartbeat before it reassigns the partitions of this worker.
     pub fn duration(&self) -> Duration {
         self.state().lease
     }

@@ -1,4 +1,8 @@
-//! The worker copies the partitions that the leader assigns to it.
+//! The worker copies the partitions that the leader of Replisome's controllers assigns to it.
+//!
+//! A *session* is one registration with the controllers, kept alive by heartbeats. The *supervisor* starts and stops
+//! partitions to match the assignment. A *lane* is a copy thread. A *claim* is the first offset commit of a new owner,
+//! and a *check* verifies that no newer owner has committed.
 //!
 //! ```text
 //!  leader <──> session ──> supervisor ──> engine ──> lanes: batches or records <──> Kafka
@@ -67,12 +71,12 @@ pub struct WorkerConfig {
     pub bounds: Bounds,
     /// How many partitions it gets in proportion to other workers.
     pub weight: Weight,
-    /// The pool, which selects the routes that it copies.
+    /// The group of workers that it belongs to. It copies only the routes (replication flows) of this pool.
     pub pool: PoolName,
 }
 
 /// Runs a worker until `shutdown`, then releases all partitions: finishes their in-flight records and commits their
-/// offsets. `readiness` is `None` while a leader renews the lease, otherwise the reason.
+/// offsets. `readiness` is `None` while a leader renews the lease, and otherwise says why the worker is not ready.
 ///
 /// # Errors
 /// If the leader refuses the worker, another process uses its id, a thread panics, or partitions cannot be released in

@@ -1,5 +1,6 @@
-//! The worker's metrics. A partition has series while it runs here, and a route while one of its partitions does. Only
-//! the counters of foreign and lost records stay a little longer.
+//! The worker's metrics. A partition has series while it runs here, and a route (a replication flow) while one of its
+//! partitions does. Only the counters of *incidents* (other producers' records at the target, and lost records) stay a
+//! little longer.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -54,10 +55,11 @@ common::families! {
 /// The values of the label `state`.
 const STATES: [&str; 4] = ["claiming", "copying", "held", "draining"];
 
-/// How often the engine is read. For many partitions, lanes report less often.
+/// The minimum interval between updates of the metrics. The interval is longer with many partitions.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long the counters of incidents outlast their partition, so that a scrape sees one just before a move.
+/// How long the counters of incidents outlast their partition, so that a scrape sees an incident that occurred just
+/// before a reassignment.
 const INCIDENT_RETENTION: Duration = Duration::from_secs(300);
 
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
@@ -95,7 +97,7 @@ struct RetainedCounters {
     last_ran_at: Instant,
 }
 
-/// The counts in `Progress` restart at 0 with each grant. These keep growing as long as the partition runs here.
+/// The counts in `Progress` restart at 0 with each assignment. These keep growing as long as the partition runs here.
 #[derive(Clone, Copy, Default)]
 struct Counters {
     records: Counter,

@@ -23,7 +23,7 @@ use crate::host::Turn;
 use crate::lane::claim::{Claim, ClaimEvent};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::{Delays, Stall};
-use crate::lane::{Lane, WAIT_IDLE};
+use crate::lane::{IDLE_POLL_TIMEOUT, Lane};
 use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::Assignment;
 use crate::rates::Rates;
@@ -184,7 +184,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         }
         self.client.limit_source_fetch_bytes(self.memory.free_bytes_under_pressure());
 
-        let next_timer = self.timers.first().map_or(WAIT_IDLE, |timer| timer.deadline - now.instant);
+        let next_timer = self.timers.first().map_or(IDLE_POLL_TIMEOUT, |timer| timer.deadline - now.instant);
         let wait_max = self.partitions.wait_max(now).min(next_timer).min(self.scheduler.wait_max());
         let mut poll_timeout = timeout.min(wait_max);
         while let Some(response) = self.client.poll(poll_timeout) {

@@ -313,7 +313,7 @@ impl Partition {
         if !self.claim.may_copy() {
             self.stop(cx);
         }
-        if self.claim.is_overdue(cx.now) {
+        if self.claim.is_release_overdue(cx.now) {
             // The deadline for releasing the partition has passed. The next owner finds out what has arrived.
             self.writer.clear();
             self.notify_gaps(Observation::RequestsAbandoned, cx.now);
@@ -779,7 +779,7 @@ impl Partition {
             return;
         };
         let text = format!("the target refuses the codec {}; using {} instead", codec.name(), substitute.name());
-        self.claim.report.log_shared(Level::INFO, text, None);
+        self.claim.report.log_deduplicated(Level::INFO, text, None);
     }
 }
 
@@ -913,7 +913,7 @@ impl Partition {
         if result == SequenceVisibility::Hidden && !self.hides_sequences() {
             let text = "delivery is at-least-once: the target does not return the producer ids and sequences of \
                         batches, so records can arrive twice after a failure";
-            self.claim.report.log_shared(Level::WARN, text, None);
+            self.claim.report.log_deduplicated(Level::WARN, text, None);
             self.claim.offset_syncs_changed(now);
         }
         self.sequence_check.result = result;
@@ -926,7 +926,7 @@ impl Partition {
             self.set_sequence_visibility(SequenceVisibility::Returned, cx.now);
         }
         self.sequence_check.advance(cx.now.instant);
-        if self.claim.is_overdue(cx.now) || self.claim.is_stopping() && !self.sequence_check.is_awaited() {
+        if self.claim.is_release_overdue(cx.now) || self.claim.is_stopping() && !self.sequence_check.is_awaited() {
             for fetch in self.sequence_check.cancel() {
                 cx.cancel(Some(fetch));
             }
@@ -1023,7 +1023,13 @@ impl Partition {
         }
         // A release also waits for the sequence check, because the next owner needs its result.
         let is_writing = self.is_writing() || self.claim.is_stopping() && self.sequence_check.is_awaited();
-        CopyState { acked_offset, read_offset, is_writing, is_settled: true, is_counted: fetch_offset.is_some() }
+        CopyState {
+            acked_offset,
+            read_offset,
+            is_writing,
+            is_settled: true,
+            can_detect_foreign_writes: fetch_offset.is_some(),
+        }
     }
 }
 

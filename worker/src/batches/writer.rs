@@ -1,4 +1,8 @@
-//! Queues the batches of one partition for the target, assigns their sequences, and tracks their responses. Pure.
+//! Queues the batches of one partition for the target, assigns their sequences, and tracks their responses. It does no
+//! I/O.
+//!
+//! Producer ids are computed, not requested with InitProducerId. The *successor* of an id is derived from that id and
+//! from the number of records that it has written.
 //!
 //! ```text
 //!   push ──> unsent ── next_batch ──> in flight ── on_response ──> take_acked, in order
@@ -39,13 +43,14 @@ pub(super) const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
 /// The memory of an unsent batch besides its bytes.
 const PENDING_OVERHEAD_BYTES: usize = 256;
 /// No batch starts at these sequences, so none reaches 2^31. Kafka wraps to 0 there, but some brokers reject that. A
-/// higher sequence comes from an earlier release, and shows that this target accepts the wrap.
+/// higher sequence comes from an earlier version of Replisome, and shows that this target accepts the wrap.
 const EXHAUSTED_SEQUENCES: Range<u64> = (1 << 31) - (1 << 26)..1 << 31;
 
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     /// The limits shrink after a rejection, so batches are split until the rejected record is alone.
     pub limits: BatchLimits,
+    /// Verifies writes by fetching them, because with `LogAppendTime` a response does not reveal a dropped duplicate.
     pub read_back: ReadBack,
     /// `producer.id.expiration.ms` of the target, if it is known.
     pub producer_expiry: Option<Duration>,
@@ -56,6 +61,7 @@ pub(super) struct Writer {
     unsent: VecDeque<PendingBatch>,
     unsent_bytes: usize,
     in_flight: VecDeque<InFlightBatch>,
+    /// How many batches may be in flight.
     window: Window,
     /// The maximum timestamp of the last batch that the target has acknowledged for this producer id.
     last_acked_timestamp_ms: Option<i64>,
@@ -117,7 +123,7 @@ impl BatchLimits {
     }
 
     /// A builder with the codec of this batch, or with a substitute if the target rejects that codec.
-    pub(super) fn builder_like(self, header: &Header) -> Builder {
+    pub(super) fn builder_with_codec_of(self, header: &Header) -> Builder {
         Builder::new(self.refused_codecs.choose(codec_of(header)))
     }
 }
@@ -184,7 +190,7 @@ impl Failure {
 
     /// Whether the target may have the batch, and would accept it a second time.
     pub(super) fn may_be_accepted_twice(self, producer_expiry: Option<Duration>, now: Now) -> bool {
-        self.kind == ErrorKind::Unreachable && !is_recent(self.timestamp_ms, producer_expiry, now)
+        self.kind == ErrorKind::Unreachable && !is_producer_state_retained(self.timestamp_ms, producer_expiry, now)
     }
 
     /// Whether another attempt would fail in the same way.
@@ -246,7 +252,7 @@ impl Writer {
         self.next_sequence.producer
     }
 
-    /// The next batch to send with this id, if one may be sent.
+    /// The next batch to send with this request id, if one may be sent.
     pub(super) fn next_batch(
         &mut self,
         id: RequestId,
@@ -257,10 +263,11 @@ impl Writer {
         if self.first_error().is_some() || EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence) {
             return None;
         }
-        let is_recent = |timestamp_ms| is_recent(timestamp_ms, self.producer_expiry, now);
-        let has_producer_state = self.last_acked_timestamp_ms.is_some_and(is_recent)
-            && self.in_flight.iter().all(|sent| is_recent(sent.header.max_timestamp))
-            && is_recent(first.batch.header.max_timestamp);
+        let is_producer_state_retained =
+            |timestamp_ms| is_producer_state_retained(timestamp_ms, self.producer_expiry, now);
+        let has_producer_state = self.last_acked_timestamp_ms.is_some_and(is_producer_state_retained)
+            && self.in_flight.iter().all(|sent| is_producer_state_retained(sent.header.max_timestamp))
+            && is_producer_state_retained(first.batch.header.max_timestamp);
         let in_flight_max = if has_producer_state || bug::is(Bug::ForgottenFlight) { self.window.batches() } else { 1 };
         let window_space = in_flight_max.saturating_sub(self.in_flight.len());
         if window_space == 0 {
@@ -395,7 +402,7 @@ impl Writer {
 }
 
 /// Whether a broker certainly still has the state of a producer whose last record has this timestamp.
-fn is_recent(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> bool {
+fn is_producer_state_retained(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> bool {
     let age_ms = now.wall_ms.saturating_sub(timestamp_ms).max(0);
     timestamp_ms >= 0 && Duration::from_millis(age_ms.unsigned_abs()) < producer_state_retention(producer_expiry)
 }
@@ -404,7 +411,7 @@ fn is_recent(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> 
 /// two fit.
 pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimits) -> Option<MergedBatch> {
     let first = &pending_batches.front()?.batch.header;
-    let mut builder = limits.builder_like(first);
+    let mut builder = limits.builder_with_codec_of(first);
     let mut count = 0;
     let mut bytes = 0;
     for pending in pending_batches {

@@ -1,4 +1,5 @@
-//! The engine: opens a set of lanes for each layout, and closes it when it is no longer needed.
+//! Implements `Engine` with *lanes* (copy threads). Opens a set of lanes for each *layout* (a combination of source
+//! cluster, target cluster and copy engine), and closes it when it is no longer needed.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -26,7 +27,7 @@ pub struct LaneEngine<C> {
 
 #[derive(Default)]
 struct State {
-    /// The layouts for the wanted partitions.
+    /// The layouts for the partitions of the last call of `prepare`.
     layouts: Vec<Layout>,
     sets: Vec<LaneSet>,
     /// Threads of closed sets that may not have ended yet. Closing a client can take a second.
@@ -105,8 +106,8 @@ impl<C: Clients> Engine for LaneEngine<C> {
         self.status_map.take_progress_change()
     }
 
-    fn unclean(&self) -> Vec<UncleanRelease> {
-        self.status_map.unclean()
+    fn unclean_releases(&self) -> Vec<UncleanRelease> {
+        self.status_map.unclean_releases()
     }
 
     async fn changed(&self) {

@@ -1,5 +1,8 @@
 //! Owns the threads and clients that all routes with the same clusters and engine share, and distributes their
 //! partitions over the lanes (the copy threads).
+//!
+//! A *route* is a replication flow from a source to a target cluster. Its *engine* copies either whole batches or
+//! single records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +34,7 @@ use crate::offsets::request::Assignment;
 use crate::rates::Rates;
 use crate::records::RecordLane;
 
-/// What the threads of one session run on.
+/// The dependencies that all threads share during one session of the worker with the controllers.
 pub struct Environment<C> {
     pub clients: Arc<C>,
     pub host: Arc<dyn Host>,
@@ -40,7 +43,7 @@ pub struct Environment<C> {
     pub rates: Arc<Rates>,
 }
 
-/// Its threads end when it is dropped.
+/// The lanes and their helper threads, which all end when the set is dropped.
 pub(super) struct LaneSet {
     pub layout: Layout,
     /// Set if its clients must be replaced. It then gets no further partition.
@@ -51,18 +54,18 @@ pub(super) struct LaneSet {
     target_ends: Arc<EndOffsetCache>,
     lanes: Vec<LaneLoad>,
     /// The lane of each partition.
-    lane_of: BTreeMap<RoutePartition, usize>,
+    lane_by_partition: BTreeMap<RoutePartition, usize>,
     threads: Vec<JoinHandle<()>>,
     /// Dropping this ends the thread that watches the secrets.
-    _secrets: Option<Sender<()>>,
+    _secrets_watch_guard: Option<Sender<()>>,
 }
 
 /// A running lane, and how many partitions it has.
 struct LaneLoad {
     commands: Sender<Command>,
     partitions: usize,
-    by_route: BTreeMap<RouteName, usize>,
-    /// The source partitions of a lane of the engine `records`, whose consumer can be assigned each only once.
+    partition_count_by_route: BTreeMap<RouteName, usize>,
+    /// The source partitions of a lane of the engine `records`, whose consumer can be assigned a partition only once.
     sources: BTreeSet<TopicPartition>,
 }
 
@@ -75,7 +78,8 @@ impl LaneSet {
     ) -> Result<Self, Error> {
         let clients = &env.clients;
         let is_retired = Arc::default();
-        let (_secrets, secrets_watch) = SecretsWatch::new(clients, &layout, &is_retired, &status_map).unzip();
+        let (_secrets_watch_guard, secrets_watch) =
+            SecretsWatch::new(clients, &layout, &is_retired, &status_map).unzip();
         let source = clients.admin(&layout.source)?;
         let target = clients.admin(&layout.target)?;
         let committer = || -> Result<Committer, Error> {
@@ -90,7 +94,7 @@ impl LaneSet {
                 producer_expiry: Default::default(),
             })
         };
-        let (commits, [regular, slow]) = CommitQueue::new(committer()?, committer()?);
+        let (commits, [regular_committer, slow_committer]) = CommitQueue::new(committer()?, committer()?);
         let (source_ends, source_poll) = EndOffsetCache::new(source, Side::Source);
         let (target_ends, target_poll) = EndOffsetCache::new(target, Side::Target);
         let mut set = Self {
@@ -101,21 +105,21 @@ impl LaneSet {
             source_ends,
             target_ends,
             lanes: Vec::new(),
-            lane_of: BTreeMap::new(),
+            lane_by_partition: BTreeMap::new(),
             threads: Vec::new(),
-            _secrets,
+            _secrets_watch_guard,
         };
         set.spawn("source-ends", source_poll, env);
         set.spawn("target-ends", target_poll, env);
-        set.spawn("commit", regular, env);
-        set.spawn("commit-slow", slow, env);
+        set.spawn("commit", regular_committer, env);
+        set.spawn("commit-slow", slow_committer, env);
         if let Some(watch) = secrets_watch {
             set.spawn("secrets", watch, env);
         }
         Ok(set)
     }
 
-    /// Gives a partition to the lane that has the fewest of its route, and then the fewest of all.
+    /// Assigns a partition to the lane with the fewest partitions of the same route. The total count breaks ties.
     pub(super) fn start<C: Clients>(&mut self, assignment: Assignment, env: &Environment<C>) -> Result<(), Error> {
         let id = assignment.grant.partition.clone();
         let source = assignment.grant.partition.source();
@@ -124,7 +128,9 @@ impl LaneSet {
         }
         let fits =
             |(_, lane): &(usize, &mut LaneLoad)| lane.partitions < PARTITIONS_MAX && !lane.sources.contains(&source);
-        let load = |(_, lane): &(usize, &mut LaneLoad)| (lane.by_route.get(&id.route).copied(), lane.partitions);
+        let load = |(_, lane): &(usize, &mut LaneLoad)| {
+            (lane.partition_count_by_route.get(&id.route).copied(), lane.partitions)
+        };
         let Some((index, lane)) = self.lanes.iter_mut().enumerate().filter(fits).min_by_key(load) else {
             let text = format!(
                 "each lane has {PARTITIONS_MAX} partitions, or still reads this one for another route; if that lasts, add workers, \
@@ -133,11 +139,11 @@ impl LaneSet {
             return Err(Error::new(ErrorKind::Other, text));
         };
         lane.partitions += 1;
-        *lane.by_route.entry(id.route.clone()).or_default() += 1;
+        *lane.partition_count_by_route.entry(id.route.clone()).or_default() += 1;
         if self.layout.engine == Engine::Records {
             lane.sources.insert(source);
         }
-        self.lane_of.insert(id, index);
+        self.lane_by_partition.insert(id, index);
         self.status_map.insert(&assignment.grant);
         lane.send(Command::Start(Arc::new(assignment)));
         Ok(())
@@ -145,7 +151,7 @@ impl LaneSet {
 
     /// Releases a partition, if it is here.
     pub(super) fn stop(&self, partition: &RoutePartition, deadline: Instant) {
-        let Some(index) = self.lane_of.get(partition) else { return };
+        let Some(index) = self.lane_by_partition.get(partition) else { return };
         let was_running = self.status_map.mark_stopping(partition);
         if was_running {
             self.lanes[*index].send(Command::Stop(partition.clone(), deadline));
@@ -154,20 +160,20 @@ impl LaneSet {
 
     /// Forgets a released partition, if it was here.
     pub(super) fn forget(&mut self, partition: &RoutePartition) {
-        let Some(index) = self.lane_of.remove(partition) else { return };
+        let Some(index) = self.lane_by_partition.remove(partition) else { return };
         let lane = &mut self.lanes[index];
         lane.partitions -= 1;
         lane.sources.remove(&partition.source());
-        let count = lane.by_route.remove(&partition.route).unwrap_or(0);
+        let count = lane.partition_count_by_route.remove(&partition.route).unwrap_or(0);
         if count > 1 {
-            lane.by_route.insert(partition.route.clone(), count - 1);
+            lane.partition_count_by_route.insert(partition.route.clone(), count - 1);
         }
     }
 
     /// Stops all partitions, and takes no further one.
     pub(super) fn retire(&self, deadline: Instant) {
         self.is_retired.store(true, Ordering::Relaxed);
-        for partition in self.lane_of.keys() {
+        for partition in self.lane_by_partition.keys() {
             self.stop(partition, deadline);
         }
     }
@@ -177,7 +183,7 @@ impl LaneSet {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.lane_of.is_empty()
+        self.lane_by_partition.is_empty()
     }
 
     /// Makes its threads end, and returns them.
@@ -218,7 +224,12 @@ impl LaneSet {
                 self.spawn(&name, LaneThread::new(lane, links, now), env);
             }
         }
-        self.lanes.push(LaneLoad { commands, partitions: 0, by_route: BTreeMap::new(), sources: BTreeSet::new() });
+        self.lanes.push(LaneLoad {
+            commands,
+            partitions: 0,
+            partition_count_by_route: BTreeMap::new(),
+            sources: BTreeSet::new(),
+        });
         Ok(())
     }
 

@@ -1,4 +1,5 @@
-//! Runs a lane: reads the clock, and connects the lane with its commands, the committer and the status map.
+//! Runs a *lane* (a copy thread): reads the clock, and connects the lane with its commands, the thread that commits
+//! offsets, and the status map.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use crate::offsets::request::Assignment;
 
 pub(super) enum Command {
     Start(Arc<Assignment>),
+    /// Releases the partition by this deadline.
     Stop(RoutePartition, Instant),
 }
 

@@ -1,6 +1,7 @@
-//! Decides which lanes a worker needs, and how much memory each gets. Pure.
+//! Decides which *lanes* (copy threads) a worker needs, and how much memory each gets. It does no I/O.
 //!
-//! Routes with the same source cluster, target cluster and engine share their lanes.
+//! Routes (replication flows) with the same source cluster, target cluster and copy engine share their lanes. A
+//! *layout* describes one such set of lanes.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +12,14 @@ use common::ids::{RouteName, TopicPartition};
 /// The least memory of a lane in bytes. With less, batches would be too small to be efficient.
 const LANE_BYTES_MIN: usize = 2 << 20;
 
-/// What a worker may use.
+/// The thread and memory limits of a worker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Bounds {
     /// The number of lanes (copy threads) for each layout.
     pub lanes: usize,
-    /// The memory of those lanes together, and of all lanes of the worker, in bytes.
+    /// The memory for all lanes of one layout.
     pub memory_bytes: usize,
+    /// The memory for all lanes of the worker.
     pub total_memory_bytes: usize,
 }
 
@@ -74,14 +76,14 @@ pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<
             layouts[index].lanes = layouts[index].lanes.max(*count);
         }
     }
-    let mut share = bounds.memory_bytes.min(bounds.total_memory_bytes);
-    while share.saturating_mul(layouts.len()) > bounds.total_memory_bytes {
-        share /= 2;
+    let mut bytes_per_layout = bounds.memory_bytes.min(bounds.total_memory_bytes);
+    while bytes_per_layout.saturating_mul(layouts.len()) > bounds.total_memory_bytes {
+        bytes_per_layout /= 2;
     }
-    let lanes = bounds.lanes.min(share / LANE_BYTES_MIN).max(1);
+    let lanes = bounds.lanes.min(bytes_per_layout / LANE_BYTES_MIN).max(1);
     for layout in &mut layouts {
         layout.lanes = lanes * layout.lanes.div_ceil(lanes).next_power_of_two();
-        layout.bytes = share;
+        layout.bytes = bytes_per_layout;
     }
     layouts
 }

@@ -1,5 +1,9 @@
 //! Runs the partitions that the supervisor starts. The supervisor uses only the trait `Engine`.
 //!
+//! A *lane* is a copy thread, and a *set* contains the lanes for one pair of clusters. A *grant* is the controller's
+//! assignment of one partition. To *claim* a partition is to commit its start offset as the new owner. To *release* it
+//! is to stop copying it, which is *unclean* if records stay unacknowledged or the last offset stays uncommitted.
+//!
 //! ```text
 //!   supervisor ── start, stop ──> sets  ── commands ──> lane threads <──> Kafka
 //!        ^                                                │
@@ -53,7 +57,7 @@ pub trait Engine: Send + Sync + 'static {
     }
 
     /// The latest unclean releases. When `statuses` omits a partition, its unclean release is already listed here.
-    fn unclean(&self) -> Vec<UncleanRelease>;
+    fn unclean_releases(&self) -> Vec<UncleanRelease>;
 
     /// Waits until a partition has started, was released, or has changed its phase. Cancel-safe.
     fn changed(&self) -> impl Future<Output = ()> + Send;

@@ -1,5 +1,5 @@
-//! Notices when a secret or a certificate was replaced, so that routes get new clients without a restart. A separate
-//! thread reads the files, because a file system may block.
+//! Notices when a secret or a certificate was replaced, so that the worker re-creates its Kafka clients without a
+//! process restart. A separate thread reads the files, because a file system may block.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,6 +20,7 @@ const READ_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct SecretsWatch<C> {
     clients: Arc<C>,
     clusters: [WatchedCluster; 2],
+    /// Set when a secret has changed. The owner of the clients then replaces them.
     is_replaced: Arc<AtomicBool>,
     status_map: Arc<StatusMap>,
     stop: Receiver<()>,

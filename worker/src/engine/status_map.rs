@@ -1,4 +1,7 @@
-//! The status of all partitions of an engine. Lanes update it a few times a second, never per record.
+//! The status of all partitions that a worker copies. *Lanes* (copy threads) update it a few times a second, never per
+//! record.
+//!
+//! A partition is *released* once the worker can neither write it nor commit its offset.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -29,7 +32,7 @@ pub struct StatusMap {
     released: Mutex<Releases>,
     changed: Notify,
     has_new_progress: AtomicBool,
-    /// The name of the first thread that panicked.
+    /// The name of the last thread that panicked.
     panicked_thread: watch::Sender<Option<String>>,
 }
 
@@ -42,7 +45,7 @@ struct Releases {
 }
 
 /// The maximum number of reported unclean releases: about the number of partitions that a route's lanes hold when a
-/// cluster stops responding. The leader treats a forgotten one as clean.
+/// cluster stops responding. The controller leader treats an unreported release as clean.
 const UNCLEAN_MAX: usize = 1_000;
 
 /// A loop that reports its panic to the status map. Its partitions would otherwise seem to run forever.
@@ -87,7 +90,7 @@ impl StatusMap {
         true
     }
 
-    /// Applies the report of a lane. Partitions that it does not know yet stay unchanged.
+    /// Applies the report of a lane. Partitions that the report omits stay unchanged.
     pub fn update(&self, statuses: Vec<PartitionStatus>, released: Vec<Released>) {
         let mut entries = self.entries();
         let mut changed = !released.is_empty();
@@ -132,7 +135,7 @@ impl StatusMap {
     }
 
     /// The latest unclean releases.
-    pub fn unclean(&self) -> Vec<UncleanRelease> {
+    pub fn unclean_releases(&self) -> Vec<UncleanRelease> {
         self.releases().unclean.iter().cloned().collect()
     }
 
@@ -153,7 +156,7 @@ impl StatusMap {
         self.changed.notify_one();
     }
 
-    /// Waits for a change since the last call, except of progress.
+    /// Waits for a change since the last call, other than new progress values.
     pub async fn changed(&self) {
         self.changed.notified().await;
     }

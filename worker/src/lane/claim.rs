@@ -1,8 +1,12 @@
-//! Tracks whether a lane owns a partition and may copy it, and schedules its requests to the committer thread. Pure.
+//! Tracks whether a *lane* (a copy thread) owns a partition and may copy it, and schedules its requests to the
+//! committer thread. It does no I/O.
 //!
 //! A worker joins no consumer group. It *claims* a partition by committing the start offset with its own epoch in the
 //! commit metadata. A periodic *check* reads that commit and the metadata of both topics, to detect a newer owner or a
 //! re-created topic. A partition is *held* while an error prevents copying.
+//!
+//! The *acked offset* is the source offset below which the target has acknowledged all records. *Offset syncs* are
+//! pairs of source and target offsets in the commit metadata. The *engine* is the code that fetches and produces.
 //!
 //! ```text
 //!               claimed             suspended, or the source
@@ -43,7 +47,7 @@ use crate::offsets::request::{Assignment, History, Outcome, Request, RequestKind
 /// How often an active partition is checked, even if its offset is committed less often. This limits how long
 /// re-created topics, other owners and fixed causes stay undetected.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay before an urgent request is repeated.
+/// The delay before an urgent request (one that copying or a release waits for) is repeated.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives
 /// even later.
@@ -60,6 +64,7 @@ pub struct Claim {
     has_changed: bool,
     /// The committed offset; `None` until the claim has succeeded.
     committed_offset: Option<NextOffset>,
+    /// The state of the committer for this partition. Each request and response carries it.
     history: History,
     /// Set once the partition is being released. At this time, the engine abandons its in-flight records.
     release_deadline: Option<Instant>,
@@ -161,7 +166,7 @@ impl Claim {
     }
 
     /// Whether the release has reached its deadline. The engine must then give up what is in flight.
-    pub fn is_overdue(&self, now: Now) -> bool {
+    pub fn is_release_overdue(&self, now: Now) -> bool {
         self.release_deadline.is_some_and(|deadline| now.instant >= deadline)
     }
 
@@ -181,7 +186,7 @@ impl Claim {
         self.history.producer_expiry
     }
 
-    pub fn handle(&mut self, event: ClaimEvent, copy: CopyState, now: Now) -> Option<Start> {
+    pub fn handle(&mut self, event: ClaimEvent, copy_state: CopyState, now: Now) -> Option<Start> {
         match event {
             ClaimEvent::Stop(deadline) => {
                 self.release_deadline = Some(self.release_deadline.map_or(deadline, |earlier| earlier.min(deadline)));
@@ -191,7 +196,7 @@ impl Claim {
                 self.suspension_ended_at = Some(now.instant);
                 self.require_check(CheckCause::Suspended);
             }
-            ClaimEvent::Checked(response) => return self.on_response(*response, copy, now),
+            ClaimEvent::Checked(response) => return self.on_response(*response, copy_state, now),
         }
         None
     }
@@ -227,7 +232,7 @@ impl Claim {
     }
 
     /// Called when the source cannot be read any further.
-    pub fn source_failed(&mut self, error: &Error, copy: CopyState, now: Now) {
+    pub fn source_failed(&mut self, error: &Error, copy_state: CopyState, now: Now) {
         let reason = match error.kind {
             ErrorKind::OffsetOutOfRange => {
                 self.require_check(CheckCause::OutOfRange);
@@ -242,12 +247,12 @@ impl Claim {
             ErrorKind::Corrupt => Reason::Waiting { text: corrupt_batch_message(&error.text) },
             _ => Reason::Unreachable { side: Side::Source, error: error.text.clone() },
         };
-        self.hold(reason, None, copy, now);
+        self.hold(reason, None, copy_state, now);
     }
 
     /// Holds the partition, unless it is held for this reason or needs an operator. `record` is the refused one, if it
     /// is known.
-    pub fn hold(&mut self, reason: Reason, record: Option<RecordShape>, copy: CopyState, now: Now) {
+    pub fn hold(&mut self, reason: Reason, record: Option<RecordShape>, copy_state: CopyState, now: Now) {
         match &self.state {
             State::Held(hold) if hold.reason == reason || !hold.reason.heals() => return,
             State::Released { .. } => return,
@@ -260,7 +265,7 @@ impl Claim {
         }
         self.last_hold_reason = Some(reason.clone());
         let limits = *self.limits();
-        let is_committed = self.is_committed(copy);
+        let is_committed = self.is_committed(copy_state);
         self.enter(State::Held(Hold {
             reason,
             since: now.instant,
@@ -273,9 +278,9 @@ impl Claim {
     }
 
     /// Completes a release that does not have to wait any longer.
-    pub fn advance(&mut self, copy: CopyState, now: Now) {
+    pub fn advance(&mut self, copy_state: CopyState, now: Now) {
         let Some(deadline) = self.release_deadline else { return };
-        if copy.is_writing {
+        if copy_state.is_writing {
             return;
         }
         let is_late = now.instant >= deadline + FINAL_COMMIT_TIMEOUT;
@@ -288,11 +293,11 @@ impl Claim {
         }
         match &self.state {
             State::Released { .. } => {}
-            State::Held(hold) if !hold.may_commit() || hold.awaits_an_offset() => self.release(copy),
+            State::Held(hold) if !hold.may_commit() || hold.awaits_offset_reset() => self.release(copy_state),
             // Try at least once to commit the last acked offset.
             _ if is_late || (now.instant >= deadline && self.check_failure.is_some()) => {
                 self.report.log(Level::WARN, "released without committing its last offset", None);
-                self.release(copy);
+                self.release(copy_state);
             }
             // The response to the last commit completes the release.
             _ => crash_point::pass("in-release"),
@@ -303,7 +308,7 @@ impl Claim {
 /// Requests to the committer, and their responses.
 impl Claim {
     /// When the next request is due.
-    pub(super) fn next_request_at(&self, copy: CopyState) -> Option<Instant> {
+    pub(super) fn next_request_at(&self, copy_state: CopyState) -> Option<Instant> {
         if self.has_open_request {
             return None;
         }
@@ -311,9 +316,9 @@ impl Claim {
             State::Released { .. } => return None,
             State::Claiming(_) if self.release_deadline.is_some() => return None,
             State::Held(hold) if !hold.may_commit() || !self.is_claimed() => return None,
-            State::Checking(_) if copy.is_writing => return None,
+            State::Checking(_) if copy_state.is_writing => return None,
             State::Claiming(_) | State::Checking(_) => true,
-            State::Owned | State::Held(_) => self.is_drained(copy),
+            State::Owned | State::Held(_) => self.is_drained(copy_state),
         };
         let regular_at = self.next_check_at.min(self.next_commit_at);
         Some(if is_urgent { regular_at.min(self.retry_at) } else { regular_at })
@@ -323,26 +328,28 @@ impl Claim {
     pub(super) fn request(
         &mut self,
         index: PartitionIndex,
-        copy: CopyState,
+        copy_state: CopyState,
         include_idle: bool,
         now: Now,
     ) -> Option<Request> {
-        if now.instant < self.next_request_at(copy)? {
+        if now.instant < self.next_request_at(copy_state)? {
             return None;
         }
-        let needs_check = self.needs_check || self.report.foreign_writes.awaits_review(copy.acked_offset.next_offset);
+        let needs_check =
+            self.needs_check || self.report.foreign_writes.needs_evaluation(copy_state.acked_offset.next_offset);
         let checks_idle = (include_idle || needs_check) && self.next_check_at <= now.instant;
-        let commits = self.next_commit_at <= now.instant || self.is_drained(copy);
+        let commits = self.next_commit_at <= now.instant || self.is_drained(copy_state);
         self.next_check_at = next_tick(self.next_check_at, CHECK_INTERVAL, now.instant);
         self.next_commit_at = next_tick(self.next_commit_at, self.assignment.route.commit_interval, now.instant);
-        let is_idle = self.may_copy() && !copy.is_writing && self.is_committed(copy) && self.check_failure.is_none();
+        let is_idle =
+            self.may_copy() && !copy_state.is_writing && self.is_committed(copy_state) && self.check_failure.is_none();
         if is_idle && !checks_idle {
             return None;
         }
-        let acked_offset = copy.acked_offset;
+        let acked_offset = copy_state.acked_offset;
         let (kind, refresh) = match &self.state {
             State::Claiming(_) => (RequestKind::Claim, false),
-            State::Held(hold) if hold.awaits_an_offset() => (RequestKind::Watch { acked_offset }, false),
+            State::Held(hold) if hold.awaits_offset_reset() => (RequestKind::Watch { acked_offset }, false),
             // After a refused commit, only another commit can show that the cause is fixed.
             State::Held(hold) => (RequestKind::Check { acked_offset, commits: true }, hold.needs_fresh_limits()),
             state => (RequestKind::Check { acked_offset, commits }, matches!(state, State::Checking(_))),
@@ -357,16 +364,16 @@ impl Claim {
             sent_at: now.instant,
             offset_syncs: None,
             refresh,
-            is_stalled: self.report.is_stalled(copy, now),
+            is_stalled: self.report.is_stalled(copy_state, now),
             history: self.history,
         })
     }
 
-    fn on_response(&mut self, response: Response, copy: CopyState, now: Now) -> Option<Start> {
+    fn on_response(&mut self, response: Response, copy_state: CopyState, now: Now) -> Option<Start> {
         let Response { request, outcome, follows_other_producer, range, target_error } = response;
         self.has_open_request = false;
         self.history = request.history;
-        if target_error.is_some() && copy.is_writing {
+        if target_error.is_some() && copy_state.is_writing {
             self.report.target_error = target_error;
         }
         let is_outdated = self.suspension_ended_at.is_some_and(|ended_at| request.sent_at < ended_at);
@@ -382,30 +389,30 @@ impl Claim {
             Outcome::Committed(offset) => {
                 self.committed_offset = Some(offset);
                 self.report.foreign_writes.confirm_ownership(request.sent_at);
-                let is_committed = self.is_committed(copy);
+                let is_committed = self.is_committed(copy_state);
                 if let State::Held(hold) = &mut self.state {
                     hold.is_committed = is_committed;
                 }
-                if self.is_drained(copy) {
+                if self.is_drained(copy_state) {
                     let has_current_syncs = self.offset_syncs_changed_at.is_none_or(|at| request.sent_at > at);
                     if is_committed && has_current_syncs {
-                        self.release(copy);
+                        self.release(copy_state);
                     }
                 } else if is_outdated {
                     let reason = Reason::Waiting { text: REPEATED_SUSPENSIONS.to_owned() };
                     self.check_failure = check_failure.or(Some(CheckFailure { since: now.instant, reason }));
                 } else {
-                    self.try_resume(request.sent_at, range, copy, now);
+                    self.try_resume(request.sent_at, range, copy_state, now);
                 }
             }
             Outcome::Blocked(reason) | Outcome::Unknown(reason) if !self.is_claimed() => {
-                self.on_claim_failed(reason, copy, now)
+                self.on_claim_failed(reason, copy_state, now)
             }
-            Outcome::Blocked(_) if self.is_drained(copy) => self.release(copy),
-            Outcome::Blocked(reason) => self.hold(reason, None, copy, now),
+            Outcome::Blocked(_) if self.is_drained(copy_state) => self.release(copy_state),
+            Outcome::Blocked(reason) => self.hold(reason, None, copy_state, now),
             Outcome::Unknown(reason) => {
                 if check_failure.is_none() {
-                    self.report.log_shared(Level::WARN, "offset not committed; will retry", Some(&reason));
+                    self.report.log_deduplicated(Level::WARN, "offset not committed; will retry", Some(&reason));
                 }
                 self.check_failure = check_failure.or(Some(CheckFailure { since: now.instant, reason }));
                 self.retry_at = now.instant + RETRY_BACKOFF;
@@ -415,22 +422,22 @@ impl Claim {
     }
 
     /// Retries a failed claim, unless its cause needs an operator.
-    fn on_claim_failed(&mut self, reason: Reason, copy: CopyState, now: Now) {
+    fn on_claim_failed(&mut self, reason: Reason, copy_state: CopyState, now: Now) {
         self.retry_at = now.instant + RETRY_BACKOFF;
         if matches!(&self.state, State::Claiming(Some(previous)) if *previous == reason) {
             return;
         }
-        self.report.log_shared(Level::WARN, "partition cannot be claimed yet", Some(&reason));
+        self.report.log_deduplicated(Level::WARN, "partition cannot be claimed yet", Some(&reason));
         if reason.heals() {
             self.enter(State::Claiming(Some(reason)));
         } else {
-            self.hold(reason, None, copy, now);
+            self.hold(reason, None, copy_state, now);
         }
     }
 
     /// Leaves `Held` or `Checking` if a successful check allows it. The check was requested at `sent_at`, and has found
     /// the source offsets `range`.
-    fn try_resume(&mut self, sent_at: Instant, range: Option<SourceRange>, copy: CopyState, now: Now) {
+    fn try_resume(&mut self, sent_at: Instant, range: Option<SourceRange>, copy_state: CopyState, now: Now) {
         match &self.state {
             State::Held(hold) if sent_at >= hold.since && hold.can_resume(self.limits(), now.instant, now.wall_ms) => {
                 match self.hold_count {
@@ -445,8 +452,8 @@ impl Claim {
                     self.state = State::Owned
                 }
                 (cause @ (CheckCause::OutOfRange | CheckCause::Truncated), Some(range)) => {
-                    match source_loss(cause, copy.acked_offset, range) {
-                        Some(reason) => self.hold(reason, None, copy, now),
+                    match source_loss(cause, copy_state.acked_offset, range) {
+                        Some(reason) => self.hold(reason, None, copy_state, now),
                         None => self.state = State::Owned,
                     }
                 }
@@ -456,8 +463,8 @@ impl Claim {
         }
     }
 
-    fn release(&mut self, copy: CopyState) {
-        self.enter(State::Released { clean: self.is_committed(copy) && copy.is_settled });
+    fn release(&mut self, copy_state: CopyState) {
+        self.enter(State::Released { clean: self.is_committed(copy_state) && copy_state.is_settled });
     }
 
     fn enter(&mut self, state: State) {
@@ -467,14 +474,14 @@ impl Claim {
 
     /// Whether nothing remains to be committed: the last check found the acked offset committed, or the partition waits
     /// for an operator to set another offset.
-    pub fn is_committed(&self, copy: CopyState) -> bool {
-        matches!(&self.state, State::Held(hold) if hold.awaits_an_offset())
-            || self.committed_offset == Some(copy.acked_offset.next_offset)
+    pub fn is_committed(&self, copy_state: CopyState) -> bool {
+        matches!(&self.state, State::Held(hold) if hold.awaits_offset_reset())
+            || self.committed_offset == Some(copy_state.acked_offset.next_offset)
     }
 
     /// Whether only the last acked offset must be committed to complete the release.
-    fn is_drained(&self, copy: CopyState) -> bool {
-        self.release_deadline.is_some() && !copy.is_writing
+    fn is_drained(&self, copy_state: CopyState) -> bool {
+        self.release_deadline.is_some() && !copy_state.is_writing
     }
 }
 
@@ -490,21 +497,23 @@ impl Claim {
         Some(Released { partition: grant.partition.clone(), epoch: grant.epoch, clean })
     }
 
-    pub(super) fn status(&mut self, copy: CopyState, delays: &Delays, now: Now) -> PartitionStatus {
+    pub(super) fn status(&mut self, copy_state: CopyState, delays: &Delays, now: Now) -> PartitionStatus {
         let phase = match &self.state {
             State::Released { .. } => Phase::Draining,
             _ if self.release_deadline.is_some() => Phase::Draining,
             State::Held(Hold { reason, .. }) | State::Claiming(Some(reason)) => Phase::held(reason.clone()),
             State::Claiming(None) => Phase::Claiming,
-            State::Owned | State::Checking(_) => self.report.phase(copy, delays, self.check_failure.as_ref(), now),
+            State::Owned | State::Checking(_) => {
+                self.report.phase(copy_state, delays, self.check_failure.as_ref(), now)
+            }
         };
         let grant = &self.assignment.grant;
         let progress = Progress {
-            next_offset: self.is_claimed().then_some(copy.acked_offset.next_offset),
+            next_offset: self.is_claimed().then_some(copy_state.acked_offset.next_offset),
             stored_offset: self.committed_offset,
             ..Progress::unknown(grant.partition.clone(), grant.epoch)
         };
-        PartitionStatus { phase, progress: self.report.progress(progress, copy, delays, now) }
+        PartitionStatus { phase, progress: self.report.progress(progress, copy_state, delays, now) }
     }
 }
 

@@ -1,6 +1,7 @@
-//! Detects records that other producers write to a target partition, and records that the target loses. Pure.
+//! Detects records that other producers write to a target partition, and records that the target loses. It does no I/O.
 //!
-//! The *surplus* is the end offset of the target partition minus the number of records that the route has copied:
+//! The *surplus* is the end offset of the target partition minus the number of records that our route (replication
+//! flow) has copied:
 //!
 //! ```text
 //!   target   [ours][ours][other][other][ours] end        surplus = 5 - 3 = 2
@@ -11,9 +12,10 @@
 //!
 //! Three writers are not foreign:
 //!
-//! - The next owner of the partition. So a surplus counts only after the committer has confirmed our ownership.
-//! - An owner that uses our producer id. The sequence in the offset syncs includes its records once we have read them
-//!   at the source.
+//! - The next owner of the partition. So a surplus counts only after a *check* (a read of the committed offset)
+//!   has confirmed our ownership.
+//! - An owner that uses our producer id. The sequence in the *offset syncs* (pairs of source and target offsets)
+//! includes   its records once we have read them at the source.
 //! - Our own duplicates: records whose delivery was reported as failed, or that the previous owner wrote under another
 //!   producer id. Their number has an upper bound, and only the surplus above that bound is foreign.
 //!
@@ -31,7 +33,7 @@ use tokio::time::Instant;
 use crate::clock::Now;
 use crate::offsets::ends::EndOffsets;
 
-/// An earlier owner reads for at most this long after our claim: it checks the committed offset once a second.
+/// An earlier owner reads for at most this long after our first commit: it checks the committed offset once a second.
 const PREVIOUS_OWNER_READS_FOR: Duration = Duration::from_secs(5);
 /// How long duplicates are expected. A suspended process sends its queued records when it continues.
 const DUPLICATES_EXPECTED_FOR: Duration = Duration::from_secs(600);
@@ -40,8 +42,9 @@ const DUPLICATES_EXPECTED_FOR: Duration = Duration::from_secs(600);
 pub struct ForeignWrites {
     /// The producer id in the offset syncs. Only the engine `batches` has one.
     producer: Option<i64>,
-    /// How many target offsets the route has used. With identical offsets, filled gaps count too.
-    own_count: i64,
+    /// How many target offsets the route has used. With `keeps_offsets`, this includes the fillers for gaps in the
+    /// source offsets.
+    own_offset_count: i64,
     /// Whether the route gives each record the same offset at the target as at the source.
     keeps_offsets: bool,
     last_ack: Option<Ack>,
@@ -62,7 +65,9 @@ pub struct ForeignWrites {
     previous_owner: Option<PreviousOwner>,
     /// The duplicates that have arrived, and the records that were copied again.
     pub repeated: u64,
+    /// The records of other producers.
     pub foreign: Option<Incident>,
+    /// The acknowledged records that the target has lost.
     pub lost: Option<Incident>,
 }
 
@@ -74,7 +79,7 @@ struct Ack {
     surplus: i64,
 }
 
-/// An owner with another producer id that may not have noticed our claim yet.
+/// An owner with another producer id that may not have noticed our takeover yet.
 #[derive(Clone, Copy, Debug)]
 struct PreviousOwner {
     /// The source offset up to which its copies are included in `expected_duplicates`.
@@ -102,7 +107,7 @@ impl ForeignWrites {
     pub fn new(now: Instant) -> Self {
         Self {
             producer: None,
-            own_count: 0,
+            own_offset_count: 0,
             keeps_offsets: false,
             last_ack: None,
             target_end: None,
@@ -138,9 +143,9 @@ impl ForeignWrites {
     /// Counts one acknowledged record. If the target has reused the offset of an earlier record, its log was truncated,
     /// and this returns the lost target offsets.
     pub fn acknowledge(&mut self, target_offset: Option<i64>, now: Now) -> Option<Range<i64>> {
-        self.own_count += 1;
+        self.own_offset_count += 1;
         let offset = target_offset?;
-        let surplus = offset + 1 - self.own_count;
+        let surplus = offset + 1 - self.own_offset_count;
         let previous = self.last_ack.replace(Ack { end_offset: offset + 1, surplus });
         self.accounted_surplus.get_or_insert(surplus);
         let lost = offset..previous?.end_offset;
@@ -167,12 +172,12 @@ impl ForeignWrites {
     pub fn update_from_offset_syncs(&mut self, offset_syncs: &OffsetSyncs, now: Instant) {
         let newest = offset_syncs.newest();
         self.keeps_offsets = offset_syncs.diverged.is_some();
-        self.own_count =
+        self.own_offset_count =
             if self.keeps_offsets { newest.source.min(newest.target) } else { newest.sequence.cast_signed() };
-        self.last_ack = Some(Ack { end_offset: newest.target, surplus: newest.target - self.own_count });
+        self.last_ack = Some(Ack { end_offset: newest.target, surplus: newest.target - self.own_offset_count });
         let previous = self.producer.replace(offset_syncs.producer);
         if previous != self.producer {
-            self.accounted_surplus = Some(newest.target - self.own_count);
+            self.accounted_surplus = Some(newest.target - self.own_offset_count);
             self.sample = None;
             self.accounted_until = newest.target;
             if previous.is_some()
@@ -195,8 +200,8 @@ impl ForeignWrites {
     }
 
     /// Evaluates the last sample once both our ownership and the source's end offsets are newer than it, and then takes
-    /// the next sample. `own_count` must include all records below `acked_offset`.
-    pub fn review(&mut self, acked_offset: NextOffset, source: Option<EndOffsets>, now: Now) {
+    /// the next sample. `own_offset_count` must include all records below `acked_offset`.
+    pub fn evaluate_sample(&mut self, acked_offset: NextOffset, source: Option<EndOffsets>, now: Now) {
         let Some(source) = source else { return };
         if let Some(mut owner) = self.previous_owner {
             self.expect_duplicates(source.high_watermark.0 - owner.counted_until, now.instant);
@@ -214,12 +219,12 @@ impl ForeignWrites {
         });
         if let Some(sample) = confirmed_sample {
             // If the partition had no lag after the sample, the sample's end offset includes no copy that is missing
-            // from `own_count`.
-            let is_counted =
-                acked_offset >= source.last_stable && (self.accounted_surplus.is_some() || self.own_count == 0);
-            let own_count = if self.keeps_offsets { acked_offset.0 } else { self.own_count };
-            let counted_end = sample.target_end.filter(|_| is_counted);
-            let surplus_at_end = counted_end.map(|end| end - own_count);
+            // from `own_offset_count`.
+            let includes_only_counted_copies =
+                acked_offset >= source.last_stable && (self.accounted_surplus.is_some() || self.own_offset_count == 0);
+            let own_offset_count = if self.keeps_offsets { acked_offset.0 } else { self.own_offset_count };
+            let counted_end = sample.target_end.filter(|_| includes_only_counted_copies);
+            let surplus_at_end = counted_end.map(|end| end - own_offset_count);
             if let Some(surplus) = sample.surplus.max(surplus_at_end) {
                 self.account_for(surplus, sample.acked_end.max(counted_end.unwrap_or(0)), now.wall_ms);
             }
@@ -229,10 +234,10 @@ impl ForeignWrites {
         self.sample.get_or_insert(Sample { taken_at: now.instant, surplus, acked_end, target_end: self.target_end });
     }
 
-    /// Whether further checks and reviews may find records of others.
-    pub fn awaits_review(&self, acked_offset: NextOffset) -> bool {
-        let own_count = if self.keeps_offsets { acked_offset.0 } else { self.own_count };
-        let surplus_at_end = self.target_end.map(|end| end - own_count);
+    /// Whether further checks and samples may find records of other producers.
+    pub fn needs_evaluation(&self, acked_offset: NextOffset) -> bool {
+        let own_offset_count = if self.keeps_offsets { acked_offset.0 } else { self.own_offset_count };
+        let surplus_at_end = self.target_end.map(|end| end - own_offset_count);
         self.previous_owner.is_some()
             || self.last_ack.map(|ack| ack.surplus).max(surplus_at_end) > self.accounted_surplus
     }

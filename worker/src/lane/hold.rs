@@ -1,4 +1,4 @@
-//! Decides when a held partition of a lane resumes. Pure.
+//! Decides when a held partition of a *lane* (a copy thread) resumes. It does no I/O.
 //!
 //! A partition is *held* while an error prevents copying. It resumes only when the cause is fixed, because a failed
 //! write can force the lane to replace the producer that all its partitions share. If no topic setting explains why the
@@ -20,7 +20,7 @@ const UNEXPLAINED_REFUSAL_BACKOFF: Backoff = Backoff::from_millis(60_000, 3_600_
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Hold {
     pub reason: Reason,
-    /// When the hold began. Only a check that was requested later can show that the cause is fixed.
+    /// When the hold began. Only a check of the topics that was requested later can show that the cause is fixed.
     pub since: Instant,
     /// The refused record, if there is one.
     pub record: Option<RecordShape>,
@@ -28,7 +28,8 @@ pub(super) struct Hold {
     pub limits: Limits,
     /// How often the partition was held before, since the last acknowledgement.
     pub attempts: u32,
-    /// Whether the acked offset is committed. If the committed offset changes afterwards, an operator may have set it.
+    /// Whether the offset after the last acknowledged record is committed. If the committed offset changes afterwards,
+    /// an operator may have set it.
     pub is_committed: bool,
 }
 
@@ -68,7 +69,7 @@ impl Hold {
     }
 
     /// Whether an operator must set another offset, which the lane must not overwrite.
-    pub(super) fn awaits_an_offset(&self) -> bool {
+    pub(super) fn awaits_offset_reset(&self) -> bool {
         self.is_committed && matches!(self.reason, Reason::OutOfRange { .. } | Reason::Truncated { .. })
     }
 }

@@ -1,17 +1,17 @@
-//! When the idle partitions of a lane are checked. Pure.
+//! Decides when the idle partitions of a *lane* (a copy thread) are checked. It does no I/O.
 //!
 //! A check reads the committed offset and the metadata of both topics, which is about 300 bytes for each partition. An
 //! idle partition writes and commits nothing, so the interval of its checks grows with the number of partitions. The
 //! interval is short again as soon as the partition gets a record, or another owner may exist.
 //!
 //! A `replisome mirror` process detects only through a check that another process has replaced it. So a lane that has
-//! sent no request for a whole round checks one partition as a *sample*.
+//! sent no request for a whole *round* (one `CHECK_INTERVAL`) checks one partition as a *sample*.
 
 use tokio::time::Instant;
 
 use crate::lane::claim::CHECK_INTERVAL;
 
-/// The interval grows by one round for each this many partitions, up to `ROUNDS_MAX`.
+/// The interval in rounds is the partition count divided by this number, up to `ROUNDS_MAX`.
 const PARTITIONS_PER_ROUND: usize = 100;
 const ROUNDS_MAX: usize = 60;
 /// These replace the two limits above after a call of `expedite`.
@@ -34,13 +34,14 @@ impl IdleChecks {
         Self { lane_started_at, last_checked_round: 0, last_request_round: 0, expedited_round: None }
     }
 
-    /// Shortens the interval until the next check. Called while the worker has no leader, and when a check has failed,
-    /// because the cause may affect all partitions.
+    /// Shortens the interval until the next check. Called while the worker has no connection to the controller leader,
+    /// and when a check has failed, because the cause may affect all partitions.
     pub fn expedite(&mut self, now: Instant) {
         self.expedited_round = Some(self.round(now));
     }
 
-    /// Decides whether the idle partitions are checked in the current round. `partitions` counts all of the lane.
+    /// Decides whether the idle partitions are checked in the current round. `partitions` is the total count of the
+    /// lane.
     pub(super) fn select_round(&mut self, partitions: usize, now: Instant) -> bool {
         let rounds = if self.expedited_round >= Some(self.last_checked_round) {
             partitions.div_ceil(EXPEDITED_PARTITIONS_PER_ROUND).min(EXPEDITED_ROUNDS_MAX)

@@ -1,5 +1,6 @@
-//! What the engines `batches` and `records` share. A *lane* is a thread that copies a set of partitions, and a *turn*
-//! is one iteration of its loop. The *committer* is another thread, which reads and commits the offsets of lanes.
+//! The code that both copy *engines* share: `batches` forwards whole record batches, and `records` uses a consumer and
+//! a producer. A *lane* is a thread that copies a set of partitions, and a *turn* is one iteration of its loop. The
+//! *committer* is another thread, which reads and commits the offsets of lanes.
 //!
 //! ```text
 //!   Lane ── Partitions ── partition ─┬─ Claim: may it be copied? ── Request, Response ── committer
@@ -32,9 +33,9 @@ use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::{Assignment, Outcome, Request, Response};
 
 /// The poll timeout of an idle lane. A command to the lane can be delayed by this long.
-pub const WAIT_IDLE: Duration = Duration::from_millis(50);
+pub const IDLE_POLL_TIMEOUT: Duration = Duration::from_millis(50);
 /// The poll timeout while a request to the committer is open, because its response does not interrupt the poll.
-pub const WAIT_FOR_COMMITTER: Duration = Duration::from_millis(20);
+pub const COMMITTER_POLL_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A partition of either engine.
 pub trait Partition {
@@ -42,7 +43,8 @@ pub trait Partition {
 
     fn copy_state(&self) -> CopyState;
 
-    /// The offset syncs for the metadata of the next commit. Called about once a second.
+    /// The offset syncs (pairs of source and target offsets) for the metadata of the next commit. Called about once a
+    /// second.
     fn offset_syncs(&mut self) -> Option<OffsetSyncs> {
         None
     }
@@ -57,7 +59,7 @@ pub trait Lane: Send + 'static {
 
     fn partitions(&mut self) -> &mut Partitions<Self::Partition>;
 
-    /// Adds a partition. It is claimed first, and then copied.
+    /// Adds a partition. The lane first claims it by committing its start offset, and then copies it.
     fn start(&mut self, assignment: Arc<Assignment>, now: Now);
 
     fn handle(&mut self, index: PartitionIndex, event: ClaimEvent, now: Now);
@@ -65,7 +67,7 @@ pub trait Lane: Send + 'static {
     /// Runs one turn of fetching and producing. Polls the Kafka clients for up to `timeout`.
     fn copy(&mut self, now: Now, timeout: Duration) -> Turn;
 
-    /// What the engine knows about a lack of progress.
+    /// The stalls, errors and throttling that currently delay a partition.
     fn delays(&self, index: PartitionIndex, now: Now) -> Delays;
 
     /// The end of the source partition, if the responses to its Fetch requests show it.

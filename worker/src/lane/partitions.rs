@@ -1,4 +1,9 @@
-//! The partitions of a lane, by index. Collects their requests to the committer, their changes and their log lines.
+//! The partitions of a *lane* (a copy thread), by index. Collects their requests to the committer, their changes and
+//! their log lines.
+//!
+//! The *committer* is the thread that commits offsets and *checks* that the lane still owns a partition. A *claim* is
+//! the ownership state of a partition, and a *turn* is one iteration of the lane's loop. A `PartitionIndex` is a slot
+//! in this table, not a Kafka partition number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
@@ -15,7 +20,7 @@ use crate::clock::{Moment, Now};
 use crate::lane::claim::CHECK_INTERVAL;
 use crate::lane::idle_checks::IdleChecks;
 use crate::lane::report::{Delays, LogLine, PartitionStatus, Released};
-use crate::lane::{Partition, WAIT_FOR_COMMITTER, WAIT_IDLE};
+use crate::lane::{COMMITTER_POLL_TIMEOUT, IDLE_POLL_TIMEOUT, Partition};
 use crate::log::log;
 use crate::offsets::request::{Request, Response};
 
@@ -40,8 +45,8 @@ pub struct Partitions<P> {
     open_requests: usize,
     changed_indexes: BTreeSet<PartitionIndex>,
     released: Vec<Released>,
-    /// The shared lines that were logged in this turn.
-    shared_lines: Vec<LogLine>,
+    /// The deduplicated lines that were logged in this turn.
+    deduplicated_lines: Vec<LogLine>,
 }
 
 impl<P: Partition> Partitions<P> {
@@ -58,7 +63,7 @@ impl<P: Partition> Partitions<P> {
             open_requests: 0,
             changed_indexes: BTreeSet::new(),
             released: Vec::new(),
-            shared_lines: Vec::new(),
+            deduplicated_lines: Vec::new(),
         }
     }
 
@@ -101,7 +106,7 @@ impl<P: Partition> Partitions<P> {
     /// Returns all partitions if the process was suspended since the last turn. Turns are much shorter than
     /// `CHECK_INTERVAL` otherwise.
     pub fn begin_turn(&mut self, now: Now) -> Vec<PartitionIndex> {
-        self.shared_lines.clear();
+        self.deduplicated_lines.clear();
         let elapsed = now.moment.since(self.last_turn);
         self.last_turn = now.moment;
         if elapsed <= CHECK_INTERVAL || self.is_empty() {
@@ -138,7 +143,7 @@ impl<P: Partition> Partitions<P> {
             let state = partition.copy_state();
             if let Some(request) = partition.claim().request(index, state, include_idle, now) {
                 let offset_syncs = partition.offset_syncs();
-                partition.claim().report.review(state, offset_syncs, now);
+                partition.claim().report.detect_foreign_writes(state, offset_syncs, now);
                 requests.push(Request { offset_syncs, ..request });
             }
             let due_at = partition.claim().next_request_at(state);
@@ -163,7 +168,7 @@ impl<P: Partition> Partitions<P> {
         if !self.changed_indexes.is_empty() || !self.released.is_empty() {
             return Duration::ZERO;
         }
-        let timeout_max = if self.open_requests > 0 { WAIT_FOR_COMMITTER } else { WAIT_IDLE };
+        let timeout_max = if self.open_requests > 0 { COMMITTER_POLL_TIMEOUT } else { IDLE_POLL_TIMEOUT };
         let until = |due_at: Instant| due_at.max(self.scan_after).saturating_duration_since(now.instant);
         self.next_request_at.map_or(timeout_max, until).min(timeout_max)
     }
@@ -190,7 +195,7 @@ impl<P: Partition> Partitions<P> {
         let Some(partition) = &mut self.entries[usize::from(index.0)] else { return };
         let claim = partition.claim();
         for line in claim.report.log_lines.drain(..) {
-            if line.is_shared && self.shared_lines.iter().any(|logged| is_same_message(logged, &line)) {
+            if line.is_deduplicated && self.deduplicated_lines.iter().any(|logged| is_same_message(logged, &line)) {
                 continue;
             }
             let grant = &claim.assignment.grant;
@@ -202,8 +207,8 @@ impl<P: Partition> Partitions<P> {
                 Level::INFO => log!(info, grant.partition, grant.epoch, reason, "{text}"),
                 _ => log!(debug, grant.partition, grant.epoch, reason, "{text}"),
             }
-            if line.is_shared {
-                self.shared_lines.push(line);
+            if line.is_deduplicated {
+                self.deduplicated_lines.push(line);
             }
         }
     }

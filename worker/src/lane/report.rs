@@ -1,4 +1,8 @@
-//! What is reported about a partition: its progress, why it makes none, and log lines. Pure: the lane writes the log.
+//! What is reported about a partition: its progress, why it makes none, and log lines. It does no I/O: the *lane* (the
+//! copy thread) writes the log.
+//!
+//! A partition is *held* while an error prevents copying. The *engine* is the code that fetches and produces. The
+//! *committer* is the thread that commits offsets and *checks* that the lane still owns the partition.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -19,7 +23,7 @@ use crate::offsets::ends::EndOffsets;
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// If the target acknowledges nothing for this long, the committer looks for the cause.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
-/// How long an event stays in the progress reports, so that a newly elected leader also receives it.
+/// How long an event stays in the progress reports, so that a newly elected controller leader also receives it.
 const EVENT_RETENTION: Duration = Duration::from_secs(600);
 /// How long a partition is reported as throttled after the last throttle time has ended. Brokers average quotas over
 /// eleven seconds, so throttled responses can be that far apart.
@@ -37,10 +41,10 @@ pub struct CopyState {
     /// Whether the next owner will repeat no record that was sent.
     pub is_settled: bool,
     /// Whether the partition is being fetched, and `ForeignWrites` has counted all copies below the acked offset.
-    pub is_counted: bool,
+    pub can_detect_foreign_writes: bool,
 }
 
-/// What an engine knows about a lack of progress.
+/// The stalls, errors and throttling that currently delay a partition.
 #[derive(Debug, Default)]
 pub struct Delays {
     pub source: Option<Stall>,
@@ -97,7 +101,7 @@ pub struct LogLine {
     pub text: Cow<'static, str>,
     pub reason: Option<Reason>,
     /// Whether the line is logged only once if several partitions produce it in the same turn of the lane.
-    pub is_shared: bool,
+    pub is_deduplicated: bool,
 }
 
 #[derive(Debug)]
@@ -139,11 +143,11 @@ impl Report {
     }
 
     pub fn log(&mut self, level: Level, text: impl Into<Cow<'static, str>>, reason: Option<&Reason>) {
-        self.log_lines.push(LogLine { level, text: text.into(), reason: reason.cloned(), is_shared: false });
+        self.log_lines.push(LogLine { level, text: text.into(), reason: reason.cloned(), is_deduplicated: false });
     }
 
-    pub fn log_shared(&mut self, level: Level, text: impl Into<Cow<'static, str>>, reason: Option<&Reason>) {
-        self.log_lines.push(LogLine { level, text: text.into(), reason: reason.cloned(), is_shared: true });
+    pub fn log_deduplicated(&mut self, level: Level, text: impl Into<Cow<'static, str>>, reason: Option<&Reason>) {
+        self.log_lines.push(LogLine { level, text: text.into(), reason: reason.cloned(), is_deduplicated: true });
     }
 
     /// Called when source records are queued for the target. `is_first` means that no other records are in flight.
@@ -206,12 +210,12 @@ impl Report {
     }
 
     /// Looks for records of other producers. Call this with each check.
-    pub(super) fn review(&mut self, copy: CopyState, offset_syncs: Option<OffsetSyncs>, now: Now) {
+    pub(super) fn detect_foreign_writes(&mut self, copy_state: CopyState, offset_syncs: Option<OffsetSyncs>, now: Now) {
         if let Some(offset_syncs) = &offset_syncs {
             self.foreign_writes.update_from_offset_syncs(offset_syncs, now.instant);
         }
-        if copy.is_counted {
-            self.foreign_writes.review(copy.acked_offset.next_offset, self.source_end, now);
+        if copy_state.can_detect_foreign_writes {
+            self.foreign_writes.evaluate_sample(copy_state.acked_offset.next_offset, self.source_end, now);
         }
     }
 
@@ -221,14 +225,14 @@ impl Report {
     }
 
     /// Whether the target acknowledges nothing, for an unknown reason.
-    pub(super) fn is_stalled(&self, copy: CopyState, now: Now) -> bool {
-        copy.is_writing && self.target_error.is_none() && self.time_since_progress(now) >= STALLED_AFTER
+    pub(super) fn is_stalled(&self, copy_state: CopyState, now: Now) -> bool {
+        copy_state.is_writing && self.target_error.is_none() && self.time_since_progress(now) >= STALLED_AFTER
     }
 
     /// The phase of an owned partition. It is reported as held after `PROGRESS_TIMEOUT` without progress.
     pub(super) fn phase(
         &mut self,
-        copy: CopyState,
+        copy_state: CopyState,
         delays: &Delays,
         check_failure: Option<&CheckFailure>,
         now: Now,
@@ -236,7 +240,7 @@ impl Report {
         let has_timed_out = |since: &Instant| now.instant.saturating_duration_since(*since) >= PROGRESS_TIMEOUT;
         let unreachable = |side, error| Reason::Unreachable { side, error };
         let timed_out_stall = |stall: &Option<Stall>| stall.clone().filter(|stall| has_timed_out(&stall.since));
-        let reason = if copy.is_writing && has_timed_out(&self.progressed_at) {
+        let reason = if copy_state.is_writing && has_timed_out(&self.progressed_at) {
             let message = format!("no record was acknowledged for more than {} s", PROGRESS_TIMEOUT.as_secs());
             let cause = self.target_error.as_ref().or(delays.target_error.as_ref());
             Some(unreachable(Side::Target, cause.map_or(message.clone(), |cause| format!("{message}: {cause}"))))
@@ -252,21 +256,21 @@ impl Report {
             timed_out_stall(&delays.source).map(|stall| unreachable(Side::Source, stall.cause))
         };
         if reason.is_some() && !self.was_stalled {
-            self.log_shared(Level::WARN, "partition makes no progress", reason.as_ref());
+            self.log_deduplicated(Level::WARN, "partition makes no progress", reason.as_ref());
         }
         self.was_stalled = reason.is_some();
         reason.map_or(Phase::Copying, Phase::held)
     }
 
     /// Completes a progress report, of which the caller has set the acked and the committed offset.
-    pub(super) fn progress(&self, offsets: Progress, copy: CopyState, delays: &Delays, now: Now) -> Progress {
+    pub(super) fn progress(&self, offsets: Progress, copy_state: CopyState, delays: &Delays, now: Now) -> Progress {
         let is_recent = |event: &&Event| now.instant.saturating_duration_since(event.occurred_at) < EVENT_RETENTION;
         let is_throttled = |until: std::time::Instant| now.instant.into_std() < until + THROTTLE_RETENTION;
         let end = self.source_end;
         let mut progress = Progress {
             // The end offsets can be older than the last records that were read.
-            source_end: end.map(|end| end.last_stable.max(copy.read_offset)),
-            source_high_watermark: end.map(|end| end.high_watermark.max(copy.read_offset)),
+            source_end: end.map(|end| end.last_stable.max(copy_state.read_offset)),
+            source_high_watermark: end.map(|end| end.high_watermark.max(copy_state.read_offset)),
             source_silent: end.is_some_and(|end| end.is_stale),
             source_throttled: delays.source_throttled_until.is_some_and(is_throttled),
             target_throttled: delays.target_throttled_until.is_some_and(is_throttled),

@@ -1,5 +1,8 @@
 //! The committer's Metadata, DescribeConfigs and ListOffsets requests. Each function sends one request for all jobs
 //! that need it.
+//!
+//! The *committer* is the thread that commits offsets for *lanes* (copy threads). A *job* is its work for one
+//! partition: either a *claim* (the first commit of a new owner) or a periodic *check* of the ownership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,7 +27,7 @@ pub(super) struct Job {
     pub request: Request,
     pub identity: Identity,
     pub source: TopicPartition,
-    /// Whether the committed offset was read, and the result.
+    /// Whether OffsetFetch has succeeded, so that `committed` is its result.
     pub was_read: bool,
     pub committed: Option<CommittedOffset>,
     /// The ListOffsets query that finds the start of a claim, if the start is not a known offset.
@@ -85,8 +88,8 @@ pub(super) fn pending(jobs: &mut [Job]) -> impl Iterator<Item = &mut Job> {
     jobs.iter_mut().filter(|job| job.outcome.is_none())
 }
 
-/// Blocks each job whose topic is missing, is denied, has too few partitions, or has another topic id than its grant.
-/// If the cluster cannot describe topics, all are assumed to exist.
+/// Blocks each job whose topic is missing, is denied, has too few partitions, or has another topic id than its
+/// assignment. If the cluster cannot describe topics, all are assumed to exist.
 pub(super) fn check_topics(admin: &dyn ClusterAdmin, side: Side, jobs: &mut [Job]) {
     let found = by_topic(pending(jobs).map(|job| job.topic(side).clone()), |topics| admin.describe_topics(topics));
     for job in pending(jobs) {
@@ -137,8 +140,8 @@ pub(super) fn refresh_target_limits(target: &dyn ClusterAdmin, jobs: &mut [Job],
             && error.is_retryable()
         {
             job.was_delayed = true;
-            // With identical offsets, a lane must know whether the topic is compacted before it fills gaps or compares
-            // existing records.
+            // If target offsets must equal source offsets, a lane must know whether the topic is compacted before it
+            // fills gaps or compares existing records.
             let needs_limits = job.is_claim() && job.request.assignment.route.options.keeps_offsets();
             if needs_limits && job.request.history.limits.is_none() {
                 job.outcome = Some(unreachable(Side::Target, error));

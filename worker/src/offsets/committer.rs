@@ -2,6 +2,10 @@
 //! first commit of an owner, with its epoch in the commit metadata. An offset is committed only if both topic ids are
 //! unchanged and no newer owner has committed.
 //!
+//! A *route* is a replication flow, and a *mirror* is a standalone `replisome mirror` process. The *acked offset* is
+//! the source offset below which the target has acknowledged all records. *Offset syncs* are pairs of source and target
+//! offsets. A worker is *detached* while the *leader* of the controllers does not respond to its heartbeats.
+//!
 //! ```text
 //! requests -> both topics -> committed offsets -> rules -> where claims start -> commit -> read claims back
 //!             missing, denied,        newer owner       out of range
@@ -238,9 +242,10 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
             *offset_syncs = committed.filter(continues).and_then(|committed| committed.offset_syncs);
             // The previous owner may run an older version, which cannot parse offset syncs but must detect this claim.
             // A commit with epoch 0 has no such owner: a mirror makes it before it copies anything.
-            let is_of_other = |by: &CommittedBy| matches!(by, CommittedBy::Us(by) if by.owner != job.identity.owner);
+            let is_of_other_owner =
+                |by: &CommittedBy| matches!(by, CommittedBy::Us(by) if by.owner != job.identity.owner);
             if committed
-                .is_some_and(|it| it.offset_syncs.is_none() && it.epoch().0 > 0 && is_of_other(&it.committed_by))
+                .is_some_and(|it| it.offset_syncs.is_none() && it.epoch().0 > 0 && is_of_other_owner(&it.committed_by))
             {
                 history.omit_syncs_until = Some(now + OMIT_SYNCS_FOR);
             }
@@ -250,12 +255,12 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
     let is_recommit_due = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= RECOMMIT_INTERVAL);
     // Changed offset syncs are committed even if the offset has not moved, because the leader needs them to translate
     // the offsets of consumer groups.
-    let is_outdated =
+    let has_outdated_syncs =
         committed.zip(history.offset_syncs_to_commit(*offset_syncs, now)).is_some_and(|(committed, offset_syncs)| {
             committed.position.next_offset == position.next_offset
                 && !committed.offset_syncs.is_some_and(|it| it.has_same_newest(&offset_syncs))
         });
-    let when = if is_recommit_due || is_outdated {
+    let when = if is_recommit_due || has_outdated_syncs {
         CommitWhen::Always
     } else if commits {
         CommitWhen::Changed
@@ -290,15 +295,16 @@ fn begin_offset_syncs(job: &mut Job) {
     let mut offset_syncs =
         offset_syncs.map(|offset_syncs| offset_syncs.with_identical_offsets(route.options.keeps_offsets()));
     if let Some(diverged) = offset_syncs.as_mut().and_then(|offset_syncs| offset_syncs.diverged.as_mut())
-        && let Some(until) = unknown_offsets_until(job)
+        && let Some(until) = unverifiable_offsets_until(job)
     {
         *diverged = diverged.with(0..until);
     }
-    job.request.offset_syncs = offset_syncs.map(|offset_syncs| with_earlier_records(job, offset_syncs));
+    job.request.offset_syncs = offset_syncs.map(|offset_syncs| with_existing_target_records(job, offset_syncs));
 }
 
-/// Adapts the first offset syncs of a route with identical offsets to a target that ends beyond the route's start.
-fn with_earlier_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
+/// Adapts the first offset syncs of a route with identical source and target offsets to a target that ends beyond the
+/// route's start.
+fn with_existing_target_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
     let grant = &job.request.assignment.grant;
     let OffsetSync { source, target, .. } = offset_syncs.newest();
     if job.request.offset_syncs.is_some() || offset_syncs.diverged.is_none() || target <= source {
@@ -322,7 +328,7 @@ fn with_earlier_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs
 }
 
 /// The offset below which it cannot be verified that target offsets equal source offsets, if there is one.
-fn unknown_offsets_until(job: &Job) -> Option<i64> {
+fn unverifiable_offsets_until(job: &Job) -> Option<i64> {
     let Request { assignment, offset_syncs, history, .. } = &job.request;
     if job.committed.is_none() && assignment.grant.noted_offset.is_some() {
         // The diverged range was in the metadata of the commit, which has expired.
@@ -344,7 +350,8 @@ fn offset_to_commit(job: &Job, now: Instant) -> CommittedOffset {
     CommittedOffset { position: position(job), offset_syncs, committed_by: CommittedBy::Us(job.identity.clone()) }
 }
 
-/// After an offset has expired, the records since the last noted offset are copied again.
+/// After an offset has expired, the records since the *noted offset* (the last commit that the controllers have
+/// recorded) are copied again.
 fn log_if_expired(job: &Job) {
     let Grant { partition, epoch, noted_offset, .. } = &job.request.assignment.grant;
     if job.committed.is_none() && noted_offset.is_some() {

@@ -1,8 +1,11 @@
-//! Delays the writes of a worker after a network partition of its site has ended. Pure.
+//! Delays the writes of a worker after a network partition of its site has ended. It does no I/O.
 //!
-//! While a worker reached neither the controllers nor the target, its route may have been failed over. Nothing has
-//! fenced the worker, because fencing uses offset commits at the source. So it gives the controllers some time to stop
-//! it. The time is bounded, because copying must not depend on them.
+//! The *leader* is the active Replisome controller. A *check* periodically reads the metadata of both topics and the
+//! committed offset.
+//!
+//! While a worker reached neither the controllers nor the target, its route (replication flow) may have been failed
+//! over. Nothing has fenced the worker, because fencing uses offset commits at the source. So it gives the controllers
+//! some time to stop it. The time is bounded, because copying must not depend on them.
 //!
 //! ```text
 //!              no leader, and the                 a check

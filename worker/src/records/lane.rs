@@ -34,7 +34,7 @@ use crate::host::Turn;
 use crate::lane::claim::{CheckCause, Claim, ClaimEvent, refusal};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::{Delays, Stall};
-use crate::lane::{Lane, Partition as _, WAIT_FOR_COMMITTER};
+use crate::lane::{COMMITTER_POLL_TIMEOUT, Lane, Partition as _};
 use crate::offsets::cut_off::CutOff;
 use crate::offsets::limits::{OversizePolicy, RecordShape};
 use crate::offsets::request::{Assignment, Outcome};
@@ -167,8 +167,8 @@ impl<C: Clients> RecordLane<C> {
             let Some(partition) = self.partitions.get_mut(index) else { continue };
             let state = partition.copy_state();
             partition.claim.advance(state, now);
-            if state.is_writing && partition.claim.is_overdue(now) {
-                partition.claim.report.log_shared(
+            if state.is_writing && partition.claim.is_release_overdue(now) {
+                partition.claim.report.log_deduplicated(
                     Level::WARN,
                     "a release has reached its deadline; discarding in-flight records",
                     None,
@@ -267,7 +267,7 @@ impl<C: Clients> RecordLane<C> {
             self.set_paused(index, true);
             if !is_cut_off {
                 let text = "reading is paused, because the target acknowledges none of the partition's records";
-                self.partitions[index].claim.report.log_shared(Level::INFO, text, None);
+                self.partitions[index].claim.report.log_deduplicated(Level::INFO, text, None);
                 self.review(index);
             }
         }
@@ -307,7 +307,7 @@ impl<C: Clients> RecordLane<C> {
             return Turn::Pause(if self.producer.sink.outstanding() > 0 {
                 WAIT_FOR_MEMORY
             } else {
-                WAIT_FOR_COMMITTER
+                COMMITTER_POLL_TIMEOUT
             });
         }
         for index in self.partitions.indexes() {
@@ -329,7 +329,7 @@ impl<C: Clients> RecordLane<C> {
             // `has_free_memory` is true.
             if !self.has_free_memory() || self.producer.sink.is_full() {
                 self.busy_at = now.instant;
-                return Turn::Pause(if self.is_target_stalled(now) { WAIT_FOR_COMMITTER } else { WAIT_FOR_MEMORY });
+                return Turn::Pause(if self.is_target_stalled(now) { COMMITTER_POLL_TIMEOUT } else { WAIT_FOR_MEMORY });
             }
             let polled = self.source.poll(wait);
             // Only the first poll may block.
@@ -404,7 +404,7 @@ impl<C: Clients> RecordLane<C> {
         let timeout = if is_writing && !self.is_target_stalled(now) {
             WAIT_FOR_DELIVERIES
         } else if is_writing || !self.to_advance.is_empty() {
-            WAIT_FOR_COMMITTER
+            COMMITTER_POLL_TIMEOUT
         } else {
             Duration::MAX
         };

@@ -154,7 +154,7 @@ impl crate::lane::Partition for Partition {
             // A failed record is no longer outstanding, but the partition is settled only when all are acknowledged.
             is_settled: self.in_flight.is_settled(),
             // While the partition is assigned, `foreign_writes` has counted all copies below the acked offset.
-            is_counted: self.is_assigned,
+            can_detect_foreign_writes: self.is_assigned,
         }
     }
 }

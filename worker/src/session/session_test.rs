@@ -66,7 +66,7 @@ impl Engine for FakeEngine {
         std::future::pending().await
     }
 
-    fn unclean(&self) -> Vec<UncleanRelease> {
+    fn unclean_releases(&self) -> Vec<UncleanRelease> {
         Vec::new()
     }
 

@@ -137,7 +137,7 @@ impl<E: Engine> Supervisor<E> {
         let running = self.engine.statuses().into_iter().map(|status| status.running);
         let running = running.chain(self.failed_starts.values().cloned()).collect();
         // Read this after the running partitions: an inventory that omits a partition must contain its unclean release.
-        Inventory { applied: self.applied, running, unclean: self.engine.unclean() }
+        Inventory { applied: self.applied, running, unclean: self.engine.unclean_releases() }
     }
 
     /// The progress of all running partitions.
