@@ -1,4 +1,8 @@
-//! One connection to a broker, with its queued reads and writes and its in-flight requests.
+//! A *channel*: one connection to a broker, with its queued reads and writes and its in-flight requests.
+//!
+//! A *read* is a pending fetch of one partition. Its `RequestId` comes from the user of the client (the *caller*), and
+//! is not a correlation id. A *write* is one batch to produce, or one DeleteRecords or WriteTxnMarkers operation.
+//! *Quiet* partitions rarely get records, and are fetched in a fetch session on a channel of their own.
 //!
 //! A channel has at most one Fetch request in flight. The next one is sent only after the caller has handled the
 //! previous response and has started new reads, so that the request includes the busy partitions again.
@@ -20,7 +24,7 @@ use super::messages::{self, EARLIEST, FETCH_WITH_TOPIC_IDS, FetchOptions, Isolat
 use super::quiet::QuietFetches;
 use super::quota::Quota;
 use super::reads::{self, FinishedRead, Outcome, Read, ResponseInfo};
-use super::session::{Changes, SessionKey};
+use super::session::{SessionChanges, SessionIdAndEpoch};
 use super::settings::Address;
 use crate::batch::SequencedBatch;
 use crate::budget::{Budget, Demand};
@@ -32,7 +36,7 @@ use crate::error::Error;
 const PRODUCE_BYTES_MAX: usize = 4 << 20;
 /// The broker-side wait of requests that brokers do not delay, such as Metadata and ListOffsets.
 pub(super) const NO_WAIT: Duration = Duration::ZERO;
-const OVER_QUOTA: &str =
+const OVER_QUOTA_REASON: &str =
     "the broker returns no records because of a quota; raise consumer_byte_rate of the user or client";
 
 /// A queued write to one partition.
@@ -79,7 +83,7 @@ pub(super) struct BrokerChannel {
     /// Whether a Fetch request is in flight.
     pub is_fetching: bool,
     /// The expected size of the response to the last Fetch request. Only partitions that may have lag count.
-    fetch_bytes: usize,
+    expected_fetch_bytes: usize,
     /// How many Fetch requests were sent.
     fetch_count: u64,
     /// The recent traffic, which decides how long the next Fetch request waits.
@@ -87,15 +91,15 @@ pub(super) struct BrokerChannel {
     /// The fetch session and its timing, if this is the channel for quiet partitions.
     pub quiet: Option<QuietFetches>,
     /// How many reads should move to the channel for quiet partitions, as of the last response.
-    pub quiet_reads: usize,
+    pub quiet_read_count: usize,
     /// The reads that this channel cannot serve. The cluster takes them and routes them again.
     pub returned_reads: Vec<(RequestId, Read)>,
     quota: Quota,
-    /// The client may sleep until this time before it reads the Fetch response. `flow.rs` explains why.
+    /// The client may sleep until this time before it reads the Fetch response, which saves thread wake-ups.
     pub linger_until: Option<Instant>,
     /// The requests without a response, by correlation id.
     pub in_flight: BTreeMap<i32, InFlightRequest>,
-    /// How long a small request takes.
+    /// The round-trip time of the network.
     pub round_trip: Duration,
 }
 
@@ -167,11 +171,11 @@ impl BrokerChannel {
             writes: VecDeque::new(),
             log_operations: VecDeque::new(),
             is_fetching: false,
-            fetch_bytes: 0,
+            expected_fetch_bytes: 0,
             fetch_count: 0,
             flow: Flow::Sparse,
             quiet: None,
-            quiet_reads: 0,
+            quiet_read_count: 0,
             returned_reads: Vec::new(),
             quota: Quota::default(),
             linger_until: None,
@@ -212,9 +216,9 @@ impl BrokerChannel {
         if self.in_flight.is_empty() {
             self.connection.close_if_idle(context, now);
         }
-        let wants_reads = !self.is_fetching && !self.reads.is_empty();
-        let wants_writes = !self.writes.is_empty() || !self.log_operations.is_empty();
-        if !wants_reads && !wants_writes && self.lookups.values().all(|lookup| lookup.is_sent) {
+        let has_reads_to_send = !self.is_fetching && !self.reads.is_empty();
+        let has_writes_to_send = !self.writes.is_empty() || !self.log_operations.is_empty();
+        if !has_reads_to_send && !has_writes_to_send && self.lookups.values().all(|lookup| lookup.is_sent) {
             return None;
         }
         match self.connection.open(std::slice::from_ref(&self.address), last_connection_id, context, now) {
@@ -250,7 +254,7 @@ impl BrokerChannel {
 
     /// How many bytes the in-flight Fetch request is expected to return.
     pub(super) fn requested_bytes(&self) -> usize {
-        if self.is_fetching { self.fetch_bytes } else { 0 }
+        if self.is_fetching { self.expected_fetch_bytes } else { 0 }
     }
 
     /// Whether a batch of the partition is queued or in flight on this channel.
@@ -275,7 +279,7 @@ impl BrokerChannel {
             let mut deferred = VecDeque::new();
             let mut bytes = 0;
             for write in self.writes.drain(..) {
-                // Once the request is full, all others wait, so that no batch overtakes another one.
+                // Once the request is full, all remaining batches wait, so that no batch overtakes another one.
                 if request_ids.contains_key(&write.partition) || bytes >= PRODUCE_BYTES_MAX {
                     deferred.push_back(write);
                 } else {
@@ -303,12 +307,15 @@ impl BrokerChannel {
     fn send_log_operations(&mut self, context: &ConnectionContext, events: &mut VecDeque<Event>) {
         while !self.log_operations.is_empty() && self.in_flight.len() < IN_FLIGHT_MAX - 2 {
             let is_deletion = |write: &Write<LogOperation>| matches!(write.content, LogOperation::Delete { .. });
-            let deletes = is_deletion(&self.log_operations[0]);
+            let is_delete_request = is_deletion(&self.log_operations[0]);
             let mut selected = LogOperations::new();
             let mut request_ids = RequestIds::new();
             let mut markers = 0;
             for write in std::mem::take(&mut self.log_operations) {
-                if is_deletion(&write) != deletes || markers >= MARKERS_MAX || selected.contains_key(&write.partition) {
+                if is_deletion(&write) != is_delete_request
+                    || markers >= MARKERS_MAX
+                    || selected.contains_key(&write.partition)
+                {
                     self.log_operations.push_back(write);
                     continue;
                 }
@@ -318,13 +325,13 @@ impl BrokerChannel {
                 request_ids.insert(write.partition.clone(), write.request_id);
                 selected.insert(write.partition, write.content);
             }
-            let result = if deletes {
+            let result = if is_delete_request {
                 self.connection.send(&log_operations::delete_records(&selected), messages::REPLICATION_TIMEOUT, context)
             } else {
                 self.send_markers(&selected, context)
             };
             match result {
-                Ok(correlation_id) if deletes => {
+                Ok(correlation_id) if is_delete_request => {
                     self.in_flight.insert(correlation_id, InFlightRequest::DeleteRecords(request_ids));
                 }
                 Ok(correlation_id) => {
@@ -393,13 +400,13 @@ impl BrokerChannel {
             return Ok(resume_at);
         }
         let reads = || selected.iter().map(|(_, read)| &**read);
-        let stops_at_end = reads().any(|read| read.position.returns_at_end);
+        let returns_at_end = reads().any(|read| read.position.returns_at_end);
         let needs = FetchNeeds {
             partitions: selected.len(),
             priority,
             has_lag: reads().any(|read| read.lag() > 0),
             // A broker responds in order, so offset lookups would have to wait behind a long poll.
-            wait_max: if stops_at_end || !self.lookups.is_empty() {
+            wait_max: if returns_at_end || !self.lookups.is_empty() {
                 Some(Duration::ZERO)
             } else {
                 resume_at.map(|resume_at| resume_at - now)
@@ -421,10 +428,10 @@ impl BrokerChannel {
         let options = FetchOptions {
             isolation_level: context.isolation_level,
             // Only the leader knows the current end offset.
-            rack: rack.filter(|_| !stops_at_end),
+            rack: rack.filter(|_| !returns_at_end),
             wait,
             size: budget.size(demand),
-            session: SessionKey::NONE,
+            session: SessionIdAndEpoch::NONE,
             forgotten: &[],
         };
         let request = messages::fetch(reads(), options, version);
@@ -438,8 +445,9 @@ impl BrokerChannel {
             priority,
         };
         fetch.reads.sort();
-        let lagging = reads().filter(|read| read.may_have_lag()).count();
-        self.fetch_bytes = options.size.bytes_max.min(lagging.saturating_mul(options.size.partition_bytes_max));
+        let lagging_count = reads().filter(|read| read.may_have_lag()).count();
+        self.expected_fetch_bytes =
+            options.size.bytes_max.min(lagging_count.saturating_mul(options.size.partition_bytes_max));
         self.in_flight.insert(correlation_id, InFlightRequest::Fetch(fetch));
         self.is_fetching = true;
         self.fetch_count += 1;
@@ -462,7 +470,8 @@ impl BrokerChannel {
             DecodedFetch::decode(bytes, version, fetch.reads.len())?;
         self.is_fetching = false;
         // A broker starts to process a request only after the previous throttle time has passed.
-        let processing_from = self.connection.throttled_until.map_or(fetch.sent_at, |until| until.max(fetch.sent_at));
+        let processing_started_at =
+            self.connection.throttled_until.map_or(fetch.sent_at, |until| until.max(fetch.sent_at));
         let pause = self.connection.throttle(throttle_time_ms, now);
         if error_code != 0 {
             return Err(format!("the broker refuses to read: {}", Code(error_code.into())));
@@ -479,10 +488,15 @@ impl BrokerChannel {
         };
         self.flow = self.flow.after(stats, fetch.priority);
         let broker_time = first_byte_at
-            .saturating_duration_since(processing_from)
+            .saturating_duration_since(processing_started_at)
             .saturating_sub(self.round_trip + fetch.long_poll_max);
-        let mut info =
-            ResponseInfo { isolation_level, fetch_index: self.fetch_count, broker_time, has_records: false, now };
+        let mut info = ResponseInfo {
+            isolation_level,
+            fetch_index: self.fetch_count,
+            broker_time,
+            has_earlier_records: false,
+            now,
+        };
         // Each partition of the response takes its id out of this list.
         let mut omitted: Vec<_> = fetch.reads.iter().map(|(_, request_id)| Some(*request_id)).collect();
         let mut finished = Vec::new();
@@ -502,13 +516,14 @@ impl BrokerChannel {
                     finished.push(FinishedRead { request_id, read, outcome });
                 }
             }
-            info.has_records |= has_records;
+            info.has_earlier_records |= has_records;
         }
+        // A request lists a partition only once, so reads that it left out may wait for the same batches.
         if self.reads.len() + finished.len() > fetch.reads.len() {
-            reads::share_batches(&mut self.reads, &mut finished);
+            reads::finish_reads_at_same_position(&mut self.reads, &mut finished);
         }
         self.pause_omitted_reads(omitted, pause.is_some(), now);
-        self.quiet_reads = self.reads.values().filter(|read| read.is_quiet()).count();
+        self.quiet_read_count = self.reads.values().filter(|read| read.is_quiet()).count();
         Ok(finished)
     }
 
@@ -520,8 +535,8 @@ impl BrokerChannel {
             read.pause(Duration::ZERO, now);
             // Throttling slows replication down but is no failure. `BatchClient::throttled_until` reports it.
             if !is_throttled || read.position.returns_at_end {
-                let text = if is_throttled { OVER_QUOTA } else { "the broker's responses omit the partition" };
-                read.note_delay(reason.get_or_insert_with(|| text.into()).clone(), now);
+                let text = if is_throttled { OVER_QUOTA_REASON } else { "the broker's responses omit the partition" };
+                read.record_delay(reason.get_or_insert_with(|| text.into()).clone(), now);
             }
         }
     }
@@ -563,7 +578,7 @@ impl BrokerChannel {
             return Ok(Some(resume_at));
         }
         let accepts_topic_ids = self.connection.versions.as_ref().is_some_and(Versions::fetches_by_topic_id);
-        let Changes { key, has_topic_ids, listed, forgotten, conflicts } =
+        let SessionChanges { key, has_topic_ids, listed, forgotten, conflicts } =
             quiet.request(&self.reads, accepts_topic_ids, now);
         let version = if has_topic_ids { FETCH_WITH_TOPIC_IDS } else { version };
         let wait = context.settings.fetch_wait.at_least(quiet.wait());
@@ -605,16 +620,21 @@ impl BrokerChannel {
         if let Some(pause) = pause {
             self.quota.on_throttled(pause, now);
         }
-        let info =
-            ResponseInfo { isolation_level, fetch_index: 0, broker_time: Duration::ZERO, has_records: false, now };
+        let info = ResponseInfo {
+            isolation_level,
+            fetch_index: 0,
+            broker_time: Duration::ZERO,
+            has_earlier_records: false,
+            now,
+        };
         quiet.on_response(response, &mut self.reads, requested_at, info)
     }
 
-    /// See `BatchClient::at_end_as_of`.
+    /// Returns a recent time at which the read was at the end offset of its partition.
     pub(super) fn at_end_as_of(&self, request_id: RequestId, now: Instant) -> Option<Instant> {
         let confirmed_at = self.quiet.as_ref()?.confirmed_at(request_id, now)?;
-        // A follower can be behind.
-        (!self.reads.get(&request_id)?.is_at_replica).then_some(confirmed_at)
+        // A follower's high watermark can be behind the leader's.
+        (!self.reads.get(&request_id)?.is_at_follower).then_some(confirmed_at)
     }
 }
 

@@ -1,4 +1,5 @@
-//! The client for whole batches. Its connections are tasks of the caller's thread, and run only within `poll`.
+//! A client that fetches and produces record batches without decoding them. Its connections are tasks of the caller's
+//! thread, and run only within `poll`.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
@@ -25,7 +26,7 @@ use crate::settings::Settings as ClientSettings;
 /// The capacity of the queue of connection events. Connections wait while it is full.
 const CONNECTION_EVENTS_MAX: usize = 64;
 /// Polls that do not wait run the connections at most this often. Each run takes a system call.
-const RUN_INTERVAL: Duration = Duration::from_micros(500);
+const RUN_INTERVAL_MIN: Duration = Duration::from_micros(500);
 
 /// Connections to a source and a target cluster.
 #[derive(Debug)]
@@ -83,7 +84,7 @@ impl WireBatchClient {
     /// Sends requests and handles responses until there is an event for the caller, for up to `wait`.
     async fn next_event(&mut self, wait: Duration) -> Option<Event> {
         let mut now = Instant::now();
-        let end = now + wait;
+        let deadline = now + wait;
         loop {
             let source_wake_at =
                 if self.source.free_bytes == Some(0) { None } else { self.source.send(now, &mut self.events) };
@@ -91,13 +92,13 @@ impl WireBatchClient {
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
-            let until = [source_wake_at, target_wake_at].into_iter().flatten().fold(end, Instant::min);
-            // The client never lingers for the target: it is read only to find out what was written, which blocks a
-            // partition.
+            let wake_at = [source_wake_at, target_wake_at].into_iter().flatten().fold(deadline, Instant::min);
+            // To linger is to sleep while Fetch responses accumulate. The client never does so for the target, because
+            // the replication of a partition is blocked while the target is read.
             if let Some(linger_until) = self.source.linger_until(now) {
-                now = linger(now, linger_until.min(until)).await;
+                now = linger(now, linger_until.min(wake_at)).await;
             }
-            let mut next = self.next_connection_event(until.saturating_duration_since(now)).await;
+            let mut next = self.next_connection_event(wake_at.saturating_duration_since(now)).await;
             now = Instant::now();
             let has_connection_event = next.is_some();
             while let Some(TaggedEvent { side, connection_id, event }) = next {
@@ -109,7 +110,7 @@ impl WireBatchClient {
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
-            if now >= end && !has_connection_event {
+            if now >= deadline && !has_connection_event {
                 return None;
             }
         }
@@ -126,14 +127,14 @@ impl WireBatchClient {
     }
 }
 
-/// Lets the connection tasks send their requests, and then blocks the whole thread until `end`, so that no response
+/// Lets the connection tasks send their requests, and then blocks the thread until `deadline`, so that no response
 /// wakes it. Returns the current time.
-async fn linger(now: Instant, end: Instant) -> Instant {
-    if end <= now {
+async fn linger(now: Instant, deadline: Instant) -> Instant {
+    if deadline <= now {
         return now;
     }
     tokio::task::yield_now().await;
-    std::thread::sleep(end.saturating_duration_since(Instant::now()));
+    std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
     Instant::now()
 }
 
@@ -178,11 +179,11 @@ impl BatchClient for WireBatchClient {
         if let Some(event) = self.events.pop_front() {
             return Some(event);
         }
-        if wait.is_zero() && self.last_run_at.elapsed() < RUN_INTERVAL {
+        if wait.is_zero() && self.last_run_at.elapsed() < RUN_INTERVAL_MIN {
             return None;
         }
         let runtime = self.runtime.take().expect("it is not dropped");
-        // All of this runs on the runtime. A request from elsewhere would wake its connection with a system call.
+        // Requests are sent from within the runtime, because waking a task from outside takes a system call.
         let event = runtime.block_on(self.next_event(wait));
         self.runtime = Some(runtime);
         self.last_run_at = Instant::now();

@@ -1,5 +1,5 @@
-//! Selects the connection to a broker on which a partition's batches are produced, or its backlog is fetched. It does
-//! no I/O.
+//! Selects the connection to a broker on which a partition's batches are produced, or fetched while it has a backlog (a
+//! large lag). It does no I/O.
 //!
 //! A TCP connection carries only one socket buffer per round trip. So the brokers of a far cluster (one with a long
 //! round trip) get extra connections. A partition keeps its connection, so that its batches stay in order.
@@ -8,8 +8,8 @@
 //! partition on a second connection: it then receives one batch while it appends another. Small batches share the main
 //! connection, because each request has a fixed cost.
 //!
-//! Filler batches (which pad offset gaps), DeleteRecords requests and long runs of transaction markers have a
-//! connection of their own, so that records do not wait behind them.
+//! *Slow writes* are filler batches (which pad offset gaps), DeleteRecords requests and long runs of transaction
+//! markers. They have a connection of their own, so that records do not wait behind them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,11 +22,11 @@ pub(super) const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
 const EXTRA_PER_BROKER_MAX: usize = 8;
 const EXTRA_PER_CLUSTER_MAX: usize = 24;
 /// The index of the connection for slow writes.
-const SLOW: usize = EXTRA_PER_BROKER_MAX + 1;
+const SLOW_WRITE_INDEX: usize = EXTRA_PER_BROKER_MAX + 1;
 /// The index of the connection for quiet partitions.
-const QUIET: usize = SLOW + 1;
+const QUIET_FETCH_INDEX: usize = SLOW_WRITE_INDEX + 1;
 /// Each connection needs memory for its response and its buffers.
-const CONNECTION_BYTES: usize = 1 << 20;
+const MEMORY_PER_CONNECTION: usize = 1 << 20;
 
 /// A batch of this size is worth a request of its own.
 const LARGE_BATCH_BYTES: usize = 8 << 10;
@@ -39,18 +39,18 @@ pub(super) struct ChannelId {
 }
 
 impl ChannelId {
-    /// The connection that carries everything that has no other connection.
+    /// The default connection to a broker.
     pub(super) fn main(broker: i32) -> Self {
         Self { broker, index: 0 }
     }
 
     /// The connection for partitions that rarely get records.
     pub(super) fn quiet(broker: i32) -> Self {
-        Self { broker, index: QUIET }
+        Self { broker, index: QUIET_FETCH_INDEX }
     }
 
     pub(super) fn is_quiet(self) -> bool {
-        self.index == QUIET
+        self.index == QUIET_FETCH_INDEX
     }
 }
 
@@ -62,20 +62,20 @@ pub(super) struct ConnectionSelector {
     extra_per_broker: usize,
     /// For each broker, the connection index of each partition that the broker has led.
     indexes: BTreeMap<i32, BTreeMap<TopicPartition, usize>>,
-    /// The connection for slow writes of each broker that has refused `SLOW`.
-    slow_substitutes: BTreeMap<i32, usize>,
+    /// The connection for slow writes of each broker that has refused a separate connection for them.
+    slow_write_fallbacks: BTreeMap<i32, usize>,
 }
 
 impl ConnectionSelector {
     /// Creates a selector for a client whose in-flight responses may total this many bytes.
     pub(super) fn new(response_bytes_max: usize) -> Self {
-        let extra_per_cluster = (response_bytes_max / CONNECTION_BYTES).min(EXTRA_PER_CLUSTER_MAX);
+        let extra_per_cluster = (response_bytes_max / MEMORY_PER_CONNECTION).min(EXTRA_PER_CLUSTER_MAX);
         Self {
             round_trip: None,
             extra_per_cluster,
             extra_per_broker: 0,
             indexes: BTreeMap::new(),
-            slow_substitutes: BTreeMap::new(),
+            slow_write_fallbacks: BTreeMap::new(),
         }
     }
 
@@ -116,19 +116,19 @@ impl ConnectionSelector {
     }
 
     pub(super) fn for_slow_write(&self, broker: i32) -> ChannelId {
-        ChannelId { broker, index: self.slow_substitutes.get(&broker).copied().unwrap_or(SLOW) }
+        ChannelId { broker, index: self.slow_write_fallbacks.get(&broker).copied().unwrap_or(SLOW_WRITE_INDEX) }
     }
 
     /// The partition's connection. Partitions are assigned round-robin on first use.
     fn assigned(&mut self, broker: i32, partition: &TopicPartition) -> ChannelId {
         let is_far = self.is_far();
         let indexes = self.indexes.entry(broker).or_default();
-        let next = match self.extra_per_broker {
+        let next_index = match self.extra_per_broker {
             0 => 0,
             extra if is_far => indexes.len() % extra + 1,
             _ => indexes.len() % 2,
         };
-        let index = *indexes.entry(partition.clone()).or_insert(next);
+        let index = *indexes.entry(partition.clone()).or_insert(next_index);
         ChannelId { broker, index }
     }
 
@@ -137,7 +137,7 @@ impl ConnectionSelector {
     pub(super) fn replace(&mut self, refused: ChannelId, open: ChannelId) {
         let broker = refused.broker;
         if self.for_slow_write(broker) == refused {
-            self.slow_substitutes.insert(broker, open.index);
+            self.slow_write_fallbacks.insert(broker, open.index);
         }
         let indexes = self.indexes.get_mut(&broker).into_iter().flat_map(BTreeMap::values_mut);
         for index in indexes {

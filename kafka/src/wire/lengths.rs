@@ -1,11 +1,12 @@
 //! Rejects impossible lengths in responses. `kafka-protocol` allocates an array before it reads the elements, so one
 //! corrupt length would abort the process.
 //!
-//! The library reads lengths with calls that it uses for no other large number:
+//! So the library decodes from a wrapper of the buffer, which checks each value that may be a length:
 //!
-//! - In flexible versions (KIP-482), lengths are varints. It reads them with `try_get_u8`, like tags and booleans.
+//! - In flexible versions (KIP-482), lengths are varints. They are read with `try_get_u8`, like tags and booleans.
 //! - In the other versions, lengths of arrays and bytes have 32 bits, like ports and ids. The response is first read
-//!   with a negative number in place of each large one, which fails only if that is a length.
+//!   with a negative number in place of each large one, which fails only if that is a length. If it succeeds, the
+//!   unchanged response is decoded.
 
 use std::ops::Range;
 
@@ -13,10 +14,10 @@ use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::ByteBuf;
 
-/// A length may exceed the rest of the response by this much, because it can also be a tag.
+/// A value may exceed the remaining bytes by this much, because it may be the tag of a tagged field and not a length.
 const TAG_MAX: usize = u16::MAX as usize;
 /// A varint has at most five bytes.
-const SHIFT_MAX: u32 = 28;
+const VARINT_SHIFT_MAX: u32 = 28;
 /// A value that is neither a valid length nor null (-1).
 const INVALID_LENGTH: i32 = -2;
 
@@ -27,9 +28,10 @@ pub(super) fn decode<T: Decodable>(
     is_flexible: bool,
     length_max: usize,
 ) -> Result<T, String> {
-    let mut checked = CheckedBytes { bytes: bytes.clone(), is_flexible, length_max, shift: 0, is_altered: false };
+    let mut checked =
+        CheckedBytes { bytes: bytes.clone(), is_flexible, length_max, varint_shift: 0, has_replaced_value: false };
     let response = match T::decode(&mut checked, version) {
-        Ok(_) if checked.is_altered => T::decode(&mut bytes, version),
+        Ok(_) if checked.has_replaced_value => T::decode(&mut bytes, version),
         response => response,
     };
     response.map_err(|error| error.to_string())
@@ -41,9 +43,9 @@ struct CheckedBytes {
     is_flexible: bool,
     length_max: usize,
     /// The position of the next byte within its varint, in bits.
-    shift: u32,
+    varint_shift: u32,
     /// Whether a value was replaced with `INVALID_LENGTH`.
-    is_altered: bool,
+    has_replaced_value: bool,
 }
 
 impl CheckedBytes {
@@ -70,15 +72,15 @@ impl Buf for CheckedBytes {
 
     fn try_get_u8(&mut self) -> Result<u8, TryGetError> {
         let byte = self.bytes.try_get_u8()?;
-        self.check(u64::from(byte & 0x7f) << self.shift)?;
-        self.shift = if byte < 0x80 { 0 } else { (self.shift + 7).min(SHIFT_MAX) };
+        self.check(u64::from(byte & 0x7f) << self.varint_shift)?;
+        self.varint_shift = if byte < 0x80 { 0 } else { (self.varint_shift + 7).min(VARINT_SHIFT_MAX) };
         Ok(byte)
     }
 
     fn try_get_i32(&mut self) -> Result<i32, TryGetError> {
         let number = self.bytes.try_get_i32()?;
         if !self.is_flexible && self.check(number.try_into().unwrap_or(0)).is_err() {
-            self.is_altered = true;
+            self.has_replaced_value = true;
             return Ok(INVALID_LENGTH);
         }
         Ok(number)
@@ -105,8 +107,8 @@ mod tests {
 
     #[test]
     fn an_array_that_is_too_long_is_refused_before_it_is_read() {
-        for rest in [0, 8 << 20] {
-            let bytes = |start: &[u8]| [start, &vec![0; rest]].concat().into();
+        for trailing_bytes in [0, 8 << 20] {
+            let bytes = |start: &[u8]| [start, &vec![0; trailing_bytes]].concat().into();
             let flexible = decode_response::<ProduceRequest>(bytes(&[0, 0x80, 0x80, 0x80, 0x02]), 9).unwrap_err();
             assert!(flexible.contains("requested 4194304"), "{flexible}");
             let other = decode_response::<ApiVersionsRequest>(bytes(&[0, 0, 0, 0x10, 0, 0]), 0).unwrap_err();

@@ -1,4 +1,4 @@
-//! An established stream to one broker. Opening it runs the TCP and TLS handshakes, ApiVersions, and SASL
+//! A *link* is an established stream to one broker. Opening it runs the TCP and TLS handshakes, ApiVersions, and SASL
 //! authentication.
 //!
 //! The errors name the setting that does not match the listener. A link has no request timeout of its own, and must be
@@ -36,13 +36,13 @@ const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The first two bytes of a TLS alert (RFC 8446, 5.1), which is the response to an unencrypted request.
 const TLS_ALERT: [u8; 2] = [21, 3];
 /// The response to ApiVersions takes less than 1 KiB.
-const VERSIONS_BYTES_MAX: u32 = 64 << 10;
+const API_VERSIONS_BYTES_MAX: u32 = 64 << 10;
 /// The fraction of a SASL session's lifetime after which the client re-authenticates. The remainder lets in-flight
 /// requests complete.
-const REAUTHENTICATE_AFTER: f64 = 0.7;
+const REAUTHENTICATION_LIFETIME_FRACTION: f64 = 0.7;
 /// How many consecutive requests must be slow before the round trip counts as long. A busy broker delays single
 /// requests.
-const TIMED_REQUESTS: usize = 3;
+const ROUND_TRIP_SAMPLES: usize = 3;
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
@@ -66,7 +66,7 @@ impl Link {
             let (socket, round_trip) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
             // Without this, the kernel keeps sending the requests of a closed connection, and a batch or an offset
             // commit can arrive minutes late.
-            socket.set_zero_linger().map_err(|error| unreachable(describe(&error)))?;
+            socket.set_zero_linger().map_err(|error| unreachable(os_error_message(&error)))?;
             let negotiation = negotiate(socket, address, deadline, settings);
             let negotiation = timeout_at(deadline.min(Instant::now() + settings.negotiation_timeout), negotiation);
             let (stream, versions) = negotiation.await.map_err(timed_out)??;
@@ -111,9 +111,9 @@ impl Link {
             return Ok(());
         }
         let Ok(mut link) = Self::open(address, deadline, settings).await else { return Ok(()) };
-        match timeout_at(deadline, link.handshake("", settings)).await {
-            Ok(Ok(Handshake::Refused(offered))) => {
-                Err(listener_errors::needs_sasl(&offered, settings).context(address))
+        match timeout_at(deadline, link.sasl_handshake("", settings)).await {
+            Ok(Ok(SaslHandshakeResult::Refused(mechanisms))) => {
+                Err(listener_errors::needs_sasl(&mechanisms, settings).context(address))
             }
             _ => Ok(()),
         }
@@ -127,7 +127,7 @@ impl Link {
         }
         let request = [messages::metadata([])];
         let mut fastest = Duration::MAX;
-        for _ in 0..TIMED_REQUESTS {
+        for _ in 0..ROUND_TRIP_SAMPLES {
             let sent_at = Instant::now();
             let response = timeout(settings.negotiation_timeout, self.request_all(&request, settings)).await;
             response.map_err(|_| unreachable("the broker does not respond"))??;
@@ -155,14 +155,14 @@ impl Link {
     /// Authenticates or re-authenticates with SASL. No request may be in flight.
     pub(super) async fn authenticate(&mut self, settings: &Settings) -> Result<(), Error> {
         let Some(sasl) = &settings.sasl else { return Ok(()) };
-        let refused = |reason: &str| {
+        let authentication_error = |reason: &str| {
             let text = format_args!("the broker refuses SASL authentication ({}): {reason}", sasl.mechanism);
             Error::new(ErrorKind::Authentication, text)
         };
-        match self.handshake(&sasl.mechanism, settings).await? {
-            Handshake::Accepted => {}
-            Handshake::Refused(offered) => return Err(listener_errors::lacks_mechanism(&offered)),
-            Handshake::NoSasl => return Err(listener_errors::has_no_sasl(settings)),
+        match self.sasl_handshake(&sasl.mechanism, settings).await? {
+            SaslHandshakeResult::Accepted => {}
+            SaslHandshakeResult::Refused(mechanisms) => return Err(listener_errors::lacks_mechanism(&mechanisms)),
+            SaslHandshakeResult::NoSasl => return Err(listener_errors::has_no_sasl(settings)),
         }
         let version = self.versions.of::<SaslAuthenticateRequest>()?;
         let (mut exchange, message) = sasl.begin().await?;
@@ -172,33 +172,34 @@ impl Link {
             let sent_at = Instant::now();
             let response = request_one(&mut *self.stream, request, version, settings).await?;
             if response.error_code != 0 {
-                return Err(refused(response.error_message.as_deref().unwrap_or("it gives no reason")));
+                return Err(authentication_error(response.error_message.as_deref().unwrap_or("it gives no reason")));
             }
-            next = exchange.on_server_message(&response.auth_bytes).map_err(|reason| refused(&reason))?;
+            next = exchange.on_server_message(&response.auth_bytes).map_err(|reason| authentication_error(&reason))?;
             let lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0);
-            self.reauthenticate_at =
-                lifetime.and_then(|ms| sent_at.checked_add(Duration::from_millis(ms).mul_f64(REAUTHENTICATE_AFTER)));
+            self.reauthenticate_at = lifetime.and_then(|ms| {
+                sent_at.checked_add(Duration::from_millis(ms).mul_f64(REAUTHENTICATION_LIFETIME_FRACTION))
+            });
         }
         Ok(())
     }
 
     /// Proposes a SASL mechanism.
-    async fn handshake(&mut self, mechanism: &str, settings: &Settings) -> Result<Handshake, Error> {
+    async fn sasl_handshake(&mut self, mechanism: &str, settings: &Settings) -> Result<SaslHandshakeResult, Error> {
         if !self.versions.0.contains_key(&SaslHandshakeRequest::KEY) {
-            return Ok(Handshake::NoSasl);
+            return Ok(SaslHandshakeResult::NoSasl);
         }
         let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_string(mechanism.to_owned()));
         let response =
             request_one(&mut *self.stream, request, self.versions.of::<SaslHandshakeRequest>()?, settings).await?;
         Ok(match response.error_code {
-            0 => Handshake::Accepted,
-            code if code == IllegalSaslState.code() => Handshake::NoSasl,
-            _ => Handshake::Refused(response.mechanisms.iter().map(ToString::to_string).collect()),
+            0 => SaslHandshakeResult::Accepted,
+            code if code == IllegalSaslState.code() => SaslHandshakeResult::NoSasl,
+            _ => SaslHandshakeResult::Refused(response.mechanisms.iter().map(ToString::to_string).collect()),
         })
     }
 }
 
-enum Handshake {
+enum SaslHandshakeResult {
     Accepted,
     /// The listener offers only these mechanisms.
     Refused(Vec<String>),
@@ -223,19 +224,20 @@ pub(super) async fn connect(
     deadline: Instant,
     settings: &Settings,
 ) -> Result<(TcpStream, Duration), Error> {
-    let unresolved = |reason: &str| unreachable(format_args!("the host name does not resolve ({reason})"));
+    let dns_error = |reason: &str| unreachable(format_args!("the host name does not resolve ({reason})"));
     let resolved = timeout_at(deadline, tokio::net::lookup_host((address.host.as_str(), address.port))).await;
-    let resolved =
-        resolved.map_err(|_| unresolved("no response in time"))?.map_err(|error| unresolved(&describe(&error)))?;
-    let is_wanted = |resolved: &SocketAddr| {
-        settings.address_family.as_deref().is_none_or(|only| resolved.is_ipv4() == (only == "v4"))
+    let resolved = resolved
+        .map_err(|_| dns_error("no response in time"))?
+        .map_err(|error| dns_error(&os_error_message(&error)))?;
+    let has_allowed_family = |resolved: &SocketAddr| {
+        settings.address_family.as_deref().is_none_or(|family| resolved.is_ipv4() == (family == "v4"))
     };
-    let mut error = unresolved("it has no IP address");
-    for resolved in resolved.filter(is_wanted) {
+    let mut error = dns_error("it has no IP address");
+    for resolved in resolved.filter(has_allowed_family) {
         let started = Instant::now();
         error = match timeout_at(deadline, timeout(tcp_timeout, connect_to(resolved, settings))).await {
             Ok(Ok(Ok(socket))) => return Ok((socket, started.elapsed())),
-            Ok(Ok(Err(error))) => unreachable(describe(&error)),
+            Ok(Ok(Err(error))) => unreachable(os_error_message(&error)),
             Ok(Err(_)) => unreachable(format_args!("no connection within {tcp_timeout:?}; check firewalls on the way")),
             Err(_) => return Err(unreachable("no connection in time; check firewalls on the way")),
         };
@@ -244,7 +246,7 @@ pub(super) async fn connect(
 }
 
 /// The operating system's message for an error, without the prefix and the error code that the standard library adds.
-fn describe(error: &io::Error) -> String {
+fn os_error_message(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.rsplit(": ").next().unwrap_or_default();
     text.split(" (os error").next().unwrap_or_default().to_owned()
@@ -278,7 +280,7 @@ async fn negotiate(
             // A second attempt in plaintext shows whether the listener lacks TLS. ApiVersions contains no secret.
             Err(error) if error.kind == ErrorKind::Unreachable => {
                 let (mut plain, _) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
-                return Err(match versions(&mut plain, settings).await {
+                return Err(match request_api_versions(&mut plain, settings).await {
                     Ok(_) => listener_errors::has_no_tls(settings),
                     Err(other) if other == listener_errors::not_a_broker() => other,
                     Err(_) => error,
@@ -287,14 +289,14 @@ async fn negotiate(
             Err(error) => return Err(error),
         },
     };
-    let versions = versions(&mut *stream, settings).await?;
+    let versions = request_api_versions(&mut *stream, settings).await?;
     Ok((stream, versions))
 }
 
 /// Sends ApiVersions. The first bytes of the response show whether the peer is a Kafka broker.
-async fn versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versions, Error> {
+async fn request_api_versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versions, Error> {
     let request = messages::request(&ApiVersionsRequest::default(), 0, 0, &settings.client_id)?.parts.concat();
-    // A listener that refuses the client may have closed the connection. Its reason can still be read.
+    // A listener that refuses the client may have closed the connection. Its TLS alert can still be read.
     let _ = stream.write_all(&request).await;
     let _ = stream.flush().await;
     let mut length = [0; 4];
@@ -305,7 +307,7 @@ async fn versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versio
     if length.starts_with(&TLS_ALERT) {
         return Err(listener_errors::needs_tls(settings));
     }
-    if u32::from_be_bytes(length) > VERSIONS_BYTES_MAX {
+    if u32::from_be_bytes(length) > API_VERSIONS_BYTES_MAX {
         return Err(listener_errors::not_a_broker());
     }
     let (_, response) =
@@ -317,7 +319,7 @@ async fn versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versio
     }
     let versions =
         Versions(response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version)).collect());
-    // A KRaft controller lacks Metadata.
+    // A KRaft controller does not support Metadata requests.
     if versions.0.contains_key(&MetadataRequest::KEY) { Ok(versions) } else { Err(listener_errors::not_a_broker()) }
 }
 

@@ -6,7 +6,7 @@ use super::settings::Settings;
 use crate::error::{Error, ErrorKind};
 
 /// How many addresses an error message lists. The others are only counted.
-const NAMED_MAX: usize = 3;
+const LISTED_ADDRESSES_MAX: usize = 3;
 
 pub(super) fn not_a_broker() -> Error {
     mismatch("the port is open, but it is not that of a Kafka broker; check the port in bootstrap.servers")
@@ -23,7 +23,7 @@ pub(super) fn has_no_tls(settings: &Settings) -> Error {
     ))
 }
 
-/// Some listeners with TLS close a plain connection without an alert.
+/// Some listeners with TLS close a plaintext connection without an alert.
 pub(super) fn closed(settings: &Settings) -> Error {
     let mut text = "the connection is closed before any response".to_owned();
     if settings.tls.is_none() {
@@ -32,12 +32,12 @@ pub(super) fn closed(settings: &Settings) -> Error {
     Error::new(ErrorKind::Unreachable, text)
 }
 
-pub(super) fn needs_sasl(offered: &[String], settings: &Settings) -> Error {
+pub(super) fn needs_sasl(mechanisms: &[String], settings: &Settings) -> Error {
     mismatch(format_args!(
         "the listener requires SASL ({}); set security.protocol=SASL_{}, sasl.mechanism={} and sasl.jaas.config",
-        offered.join(", "),
+        mechanisms.join(", "),
         transport(settings),
-        offered.first().map_or("PLAIN", String::as_str)
+        mechanisms.first().map_or("PLAIN", String::as_str)
     ))
 }
 
@@ -48,19 +48,19 @@ pub(super) fn has_no_sasl(settings: &Settings) -> Error {
     ))
 }
 
-pub(super) fn lacks_mechanism(offered: &[String]) -> Error {
+pub(super) fn lacks_mechanism(mechanisms: &[String]) -> Error {
     mismatch(format_args!(
         "the listener does not accept the SASL mechanism, only {}; set sasl.mechanism to one of them",
-        offered.join(", ")
+        mechanisms.join(", ")
     ))
 }
 
 /// Combines the errors of several addresses. A rejection is more informative than a timeout, so it comes first and
-/// decides the kind.
+/// determines the `ErrorKind`.
 pub(super) fn combine(mut errors: Vec<Error>) -> Option<Error> {
     errors.sort_by_cached_key(|error| (error.kind == ErrorKind::Unreachable, error.text.clone()));
-    let mut texts: Vec<String> = errors.iter().take(NAMED_MAX).map(Error::to_string).collect();
-    texts.extend(and_more(errors.len().saturating_sub(NAMED_MAX)));
+    let mut texts: Vec<String> = errors.iter().take(LISTED_ADDRESSES_MAX).map(Error::to_string).collect();
+    texts.extend(and_more(errors.len().saturating_sub(LISTED_ADDRESSES_MAX)));
     Some(Error::new(errors.first()?.kind, texts.join("; ")))
 }
 

@@ -1,5 +1,7 @@
 //! DeleteRecords and WriteTxnMarkers, which advance the log start offset and the end offset of target partitions.
 //!
+//! Each abort marker occupies one offset, so markers can reproduce a gap in the offsets of the source.
+//!
 //! A WriteTxnMarkers response has no offsets, and only one result for all markers of a producer id. So a ListOffsets
 //! request for the end offsets follows at once. A broker handles the requests of a connection in order.
 
@@ -22,7 +24,7 @@ use crate::error::{Error, ErrorKind};
 pub(super) type LogOperations = BTreeMap<TopicPartition, LogOperation>;
 
 /// The offset of each partition in a response, or the error.
-pub(super) type Results = Vec<(TopicPartition, Result<i64, Code>)>;
+pub(super) type OffsetResults = Vec<(TopicPartition, Result<i64, Code>)>;
 
 pub(super) fn delete_records(log_operations: &LogOperations) -> DeleteRecordsRequest {
     let deletions = log_operations.iter().filter_map(|(partition, operation)| match operation {
@@ -58,41 +60,44 @@ pub(super) fn write_txn_markers(log_operations: &LogOperations) -> WriteTxnMarke
 }
 
 /// The new log start offset of each partition.
-pub(super) fn log_start_offsets(response: &DeleteRecordsResponse) -> Results {
+pub(super) fn log_start_offsets(response: &DeleteRecordsResponse) -> OffsetResults {
     let results = response.topics.iter().flat_map(|topic| {
         topic
             .partitions
             .iter()
-            .map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, it.low_watermark))
+            .map(|data| (topic_partition(&topic.name, data.partition_index), data.error_code, data.low_watermark))
     });
-    collect(results)
+    offset_results(results)
 }
 
 /// The partitions whose markers were rejected.
-pub(super) fn marker_errors(response: &WriteTxnMarkersResponse) -> Results {
+pub(super) fn marker_errors(response: &WriteTxnMarkersResponse) -> OffsetResults {
     let results = response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| {
-        topic.partitions.iter().map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, 0))
+        topic.partitions.iter().map(|data| (topic_partition(&topic.name, data.partition_index), data.error_code, 0))
     });
-    collect(results.filter(|(_, code, _)| *code != 0))
+    offset_results(results.filter(|(_, code, _)| *code != 0))
 }
 
 /// The new end offset of each partition.
-pub(super) fn end_offsets(response: &ListOffsetsResponse) -> Results {
+pub(super) fn end_offsets(response: &ListOffsetsResponse) -> OffsetResults {
     let results = response.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, it.offset))
+        topic
+            .partitions
+            .iter()
+            .map(|data| (topic_partition(&topic.name, data.partition_index), data.error_code, data.offset))
     });
-    collect(results)
+    offset_results(results)
 }
 
 /// Recognizes the errors of brokers that advertise these APIs but reject them for every topic or every client.
-pub(super) fn classify(code: Code, error: Error) -> Error {
+pub(super) fn classify_unsupported(code: Code, error: Error) -> Error {
     match code {
         Code::TOPIC_EXCEPTION | Code::INVALID_REQUEST => Error { kind: ErrorKind::Unsupported, ..error },
         _ => error,
     }
 }
 
-fn collect(results: impl Iterator<Item = (Option<TopicPartition>, i16, i64)>) -> Results {
+fn offset_results(results: impl Iterator<Item = (Option<TopicPartition>, i16, i64)>) -> OffsetResults {
     let result = |code: i16, offset| if code == 0 { Ok(offset) } else { Err(Code(code.into())) };
     results.filter_map(|(partition, code, offset)| Some((partition?, result(code, offset)))).collect()
 }

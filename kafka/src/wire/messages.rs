@@ -20,7 +20,7 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 use super::flow::FetchWait;
 use super::lengths;
 use super::reads::Read;
-use super::session::SessionKey;
+use super::session::SessionIdAndEpoch;
 use crate::batch::{SequencedBatch, varint};
 use crate::budget::FetchSize;
 use crate::error::{Error, ErrorKind};
@@ -228,7 +228,7 @@ pub(super) struct FetchOptions<'a> {
     pub wait: FetchWait,
     pub size: FetchSize,
     /// The id and epoch of the fetch session (KIP-227).
-    pub session: SessionKey,
+    pub session: SessionIdAndEpoch,
     /// The partitions that leave the session.
     pub forgotten: &'a [(TopicId, TopicPartition)],
 }
@@ -240,7 +240,7 @@ pub(super) fn fetch<'a>(
     version: i16,
 ) -> FetchRequest {
     let FetchOptions { isolation_level, rack, wait, size, session, forgotten } = options;
-    let session = if version >= FETCH_WITH_SESSION { session } else { SessionKey::NONE };
+    let session = if version >= FETCH_WITH_SESSION { session } else { SessionIdAndEpoch::NONE };
     let forgotten = forgotten.chunk_by(|a, b| a.0 == b.0 && a.1.topic == b.1.topic).map(|same| {
         ForgottenTopic::default()
             .with_topic_id(same[0].0.0)

@@ -28,7 +28,7 @@ use kafka_protocol::ResponseError::{FetchSessionIdNotFound, InvalidFetchSessionE
 
 use super::fetch_response::DecodedFetch;
 use super::reads::{self, FinishedRead, Outcome, Read, ResponseInfo};
-use super::session::{Changes, Session, WirePartition};
+use super::session::{Session, SessionChanges, WirePartition};
 use crate::client::batches::RequestId;
 use crate::code::Code;
 
@@ -78,7 +78,7 @@ impl QuietFetches {
         reads: &'a BTreeMap<RequestId, Read>,
         accepts_topic_ids: bool,
         now: Instant,
-    ) -> Changes<'a> {
+    ) -> SessionChanges<'a> {
         self.next_request_at = Some(now + INTERVAL_PER_READ.saturating_mul(reads.len() as u32).min(INTERVAL_MAX));
         self.session.update(reads, accepts_topic_ids, now)
     }
@@ -129,7 +129,7 @@ impl QuietFetches {
         let mut finished = Vec::new();
         for (id, data) in read_ids.into_iter().zip(response.partitions) {
             let has_records = !data.batches.is_empty();
-            self.session.note_high_watermark(id, data.high_watermark);
+            self.session.set_high_watermark(id, data.high_watermark);
             // The read may have been cancelled.
             if let Some(read) = reads.get_mut(&id) {
                 let outcome = read.outcome(data, info);
@@ -139,11 +139,11 @@ impl QuietFetches {
                 }
             }
             // Later partitions may be empty only because these records have filled the response.
-            info.has_records |= has_records;
+            info.has_earlier_records |= has_records;
         }
         // Of several reads at the same position of a partition, only one is in the session. The others get its batches.
         if reads.len() + finished.len() > self.session.len() {
-            reads::share_batches(reads, &mut finished);
+            reads::finish_reads_at_same_position(reads, &mut finished);
         }
         let valid_until = info.now + self.wait() + RESPONSE_DELAY_MAX;
         self.confirmation = (!is_throttled).then_some(Confirmation { requested_at, valid_until });

@@ -21,7 +21,7 @@ fn info(now: Instant) -> ResponseInfo {
         isolation_level: IsolationLevel::ReadCommitted,
         fetch_index: 1,
         broker_time: Duration::ZERO,
-        has_records: false,
+        has_earlier_records: false,
         now,
     }
 }

@@ -1,6 +1,10 @@
 //! Selects and orders the reads for the next Fetch request, and interprets each partition of the response. It does no
 //! I/O.
 //!
+//! A *read* is a pending fetch of one partition. A *route* is a replication flow, and several routes can read the same
+//! partition. A *channel* is one connection to a broker, with its queues. *Quiet* partitions rarely get records, and
+//! are fetched in a fetch session on a channel of their own.
+//!
 //! **An empty response below the end offset means "fetch again".** A broker returns no records for a partition if the
 //! response was already full, or if tiered storage was too slow, over its quota, or busy with another partition of the
 //! request. It also returns none if compaction has removed the last batches. The client cannot distinguish these cases,
@@ -28,10 +32,11 @@ use crate::error::{Error, ErrorKind};
 /// The minimum pause of a read after a response without a result. Under a quota, such responses arrive at once.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// After this many empty responses, a read reports the reason for its delay.
-const EMPTY_RESPONSES_REPORTED: u32 = 2;
+const REPORT_AFTER_EMPTY_RESPONSES: u32 = 2;
 /// With a lag of this many offsets, a partition has a backlog.
 const BACKLOG_LAG_MIN: i64 = 100;
-/// A partition is quiet after this time without records, or after this many responses for busier partitions.
+/// A partition is quiet after this time without records, or after this many consecutive responses without records for
+/// it.
 const QUIET_AFTER: Duration = Duration::from_secs(1);
 const QUIET_AFTER_RESPONSES: u32 = 50;
 /// A quiet partition is busy again if it gets records twice within this time.
@@ -56,9 +61,9 @@ pub(super) struct Read {
     /// then be fetched only by its topic name.
     has_wrong_topic_id: bool,
     /// Whether the read is routed to a preferred read replica instead of the leader.
-    pub is_at_replica: bool,
+    pub is_at_follower: bool,
     /// When the metadata first reported that the topic does not exist.
-    pub missing_since: Option<Instant>,
+    pub topic_missing_since: Option<Instant>,
     pub partition_state: PartitionState,
     /// The size of the next batch, if a response contained only a part of it.
     pub batch_bytes: usize,
@@ -111,7 +116,7 @@ pub(super) struct ResponseInfo {
     pub fetch_index: u64,
     pub broker_time: Duration,
     /// Whether the response has records of partitions before this one.
-    pub has_records: bool,
+    pub has_earlier_records: bool,
     pub now: Instant,
 }
 
@@ -139,11 +144,11 @@ pub(super) fn select_for_fetch(
     now: Instant,
 ) -> (Vec<(RequestId, &mut Read)>, Option<Instant>) {
     let mut selected = Vec::with_capacity(reads.len());
-    let mut resume_at = None;
+    let mut resume_at: Option<Instant> = None;
     for (request_id, read) in reads {
         let paused_until = read.paused_until.max(backlog_resumes_at.filter(|_| read.has_backlog()));
         match paused_until.filter(|until| *until > now) {
-            Some(until) => resume_at = resume_at.into_iter().chain([until]).min(),
+            Some(until) => resume_at = Some(resume_at.map_or(until, |earliest| earliest.min(until))),
             None => selected.push((*request_id, read)),
         }
     }
@@ -151,7 +156,7 @@ pub(super) fn select_for_fetch(
     selected.sort_by(|(_, a), (_, b)| a.partition.cmp(&b.partition));
     for same_partition in selected.chunk_by_mut(|(_, a), (_, b)| a.partition == b.partition) {
         if same_partition.len() > 1 {
-            sort_by_need(same_partition);
+            sort_lagging_first(same_partition);
         }
     }
     selected.dedup_by(|(_, a), (_, b)| a.partition == b.partition);
@@ -172,7 +177,7 @@ pub(super) fn select_for_fetch(
 /// Sorts the reads of one partition: those below the end offset come first, and those that wait at the end offset come
 /// last. Ties keep the oldest read first. If a read at the end came first, it would block the others until a record is
 /// produced.
-fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
+fn sort_lagging_first(reads: &mut [(RequestId, &mut Read)]) {
     let end = reads
         .iter()
         .map(|(_, read)| read.partition_state)
@@ -187,16 +192,16 @@ fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
 
 /// Gives the batches of each finished read to the pending reads at the same position. Routes that replicate the same
 /// partition then need only one request.
-pub(super) fn share_batches(waiting: &mut BTreeMap<RequestId, Read>, finished: &mut Vec<FinishedRead>) {
+pub(super) fn finish_reads_at_same_position(waiting: &mut BTreeMap<RequestId, Read>, finished: &mut Vec<FinishedRead>) {
     let results = finished.iter().filter_map(|FinishedRead { read, outcome, .. }| match outcome {
         Outcome::Done(Ok(fetched)) if !read.position.returns_at_end => Some((&read.partition, (read, fetched))),
         _ => None,
     });
     let results: BTreeMap<_, _> = results.collect();
-    let same = waiting.extract_if(.., |_, read| {
+    let matching_reads = waiting.extract_if(.., |_, read| {
         results.get(&read.partition).is_some_and(|(other, _)| other.position == read.position)
     });
-    let copies = same.map(|(request_id, read)| {
+    let copies = matching_reads.map(|(request_id, read)| {
         let (other, fetched) = results[&read.partition];
         FinishedRead { request_id, read: other.clone(), outcome: Outcome::Done(Ok(fetched.clone())) }
     });
@@ -205,7 +210,7 @@ pub(super) fn share_batches(waiting: &mut BTreeMap<RequestId, Read>, finished: &
 
 impl PartitionState {
     /// Updates whether the partition is quiet, that is, rarely gets records. `quiet.rs` has the states.
-    fn note_activity(&mut self, has_records: bool, now: Instant) {
+    fn update_quiet_state(&mut self, has_records: bool, now: Instant) {
         let idle_since = *self.idle_since.get_or_insert(now);
         let idle_for = now.saturating_duration_since(idle_since);
         if has_records {
@@ -214,8 +219,8 @@ impl PartitionState {
             self.idle_responses = 0;
         } else {
             self.idle_responses = self.idle_responses.saturating_add(1);
-            let is_costly = idle_for >= BUSY_WITHIN && self.idle_responses >= QUIET_AFTER_RESPONSES;
-            self.is_quiet |= idle_for >= QUIET_AFTER || is_costly;
+            let is_polled_too_often = idle_for >= BUSY_WITHIN && self.idle_responses >= QUIET_AFTER_RESPONSES;
+            self.is_quiet |= idle_for >= QUIET_AFTER || is_polled_too_often;
         }
     }
 }
@@ -228,8 +233,8 @@ impl Read {
             current_leader_epoch: -1,
             topic_id: TopicId::NONE,
             has_wrong_topic_id: false,
-            is_at_replica: false,
-            missing_since: None,
+            is_at_follower: false,
+            topic_missing_since: None,
             partition_state: PartitionState::default(),
             batch_bytes: 0,
             rate_limit: None,
@@ -265,7 +270,7 @@ impl Read {
     }
 
     /// Records why the read is delayed. An existing delay keeps its start time.
-    pub(super) fn note_delay(&mut self, reason: Arc<str>, now: Instant) {
+    pub(super) fn record_delay(&mut self, reason: Arc<str>, now: Instant) {
         let since = self.delay.as_ref().map_or(now, |delay| delay.since);
         self.delay = Some(ReadDelay { since, reason });
     }
@@ -302,7 +307,7 @@ impl Read {
         self.partition_state.end_offset = Some(end);
         self.partition_state.updated_at = Some(info.now);
         self.partition_state.broker_time = info.broker_time;
-        self.partition_state.note_activity(self.lag() != 0, info.now);
+        self.partition_state.update_quiet_state(self.lag() != 0, info.now);
         let batch_bytes = first_batch_bytes(&data.batches);
         let PartitionResponse { log_start_offset, aborted, batches, .. } = data;
         if batches.len() >= batch_bytes {
@@ -314,7 +319,7 @@ impl Read {
         } else if info.isolation_level == IsolationLevel::ReadUncommitted && self.lag() < 0 {
             // The offset is above the high watermark. The leader has it, or it would have returned OFFSET_OUT_OF_RANGE.
             let reason = format!("{}: not all in-sync replicas have the records from offset {end} on", self.partition);
-            self.note_delay(reason.into(), info.now);
+            self.record_delay(reason.into(), info.now);
             self.pause(Duration::ZERO, info.now);
         } else if self.position.returns_at_end {
             return Outcome::Done(Ok(Fetched { log_start_offset, last_stable_offset: end, ..Fetched::default() }));
@@ -327,16 +332,22 @@ impl Read {
     }
 
     /// Handles a response that has no complete batch although the fetch offset is below the end offset.
-    fn on_empty_response(&mut self, ResponseInfo { fetch_index, broker_time, has_records, now, .. }: ResponseInfo) {
+    fn on_empty_response(
+        &mut self,
+        ResponseInfo { fetch_index, broker_time, has_earlier_records, now, .. }: ResponseInfo,
+    ) {
         self.skipped_since.get_or_insert(fetch_index);
-        if !has_records {
+        if !has_earlier_records {
             self.empty_responses = self.empty_responses.saturating_add(1);
             // All partitions of a request wait for the slowest one. Pausing this read for as long as the broker took
             // leaves half of the time to the others.
-            self.pause(if self.empty_responses > EMPTY_RESPONSES_REPORTED { broker_time } else { Duration::ZERO }, now);
+            self.pause(
+                if self.empty_responses > REPORT_AFTER_EMPTY_RESPONSES { broker_time } else { Duration::ZERO },
+                now,
+            );
         }
-        if self.empty_responses >= EMPTY_RESPONSES_REPORTED {
-            self.note_delay(empty_responses_message(&self.partition, self.position.offset).into(), now);
+        if self.empty_responses >= REPORT_AFTER_EMPTY_RESPONSES {
+            self.record_delay(empty_responses_message(&self.partition, self.position.offset).into(), now);
         } else {
             self.delay = None;
         }
@@ -353,7 +364,7 @@ pub(super) fn batches(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || bytes.split_off(..first_batch_bytes(bytes)))
 }
 
-/// The size of the first batch, as far as these bytes show it.
+/// The size of the first batch according to its length field, or the size of a header if that field is cut off.
 fn first_batch_bytes(batches: &[u8]) -> usize {
     match batches.get(LENGTH_START..).and_then(<[u8]>::first_chunk).map(|length| i32::from_be_bytes(*length)) {
         // An invalid length is reported later, when the batch is parsed.

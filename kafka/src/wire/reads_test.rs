@@ -8,12 +8,12 @@ fn read(partition: u32, offset: i64, returns_at_end: bool) -> Read {
     Read::new(partition, FetchPosition { offset, leader_epoch: None, returns_at_end })
 }
 
-fn info(fetch_index: u64, has_records: bool, now: Instant) -> ResponseInfo {
+fn info(fetch_index: u64, has_earlier_records: bool, now: Instant) -> ResponseInfo {
     ResponseInfo {
         isolation_level: IsolationLevel::ReadCommitted,
         fetch_index,
         broker_time: Duration::ZERO,
-        has_records,
+        has_earlier_records,
         now,
     }
 }
@@ -56,13 +56,13 @@ fn a_batch_that_was_cut_off_is_requested_whole() {
 #[test]
 fn only_empty_responses_that_are_not_full_and_below_the_end_are_reported() {
     let now = Instant::now();
-    for (end, has_records, is_reported) in [(10, false, true), (10, true, false), (5, false, false)] {
+    for (end, has_earlier_records, is_reported) in [(10, false, true), (10, true, false), (5, false, false)] {
         let mut read = read(0, 5, false);
         for fetch_index in 1..=3 {
-            read.outcome(partition_response(0, end), info(fetch_index, has_records, now));
+            read.outcome(partition_response(0, end), info(fetch_index, has_earlier_records, now));
         }
         let is_named = read.delay.is_some_and(|delay| delay.reason.contains("remote.fetch.max.wait.ms"));
-        assert_eq!((is_named, read.paused_until.is_some()), (is_reported, is_reported), "{end} {has_records}");
+        assert_eq!((is_named, read.paused_until.is_some()), (is_reported, is_reported), "{end} {has_earlier_records}");
     }
 }
 
@@ -140,7 +140,7 @@ fn one_response_serves_all_reads_of_the_same_position() {
     let mut finished = vec![FinishedRead { request_id: RequestId(0), read: first, outcome }];
     let others = [read(0, 5, false), read(0, 4, false), read(0, 5, true), read(1, 5, false)];
     let mut waiting = (1..).map(RequestId).zip(others).collect();
-    share_batches(&mut waiting, &mut finished);
+    finish_reads_at_same_position(&mut waiting, &mut finished);
     let [_, shared] = &finished[..] else { panic!("{finished:?}") };
     assert_eq!(shared.request_id, RequestId(1));
     assert!(matches!(&shared.outcome, Outcome::Done(Ok(fetched)) if fetched.batches.len() == 100));

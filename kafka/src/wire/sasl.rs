@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use openssl::base64::{decode_block, encode_block};
 use openssl::hash::{MessageDigest, hash};
+use openssl::hmac::Signer;
 use openssl::memcmp;
 use openssl::pkcs5::pbkdf2_hmac;
 use openssl::pkey::PKey;
-use openssl::sign::Signer;
 
 use crate::auth::oauth::Provider;
 use crate::error::{Error, ErrorKind};
@@ -44,7 +44,7 @@ pub(super) enum Exchange<'a> {
     },
     /// The signature with which the server's final SCRAM message must prove that the server knows the password.
     ServerSignature(Vec<u8>),
-    Token,
+    OAuthBearer,
     Done,
 }
 
@@ -59,8 +59,8 @@ impl SaslCredentials {
         Some(Self { mechanism, user: text("sasl.username")?, password: text("sasl.password")?, provider })
     }
 
-    /// Gets an OAuth token, if the mechanism needs one. The provider has its own timeout, which a shorter one must not
-    /// cut off, because its token or its error is cached for all clients.
+    /// Gets an OAuth token, if the mechanism needs one. Callers must not add a timeout: the token provider has its own,
+    /// and must finish so that it can cache the token or the error for all clients.
     pub(super) async fn prefetch_token(&self) -> Result<(), Error> {
         match &self.provider {
             Some(provider) => provider.token().await.map(drop),
@@ -76,7 +76,7 @@ impl SaslCredentials {
         let token = provider.token().await?.value;
         let extensions = provider.extensions().map(|(name, value)| format!("{name}={value}\x01"));
         let extensions: String = extensions.collect();
-        Ok((Exchange::Token, format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01").into_bytes()))
+        Ok((Exchange::OAuthBearer, format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01").into_bytes()))
     }
 
     /// Starts a PLAIN or SCRAM exchange, and returns its first message.
@@ -89,8 +89,8 @@ impl SaslCredentials {
         let mut nonce = [0; NONCE_BYTES];
         openssl::rand::rand_bytes(&mut nonce).map_err(|error| error.to_string())?;
         let nonce = encode_block(&nonce);
-        let first = format!("n,,{}", self.client_first_bare(&nonce));
-        Ok((Exchange::Scram { credentials: self, digest, nonce }, first.into_bytes()))
+        let client_first = format!("n,,{}", self.client_first_bare(&nonce));
+        Ok((Exchange::Scram { credentials: self, digest, nonce }, client_first.into_bytes()))
     }
 
     fn client_first_bare(&self, nonce: &str) -> String {
@@ -105,10 +105,10 @@ impl Exchange<'_> {
             Self::Plain | Self::Done => Ok(None),
             // A non-empty message is an error. The client acknowledges it with 0x01, and the server then fails the
             // exchange.
-            Self::Token => Ok((!server_message.is_empty()).then(|| vec![1])),
+            Self::OAuthBearer => Ok((!server_message.is_empty()).then(|| vec![1])),
             Self::Scram { credentials, digest, nonce } => {
-                let (message, proof) = client_final_message(credentials, digest, &nonce, server_message)?;
-                *self = Self::ServerSignature(proof);
+                let (message, server_signature) = client_final_message(credentials, digest, &nonce, server_message)?;
+                *self = Self::ServerSignature(server_signature);
                 Ok(Some(message))
             }
             Self::ServerSignature(expected) => {
@@ -149,24 +149,24 @@ fn client_final_message(
     if !combined_nonce.starts_with(nonce) || combined_nonce.len() == nonce.len() {
         return Err("the broker's SCRAM message has an unexpected nonce".to_owned());
     }
-    let proofs = || {
+    let compute_proofs = || {
         let mut salted_password = vec![0; digest.size()];
         pbkdf2_hmac(credentials.password.as_bytes(), &salt, iterations, digest, &mut salted_password)?;
-        let client_key = sign(digest, &salted_password, b"Client Key")?;
-        let server_key = sign(digest, &salted_password, b"Server Key")?;
+        let client_key = hmac(digest, &salted_password, b"Client Key")?;
+        let server_key = hmac(digest, &salted_password, b"Server Key")?;
         // `biws` stands for `n,,`: no channel binding.
         let without_proof = format!("c=biws,r={combined_nonce}");
         let server_message = String::from_utf8_lossy(server_message);
         let auth_message = format!("{},{server_message},{without_proof}", credentials.client_first_bare(nonce));
-        let signature = sign(digest, &hash(digest, &client_key)?, auth_message.as_bytes())?;
+        let signature = hmac(digest, &hash(digest, &client_key)?, auth_message.as_bytes())?;
         let proof: Vec<u8> = client_key.iter().zip(&signature).map(|(key, signature)| key ^ signature).collect();
         let message = format!("{without_proof},p={}", encode_block(&proof)).into_bytes();
-        Ok((message, sign(digest, &server_key, auth_message.as_bytes())?))
+        Ok((message, hmac(digest, &server_key, auth_message.as_bytes())?))
     };
-    proofs().map_err(|error: openssl::error::ErrorStack| error.to_string())
+    compute_proofs().map_err(|error: openssl::error::ErrorStack| error.to_string())
 }
 
-fn sign(digest: MessageDigest, key: &[u8], message: &[u8]) -> Result<Vec<u8>, openssl::error::ErrorStack> {
+fn hmac(digest: MessageDigest, key: &[u8], message: &[u8]) -> Result<Vec<u8>, openssl::error::ErrorStack> {
     let key = PKey::hmac(key)?;
     Signer::new(digest, &key)?.sign_oneshot_to_vec(message)
 }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_sends_both_and_debug_shows_neither() {
+    fn plain_sends_user_and_password_and_debug_hides_the_password() {
         let credentials = credentials("PLAIN");
         let (mut exchange, message) = credentials.begin_with_password().expect("simple");
         assert_eq!(message, b"\0user\0pencil");

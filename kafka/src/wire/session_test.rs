@@ -10,7 +10,7 @@ fn read(partition: u32, offset: i64) -> Read {
 
 /// The epoch, and the listed and the forgotten partitions of a request that gets a response with this session id.
 fn exchange(session: &mut Session, reads: &BTreeMap<RequestId, Read>, id: i32) -> (i32, Vec<u32>, Vec<u32>) {
-    let Changes { key, listed, forgotten, .. } = session.update(reads, false, Instant::now());
+    let SessionChanges { key, listed, forgotten, .. } = session.update(reads, false, Instant::now());
     session.on_response(id);
     let listed = listed.iter().map(|read| read.partition.partition.0).collect();
     (key.epoch, listed, forgotten.iter().map(|(_, partition)| partition.partition.0).collect())
@@ -34,15 +34,15 @@ fn a_large_session_needs_topic_ids_and_forgets_those_of_deleted_topics() {
     let id = |number| TopicId(uuid::Uuid::from_u128(number));
     let mut reads = BTreeMap::from_iter((0..501).map(|number| (RequestId(number.into()), read(number, 9))));
     let mut session = Session::default();
-    assert_eq!(session.update(&reads, true, Instant::now()).key, SessionKey::NONE);
+    assert_eq!(session.update(&reads, true, Instant::now()).key, SessionIdAndEpoch::NONE);
     for read in reads.values_mut() {
         read.topic_id = id(1);
     }
-    assert_eq!(session.update(&reads, false, Instant::now()).key, SessionKey::NONE);
+    assert_eq!(session.update(&reads, false, Instant::now()).key, SessionIdAndEpoch::NONE);
     assert_eq!(session.update(&reads, true, Instant::now()).listed.len(), 501);
     session.on_response(7);
     reads.get_mut(&RequestId(3)).unwrap().topic_id = id(2);
-    let Changes { key, listed, forgotten, .. } = session.update(&reads, true, Instant::now());
+    let SessionChanges { key, listed, forgotten, .. } = session.update(&reads, true, Instant::now());
     assert_eq!((key.epoch, listed.len(), forgotten), (1, 1, vec![(id(1), read(3, 9).partition)]));
 }
 

@@ -14,8 +14,8 @@ use crate::budget::FetchSize;
 use crate::error::Error;
 
 /// The default timeout for setting up a connection, including TLS and SASL.
-const CONNECT_MS: u64 = 30_000;
-const CONNECT_TIMEOUT: &str = "socket.connection.setup.timeout.ms";
+const DEFAULT_CONNECT_TIMEOUT_MS: u64 = 30_000;
+const CONNECT_TIMEOUT_PROPERTY: &str = "socket.connection.setup.timeout.ms";
 const DEFAULT_PORT: u16 = 9092;
 
 #[derive(Debug)]
@@ -54,11 +54,11 @@ pub(super) struct Address {
 impl Settings {
     /// Parses the properties like `read`, and adds what TLS errors need to name the certificates and their properties.
     pub(super) fn of(settings: crate::settings::Settings) -> Result<Self, Error> {
-        let mut read = Self::read(&settings.values)?;
-        if let Some(tls) = &mut read.tls {
+        let mut parsed = Self::read(&settings.values)?;
+        if let Some(tls) = &mut parsed.tls {
             tls.local_certificates = settings.local_certificates.map(Arc::new);
         }
-        Ok(read)
+        Ok(parsed)
     }
 
     pub(super) fn read(values: &BTreeMap<String, String>) -> Result<Self, Error> {
@@ -67,22 +67,23 @@ impl Settings {
         let ms = |name: &str, default| Duration::from_millis(number(name).unwrap_or(default));
         let size = |name: &str, default| number(name).map_or(default, |size| size.min(i32::MAX as u64) as usize);
         let buffer = |name: &str| number(name).and_then(|bytes| u32::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
-        let is_on = |name: &str| !text(name).is_some_and(|value| ["false", "f", "0"].contains(&&*value.to_lowercase()));
+        let is_not_disabled =
+            |name: &str| !text(name).is_some_and(|value| ["false", "f", "0"].contains(&&*value.to_lowercase()));
         let protocol = text("security.protocol").unwrap_or_default();
         Ok(Self {
             bootstrap: text("bootstrap.servers").unwrap_or_default().split(',').filter_map(Address::parse).collect(),
             client_id: text("client.id").unwrap_or("replisome").to_owned(),
             tls: if protocol.ends_with("ssl") { Some(Connector::new(values)?) } else { None },
             sasl: if protocol.starts_with("sasl") { SaslCredentials::read(values) } else { None },
-            connect_timeout: ms(CONNECT_TIMEOUT, CONNECT_MS),
-            negotiation_timeout: number(CONNECT_TIMEOUT).map_or(RESPONSE_TIMEOUT, Duration::from_millis),
-            // A shorter time could end a connection before its first request.
+            connect_timeout: ms(CONNECT_TIMEOUT_PROPERTY, DEFAULT_CONNECT_TIMEOUT_MS),
+            negotiation_timeout: number(CONNECT_TIMEOUT_PROPERTY).map_or(RESPONSE_TIMEOUT, Duration::from_millis),
+            // An idle time below one second could close a connection before its first request.
             idle_max: match number("connections.max.idle.ms") {
                 None | Some(0) => Duration::MAX,
                 Some(ms) => Duration::from_millis(ms.max(1_000)),
             },
-            tcp_keepalive: is_on("socket.keepalive.enable"),
-            tcp_nodelay: is_on("socket.nagle.disable"),
+            tcp_keepalive: is_not_disabled("socket.keepalive.enable"),
+            tcp_nodelay: is_not_disabled("socket.nagle.disable"),
             reconnect_backoff: Backoff {
                 first: ms("reconnect.backoff.ms", 20),
                 max: ms("reconnect.backoff.max.ms", 1_000),
@@ -107,7 +108,7 @@ impl Settings {
 }
 
 impl Address {
-    /// Reads `HOST:PORT` or `[IPV6]:PORT`, perhaps after a protocol.
+    /// Reads `HOST:PORT` or `[IPV6]:PORT`, with an optional prefix such as `SSL://`.
     fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let text = text.split_once("://").map_or(text, |(_, address)| address);

@@ -1,4 +1,4 @@
-//! The codecs that a target refuses, and what replaces them. Pure.
+//! Tracks the compression codecs that the target cluster rejects, and chooses substitutes. It does no I/O.
 
 use kafka::batch::Codec;
 

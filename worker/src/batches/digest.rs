@@ -1,8 +1,8 @@
-//! Compares records of the source with those that the target has. Pure.
+//! Compares records of the source with those that the target has. It does no I/O.
 //!
-//! After a failure, the number of records that the target has after an offset sync shows how many to skip at the
-//! source. But the source may have been compacted or truncated since, and two workers may have written different parts.
-//! So the skipped records are also compared by a hash.
+//! After a failure, the number of records that the target has after an offset sync (a source offset and its target
+//! offset) shows how many to skip at the source. But the source may have been compacted or truncated since, and two
+//! workers may have written different ranges of it. So the skipped records are also compared by a hash.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
@@ -14,9 +14,9 @@ use kafka::batch::{Batch, Damaged, HEADER_BYTES, RawRecord};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Digest {
     /// A hash of their keys, values and headers.
-    bodies: u64,
+    body_hash: u64,
     /// A hash of their timestamps.
-    timestamps: u64,
+    timestamp_hash: u64,
     /// Whether a broker has replaced some of the timestamps.
     pub has_append_time: bool,
 }
@@ -34,21 +34,21 @@ impl Digest {
     }
 
     /// Like `add_batch`, but hashes the raw bytes of a batch that cannot be decoded. Only an exact copy then matches.
-    pub(super) fn add_any_batch(&mut self, batch: &Batch, offsets: Range<i64>) {
+    pub(super) fn add_batch_or_raw_bytes(&mut self, batch: &Batch, offsets: Range<i64>) {
         let decoding = self.add_batch(batch, offsets);
         if decoding.is_err() {
-            self.bodies = hash((self.bodies, &batch.bytes()[HEADER_BYTES..]));
+            self.body_hash = hash((self.body_hash, &batch.bytes()[HEADER_BYTES..]));
         }
     }
 
     fn add(&mut self, record: &RawRecord<'_>) {
-        self.bodies = hash((self.bodies, record.body));
-        self.timestamps = hash((self.timestamps, record.timestamp_ms));
+        self.body_hash = hash((self.body_hash, record.body));
+        self.timestamp_hash = hash((self.timestamp_hash, record.timestamp_ms));
     }
 
-    /// Whether these records of the target are a copy of the others.
+    /// Whether these records of the target are a copy of the source records in `original`.
     pub(super) fn is_copy_of(&self, original: &Self) -> bool {
-        self.bodies == original.bodies && (self.has_append_time || self.timestamps == original.timestamps)
+        self.body_hash == original.body_hash && (self.has_append_time || self.timestamp_hash == original.timestamp_hash)
     }
 }
 
@@ -77,7 +77,7 @@ pub(super) enum Comparison {
 }
 
 impl RecordsToSkip {
-    /// The target has `count` records.
+    /// `count` and `target_digest` describe the records that the target has after the offset sync.
     pub(super) fn new(count: u64, target_digest: Digest) -> Self {
         Self { remaining_records: count, target_digest, source_digest: Digest::default() }
     }

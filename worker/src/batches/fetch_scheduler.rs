@@ -1,5 +1,7 @@
 //! Decides which partition of a lane fetches from the source next, if its route has a rate limit.
 //!
+//! A *lane* is a thread that replicates a set of partitions. A *route* is a replication flow between two clusters.
+//!
 //! The limit applies before a fetch, so waiting partitions use no memory, and traffic from the source is limited too.
 //! Each route has two queues: one for *live* partitions, which had no lag a moment ago, and one for those with a
 //! backlog.
@@ -19,9 +21,9 @@ use tokio::time::Instant;
 
 use crate::rates::Rates;
 
-/// How long a partition stays live after it had no lag. The leading controller needs several heartbeats to raise this
+/// How long a partition stays live after it had no lag. Replisome's controller needs several heartbeats to raise this
 /// worker's share of the rate limit.
-const LIVE_FOR: Duration = Duration::from_secs(5);
+const LIVE_DURATION: Duration = Duration::from_secs(5);
 /// How often the token buckets are checked while partitions are waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The expected size of a partition's first response: Kafka's default for `max.partition.fetch.bytes`.
@@ -111,7 +113,7 @@ impl FetchScheduler {
         self.rates.with(route, |_| Permit::Wait).unwrap_or(Permit::Unlimited)
     }
 
-    /// Removes the state of the previous partition with this index.
+    /// Removes the state of the partition with this index, so that the lane can reuse the index.
     pub(super) fn forget(&mut self, index: PartitionIndex) {
         for indexes in self.unreserved_fetches.values_mut() {
             indexes.remove(&index);
@@ -194,7 +196,7 @@ impl FetchScheduler {
         }
         let state = self.states.entry(index).or_default();
         if !state.has_lag {
-            state.live_until = Some(now + LIVE_FOR);
+            state.live_until = Some(now + LIVE_DURATION);
         }
         let reserved_bytes = std::mem::take(&mut state.reserved_bytes);
         let is_live = state.is_live(now);

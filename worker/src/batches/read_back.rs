@@ -67,7 +67,7 @@ impl ReadBack {
         let batch = sequenced.to_batch();
         let mut sent_digest = Digest::default();
         let records = batch.header.records;
-        sent_digest.add_any_batch(&batch, 0..records.into());
+        sent_digest.add_batch_or_raw_bytes(&batch, 0..records.into());
         self.checks.push_back(Check { id, records, sent_digest, fetched_digest: Digest::default(), unread: None });
     }
 
@@ -129,7 +129,7 @@ impl Check {
         for batch in batches {
             let offsets = batch.header.base_offset..batch.header.next_offset();
             if !unread.is_empty() && offsets.contains(&unread.start) {
-                self.fetched_digest.add_any_batch(batch, unread.clone());
+                self.fetched_digest.add_batch_or_raw_bytes(batch, unread.clone());
                 unread.start = offsets.end;
             }
         }

@@ -142,6 +142,6 @@ impl SequenceCheck {
 
 fn digest_of_record(batch: &Batch, offset: i64) -> Digest {
     let mut digest = Digest::default();
-    digest.add_any_batch(batch, offset..offset.saturating_add(1));
+    digest.add_batch_or_raw_bytes(batch, offset..offset.saturating_add(1));
     digest
 }

@@ -100,7 +100,7 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error> {
-        Ok(topic_defaults::of_broker(&topics::broker_configs(&self.0, READ_TIMEOUT)?))
+        Ok(topic_defaults::from_broker_configs(&topics::broker_configs(&self.0, READ_TIMEOUT)?))
     }
 
     fn producer_expiry(&self) -> Result<Option<Duration>, Error> {

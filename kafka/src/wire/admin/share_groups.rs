@@ -1,8 +1,8 @@
 //! Reads and sets the start offsets of share groups (KIP-932).
 //!
-//! A broker stores an acknowledgement together with the start offset from before it. So the offset that
-//! DescribeShareGroupOffsets returns is too early, also after the last member has left. ReadShareGroupState adds the
-//! acknowledged ranges, but needs `ClusterAction`.
+//! A broker persists each acknowledgement with the start offset that the group had before that acknowledgement. So the
+//! offset that DescribeShareGroupOffsets returns is too low, even after the last member has left. ReadShareGroupState
+//! adds the acknowledged ranges, but needs the `ClusterAction` ACL.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -34,7 +34,8 @@ use crate::wire::link::unreachable;
 use crate::wire::messages::{Versioned, by_topic, topic_partition, wire_name};
 
 /// The delivery states `Acknowledged` and `Archived`. Such a record is never delivered again.
-const FINAL_STATES: [i8; 2] = [2, 4];
+const FINAL_DELIVERY_STATES: [i8; 2] = [2, 4];
+const SHARE_COORDINATOR_KEY_TYPE: i8 = 2;
 
 impl Versioned for DescribeShareGroupOffsetsRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
@@ -84,15 +85,15 @@ pub(super) fn read(pool: &Pool, groups: &[String]) -> Vec<Result<StartOffsets, E
 
 /// Sets start offsets, and reads them back: the share coordinators store them, not the broker that responds.
 pub(super) fn set(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<(), Error>> {
-    let queries: Vec<_> = groups.iter().map(|(group, offsets)| Alter { group, offsets }).collect();
+    let queries: Vec<_> = groups.iter().map(|(group, offsets)| AlterOffsets { group, offsets }).collect();
     let altered = coordinators::query_all(pool, &queries, deadline_after(CHANGE_TIMEOUT));
     let described = describe(pool, groups.iter().map(|(group, _)| group));
     let outcomes = queries.iter().zip(altered).zip(described);
-    outcomes.map(|((query, altered), described)| query.confirm(&altered.and(described)?)).collect()
+    outcomes.map(|((query, altered), described)| query.check_stored(&altered.and(described)?)).collect()
 }
 
 fn describe<'a>(pool: &Pool, groups: impl Iterator<Item = &'a String>) -> Vec<Result<Vec<SharePartition>, Error>> {
-    let queries: Vec<_> = groups.map(|group| Describe(group)).collect();
+    let queries: Vec<_> = groups.map(|group| DescribeOffsets(group)).collect();
     coordinators::query_all(pool, &queries, deadline_after(READ_TIMEOUT))
 }
 
@@ -105,9 +106,9 @@ struct SharePartition {
     start_offset: Option<NextOffset>,
 }
 
-struct Describe<'a>(&'a str);
+struct DescribeOffsets<'a>(&'a str);
 
-impl Query for Describe<'_> {
+impl Query for DescribeOffsets<'_> {
     type Request = DescribeShareGroupOffsetsRequest;
     type Output = Vec<SharePartition>;
     const ACTION: &'static str = "reading the start offsets of share";
@@ -174,7 +175,7 @@ impl Query for ReadState<'_> {
     type Output = StartOffset;
     const ACTION: &'static str = "reading the state of share";
     const ACL_OPERATION: &'static str = "ClusterAction";
-    const KEY_TYPE: i8 = 2;
+    const KEY_TYPE: i8 = SHARE_COORDINATOR_KEY_TYPE;
 
     fn group(&self) -> &str {
         &self.coordinator_key
@@ -182,7 +183,7 @@ impl Query for ReadState<'_> {
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
         let SharePartition { partition, topic_id, leader_epoch, .. } = queries[0].described;
-        // Only a greater epoch than the stored one would change the state.
+        // This request changes the stored state only if it has a greater leader epoch than the stored one.
         let partition = PartitionData::default().with_partition(key(partition).1).with_leader_epoch(*leader_epoch);
         let topic = ReadStateData::default().with_topic_id(topic_id.0).with_partitions(vec![partition]);
         Self::Request::default().with_group_id(str_bytes(queries[0].group)).with_topics(vec![topic])
@@ -192,13 +193,15 @@ impl Query for ReadState<'_> {
         let state = response.results.into_iter().flat_map(|topic| topic.partitions).next();
         vec![state.ok_or_else(omitted_error).and_then(|state| {
             check_code_and_message(state.error_code, &state.error_message)?;
-            Ok(first_undelivered(state.start_offset, state.state_batches))
+            Ok(effective_start_offset(state.start_offset, state.state_batches))
         })]
     }
 }
 
-fn first_undelivered(mut offset: i64, mut batches: Vec<StateBatch>) -> StartOffset {
-    batches.retain(|batch| FINAL_STATES.contains(&batch.delivery_state));
+/// Advances the stored start offset past the records in a final state. The result is inexact if more such records
+/// follow after a gap.
+fn effective_start_offset(mut offset: i64, mut batches: Vec<StateBatch>) -> StartOffset {
+    batches.retain(|batch| FINAL_DELIVERY_STATES.contains(&batch.delivery_state));
     batches.sort_by_key(|batch| batch.first_offset);
     let mut is_exact = true;
     for batch in batches {
@@ -211,13 +214,13 @@ fn first_undelivered(mut offset: i64, mut batches: Vec<StateBatch>) -> StartOffs
     StartOffset { offset: (offset >= 0).then_some(NextOffset(offset)), is_exact }
 }
 
-struct Alter<'a> {
+struct AlterOffsets<'a> {
     group: &'a str,
     offsets: &'a GroupOffsets,
 }
 
-impl Alter<'_> {
-    fn confirm(&self, described: &[SharePartition]) -> Result<(), Error> {
+impl AlterOffsets<'_> {
+    fn check_stored(&self, described: &[SharePartition]) -> Result<(), Error> {
         let stored: BTreeMap<_, _> = described.iter().map(|found| (&found.partition, found.start_offset)).collect();
         for (partition, offset) in self.offsets {
             if stored.get(partition) != Some(&Some(offset.next_offset)) {
@@ -229,7 +232,7 @@ impl Alter<'_> {
     }
 }
 
-impl Query for Alter<'_> {
+impl Query for AlterOffsets<'_> {
     type Request = AlterShareGroupOffsetsRequest;
     type Output = ();
     const ACTION: &'static str = "setting the start offsets of share";
@@ -258,9 +261,9 @@ impl Query for Alter<'_> {
             return vec![Err(Error::new(ErrorKind::Unsupported, reason))];
         }
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-        let of_partitions =
+        let partition_result =
             partitions.try_for_each(|found| check_code_and_message(found.error_code, &found.error_message));
-        vec![check_code_and_message(response.error_code, &response.error_message).and(of_partitions)]
+        vec![check_code_and_message(response.error_code, &response.error_message).and(partition_result)]
     }
 }
 
@@ -274,7 +277,7 @@ mod tests {
             let batches = batches.iter().map(|&(first, last, state)| {
                 StateBatch::default().with_first_offset(first).with_last_offset(last).with_delivery_state(state)
             });
-            let found = first_undelivered(10, batches.collect());
+            let found = effective_start_offset(10, batches.collect());
             (found.offset.unwrap().0, found.is_exact)
         };
         assert_eq!(start(&[]), (10, true));

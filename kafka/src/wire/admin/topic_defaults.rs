@@ -11,7 +11,7 @@ type Synonyms = (&'static str, &'static [(&'static str, i64)]);
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
-const DEFAULTS: &[Synonyms] = &[
+const SYNONYMS: &[Synonyms] = &[
     ("cleanup.policy", &[("log.cleanup.policy", 1)]),
     ("compression.type", &[("compression.type", 1)]),
     ("delete.retention.ms", &[("log.cleaner.delete.retention.ms", 1)]),
@@ -33,17 +33,18 @@ const DEFAULTS: &[Synonyms] = &[
 ];
 
 /// The defaults that a broker with these settings has for topics.
-pub(super) fn of_broker(settings: &TopicConfigs) -> BTreeMap<String, String> {
-    let default = |(key, sources): &Synonyms| {
-        let (value, unit) = sources.iter().find_map(|(source, unit)| Some((settings.value(source)?, *unit)))?;
+pub(super) fn from_broker_configs(settings: &TopicConfigs) -> BTreeMap<String, String> {
+    let default = |(key, broker_keys): &Synonyms| {
+        let (value, factor) =
+            broker_keys.iter().find_map(|(broker_key, factor)| Some((settings.value(broker_key)?, *factor)))?;
         let value = match value.parse::<i64>() {
             // A negative number means "no limit" in every unit.
-            Ok(number) if unit != 1 => number.saturating_mul(unit).max(-1).to_string(),
+            Ok(number) if factor != 1 => number.saturating_mul(factor).max(-1).to_string(),
             _ => value.to_owned(),
         };
         Some(((*key).to_owned(), value))
     };
-    DEFAULTS.iter().filter_map(default).collect()
+    SYNONYMS.iter().filter_map(default).collect()
 }
 
 #[cfg(test)]
@@ -57,7 +58,7 @@ mod tests {
             let setting = |(name, value): &(&str, Option<&str>)| {
                 ((*name).to_owned(), TopicConfig { value: value.map(str::to_owned), is_override: false })
             };
-            of_broker(&TopicConfigs(settings.iter().map(setting).collect()))
+            from_broker_configs(&TopicConfigs(settings.iter().map(setting).collect()))
         };
         let hours = ("log.retention.hours", Some("168"));
         for (settings, expected) in [

@@ -30,18 +30,18 @@ use crate::wire::messages::{self, Versioned, wire_name};
 
 /// The maximum number of topics that one request describes.
 pub(super) const TOPICS_MAX: usize = 500;
-/// How long the controller may work on a change. Its response then still arrives in time.
+/// The `timeout_ms` of requests to Kafka's controller. It expires before the client's own timeout.
 const CONTROLLER_TIMEOUT_MS: i32 = CHANGE_TIMEOUT.as_millis() as i32 - 1_000;
 /// The first version of Metadata that returns the authorized operations (KIP-430).
 const METADATA_WITH_AUTHORIZED_OPERATIONS: i16 = 8;
 
 // Kafka's codes in `AclOperation`, `ConfigResource.Type`, `ConfigSource` and `AlterConfigOp.OpType`.
-const READ: i32 = 3;
-const WRITE: i32 = 4;
+const ACL_READ: i32 = 3;
+const ACL_WRITE: i32 = 4;
 const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
 const DYNAMIC_TOPIC_CONFIG: i8 = 1;
-const SET: i8 = 0;
+const OPERATION_SET: i8 = 0;
 
 impl Versioned for CreateTopicsRequest {
     /// Earlier versions lack the default replication factor (KIP-464).
@@ -76,8 +76,8 @@ pub(super) fn cluster(pool: &Pool) -> Result<MetadataResponse, Error> {
 pub(super) fn list(pool: &Pool) -> Result<BTreeMap<TopicName, u32>, Error> {
     let metadata = pool.metadata(|_| messages::metadata([]).with_topics(None), deadline_after(READ_TIMEOUT))?;
     let topics = metadata.topics.iter().filter(|topic| !topic.partitions.is_empty());
-    let named = |topic: &MetadataResponseTopic| TopicName::new(topic.name.as_ref()?.as_str()).ok();
-    Ok(topics.filter_map(|topic| Some((named(topic)?, topic.partitions.len() as u32))).collect())
+    let name_of = |topic: &MetadataResponseTopic| TopicName::new(topic.name.as_ref()?.as_str()).ok();
+    Ok(topics.filter_map(|topic| Some((name_of(topic)?, topic.partitions.len() as u32))).collect())
 }
 
 /// Describes up to `TOPICS_MAX` topics, and caches their leaders.
@@ -123,11 +123,11 @@ fn metadata_request(topics: &[&TopicName]) -> impl Fn(i16) -> MetadataRequest + 
 }
 
 fn topics_in(topics: &[&TopicName], metadata: &MetadataResponse) -> Vec<Result<Topic, Error>> {
-    let found = metadata.topics.iter().filter_map(|found| Some((found.name.as_ref()?.as_str(), topic(found))));
+    let found = metadata.topics.iter().filter_map(|found| Some((found.name.as_ref()?.as_str(), parse_topic(found))));
     in_order(topics.iter().map(|topic| topic.as_str()), found)
 }
 
-fn topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
+fn parse_topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
     check_code(found.error_code)?;
     let mut leaders = vec![-1; found.partitions.len()];
     for partition in &found.partitions {
@@ -140,8 +140,8 @@ fn topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
     let description = TopicDescription {
         id: TopicId(found.topic_id),
         partitions: leaders.len() as u32,
-        may_read: is_authorized(READ),
-        may_write: is_authorized(WRITE),
+        may_read: is_authorized(ACL_READ),
+        may_write: is_authorized(ACL_WRITE),
         reports_authorized_operations: operations.is_some(),
     };
     Ok(Topic { description, leaders: leaders.into() })
@@ -152,7 +152,7 @@ pub(super) fn configs(pool: &Pool, topics: &[TopicName]) -> Result<Vec<Result<To
     describe_configs(pool, None, TOPIC, &Vec::from_iter(topics.iter().map(TopicName::as_str)), READ_TIMEOUT)
 }
 
-/// The settings of any broker. Only the broker itself knows them.
+/// Returns the settings of one arbitrary broker. DescribeConfigs must be sent to the broker that it describes.
 pub(super) fn broker_configs(pool: &Pool, timeout: Duration) -> Result<TopicConfigs, Error> {
     let broker = controller(pool)?;
     let configs = describe_configs(pool, Some(&broker), BROKER, &[&broker.id.to_string()], timeout)?.remove(0);
@@ -162,12 +162,12 @@ pub(super) fn broker_configs(pool: &Pool, timeout: Duration) -> Result<TopicConf
 fn describe_configs(
     pool: &Pool,
     broker: Option<&Broker>,
-    kind: i8,
+    resource_type: i8,
     names: &[&str],
     timeout: Duration,
 ) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
     let resources = BTreeSet::from_iter(names).into_iter().map(|name| {
-        let resource = DescribeConfigsResource::default().with_resource_type(kind);
+        let resource = DescribeConfigsResource::default().with_resource_type(resource_type);
         resource.with_resource_name(str_bytes(name)).with_configuration_keys(None)
     });
     let request = DescribeConfigsRequest::default().with_resources(resources.collect());
@@ -201,7 +201,7 @@ pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> R
     let request = CreateTopicsRequest::default().with_topics(creatable.collect()).with_validate_only(validate_only);
     let response = send_to_controller(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?;
     let found = response.topics.iter().map(|topic| {
-        let result = check_change(topic.error_code, &topic.error_message);
+        let result = check_controller_result(topic.error_code, &topic.error_message);
         let action = format_args!("creating topic {}", topic.name.0);
         (topic.name.as_str(), result.map_err(|error| error.context(action).with_acl_hint("Create")))
     });
@@ -213,7 +213,7 @@ pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<()
     let growth = growth.with_count(partitions.try_into().unwrap_or(i32::MAX));
     let request = CreatePartitionsRequest::default().with_topics(vec![growth]).with_timeout_ms(CONTROLLER_TIMEOUT_MS);
     let result = send_to_controller(pool, request)?.results.pop().ok_or_else(omitted_error)?;
-    check_change(result.error_code, &result.error_message).map_err(|error| {
+    check_controller_result(result.error_code, &result.error_message).map_err(|error| {
         error.context(format_args!("growing topic {topic} to {partitions} partitions")).with_acl_hint("Alter")
     })
 }
@@ -222,7 +222,7 @@ pub(super) fn configure(pool: &Pool, topic: &TopicName, configs: &BTreeMap<Strin
     let configs = configs.iter().map(|(key, value)| {
         AlterableConfig::default()
             .with_name(str_bytes(key))
-            .with_config_operation(SET)
+            .with_config_operation(OPERATION_SET)
             .with_value(Some(str_bytes(value)))
     });
     let resource =
@@ -230,7 +230,7 @@ pub(super) fn configure(pool: &Pool, topic: &TopicName, configs: &BTreeMap<Strin
     let request =
         IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(configs.collect())]);
     let result = send_to_controller(pool, request)?.responses.pop().ok_or_else(omitted_error)?;
-    check_change(result.error_code, &result.error_message)
+    check_controller_result(result.error_code, &result.error_message)
         .map_err(|error| error.context(format_args!("setting up topic {topic}")).with_acl_hint("AlterConfigs"))
 }
 
@@ -249,15 +249,15 @@ pub(super) fn send_to_controller<R: Versioned + Clone>(pool: &Pool, request: R) 
     pool.request(Some(&controller(pool)?), |_| request.clone(), deadline_after(CHANGE_TIMEOUT))
 }
 
-/// With KRaft, the metadata names any broker, which forwards changes. librdkafka's mock cluster names none of its
-/// brokers.
+/// Returns the broker that the metadata reports as the controller. With KRaft, that is an arbitrary broker, which
+/// forwards changes. librdkafka's mock cluster names none of its brokers, so the first one is used.
 fn controller(pool: &Pool) -> Result<Broker, Error> {
     let id = cluster(pool)?.controller_id;
     let brokers = pool.brokers();
     brokers.get(&id.0).or(brokers.values().next()).cloned().ok_or_else(omitted_error)
 }
 
-fn check_change(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
+fn check_controller_result(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
     let is_invalid = [PolicyViolation.code(), InvalidPartitions.code()].contains(&code);
     check_code_and_message(code, message)
         .map_err(|error| if is_invalid { Error { kind: ErrorKind::InvalidConfig, ..error } } else { error })

@@ -1,4 +1,8 @@
 //! Handles the events of connections: passes each response to its handler, and cleans up when a connection ends.
+//!
+//! A *channel* is one connection to a broker, with its queues. A *read* is a pending fetch of one partition. A *write*
+//! is one batch to produce, or one DeleteRecords or WriteTxnMarkers operation. *Quiet* partitions rarely get records,
+//! and are fetched in a fetch session on a channel of their own.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -120,7 +124,7 @@ impl Cluster {
         let Some(channel) = self.channels.get_mut(&channel_id) else { return };
         channel.connection.on_closed(&self.context, now);
         channel.is_fetching = false;
-        channel.quiet_reads = 0;
+        channel.quiet_read_count = 0;
         if let Some(quiet) = &mut channel.quiet {
             quiet.on_failure(now);
         }

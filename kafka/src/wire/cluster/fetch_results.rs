@@ -1,5 +1,8 @@
 //! Reports the results of a Fetch response to the caller, or routes its reads again.
 //!
+//! A *read* is a pending fetch of one partition. To *route* it is to queue it on a *channel*, one of the connections to
+//! a broker.
+//!
 //! With `client.rack`, a leader can redirect a read to a preferred read replica (KIP-392). The client accepts only
 //! batches from such a replica. After an error, or when the replica falls behind, the read returns to the leader.
 
@@ -44,9 +47,9 @@ impl Cluster {
                     self.on_successful_read(&read);
                     events.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
                 }
-                // The partition is no longer quiet, so the read moves to another channel.
+                // The read has left the channel for quiet (mostly idle) partitions, and needs another one.
                 Outcome::Pending => self.route_read(request_id, read),
-                _ if read.is_at_replica => self.fall_back_to_leader(request_id, read, now),
+                _ if read.is_at_follower => self.fall_back_to_leader(request_id, read, now),
                 Outcome::PreferredReplica(replica) if replica != broker && self.is_known_broker(replica) => {
                     if let Some(leader) = self.leaders.get_mut(&read.partition) {
                         leader.preferred_read_replica = Some(replica);

@@ -1,5 +1,9 @@
 //! Requests metadata, updates the brokers and leaders, and routes the reads and writes that waited for them.
 //!
+//! A *read* is a pending fetch of one partition. A *write* is one batch to produce, or one DeleteRecords or
+//! WriteTxnMarkers operation. Both are *unrouted* until they are queued on a *channel*, one of the connections to a
+//! broker.
+//!
 //! Metadata is also refreshed periodically while partitions are fetched. A broker that is partitioned from its cluster
 //! does not know that it has lost the leadership, so it returns no error.
 
@@ -73,8 +77,8 @@ impl Cluster {
     }
 
     fn unrouted_partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        let of_reads = self.unrouted_reads.values().map(|read| &read.partition);
-        of_reads.chain(self.unrouted_writes.iter().map(|write| &write.partition))
+        let read_partitions = self.unrouted_reads.values().map(|read| &read.partition);
+        read_partitions.chain(self.unrouted_writes.iter().map(|write| &write.partition))
     }
 
     fn topics_to_describe(&self) -> BTreeSet<&TopicName> {
@@ -93,8 +97,8 @@ impl Cluster {
                 match self.metadata.connection.decode_response::<MetadataRequest>(response) {
                     Ok(response) => {
                         let is_stale = self.update_metadata(&response, now, events);
-                        let is_complete = !self.is_leader_missing();
-                        self.metadata.on_response(is_complete, is_stale, &self.context, now);
+                        let has_all_leaders = !self.is_leader_missing();
+                        self.metadata.on_response(has_all_leaders, is_stale, &self.context, now);
                     }
                     Err(reason) => self.on_metadata_error(Error::new(ErrorKind::Protocol, reason), now),
                 }
@@ -172,7 +176,7 @@ impl Cluster {
                     {
                         current.preferred_read_replica = None;
                     }
-                    // This broker may have older metadata than the previous one. Without leader epochs, the latest
+                    // This response may be from a broker with outdated metadata. Without leader epochs, the latest
                     // response wins.
                     if current.epoch >= leader.epoch && (current.epoch >= 0 || current.broker == leader.broker) {
                         continue;
@@ -216,8 +220,8 @@ impl Cluster {
         for (request_id, mut read) in std::mem::take(&mut self.unrouted_reads) {
             match errors.get(&read.partition).copied().map(Code::kind) {
                 Some(ErrorKind::UnknownTopic) => {
-                    let missing_since = *read.missing_since.get_or_insert(now);
-                    if now.duration_since(missing_since) >= UNKNOWN_TOPIC_TIMEOUT {
+                    let topic_missing_since = *read.topic_missing_since.get_or_insert(now);
+                    if now.duration_since(topic_missing_since) >= UNKNOWN_TOPIC_TIMEOUT {
                         let outcome = Err(partition_error(Code::UNKNOWN_TOPIC_OR_PART, &read.partition));
                         events.push_back(Event::Fetched { request_id, outcome });
                         continue;
@@ -228,7 +232,7 @@ impl Cluster {
                     events.push_back(Event::Fetched { request_id, outcome });
                     continue;
                 }
-                _ => read.missing_since = None,
+                _ => read.topic_missing_since = None,
             }
             self.route_read(request_id, read);
         }

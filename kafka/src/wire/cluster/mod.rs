@@ -214,7 +214,7 @@ impl Cluster {
     fn set_last_error(&mut self, message: String, now: Instant) {
         let message = Arc::<str>::from(message);
         for read in self.unrouted_reads.values_mut() {
-            read.note_delay(message.clone(), now);
+            read.record_delay(message.clone(), now);
         }
         self.last_error = Some(message);
     }

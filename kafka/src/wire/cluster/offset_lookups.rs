@@ -1,7 +1,10 @@
 //! Handles the OffsetForLeaderEpoch and ListOffsets responses that reads wait for.
 //!
-//! They show whether the log was truncated before the fetch offset (KIP-320), whether the fetch offset is out of range,
-//! and whether the high watermark of a new leader has caught up (KIP-207).
+//! A *read* is a pending fetch of one partition. To *route* it is to queue it on a *channel*, one of the connections to
+//! a broker.
+//!
+//! The responses show whether the log was truncated before the fetch offset (KIP-320), whether the fetch offset is out
+//! of range, and whether the high watermark of a new leader has caught up (KIP-207).
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -136,14 +139,14 @@ impl Leader {
 }
 
 fn decode(connection: &Connection, kind: LookupKind, response: Bytes) -> Result<LookupResult, String> {
-    const OMITTED: &str = "the broker's response omits the partition";
+    const PARTITION_OMITTED: &str = "the broker's response omits the partition";
     if let LookupKind::EpochEndOffset(_) = kind {
         let response = connection.decode_response::<OffsetForLeaderEpochRequest>(response)?;
-        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(OMITTED)?;
+        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(PARTITION_OMITTED)?;
         Ok(LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.end_offset })
     } else {
         let response = connection.decode_response::<ListOffsetsRequest>(response)?;
-        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(OMITTED)?;
+        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(PARTITION_OMITTED)?;
         Ok(LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.offset })
     }
 }

@@ -1,4 +1,7 @@
 //! Moves reads to and from the channel for quiet partitions. `wire/quiet.rs` explains why and when.
+//!
+//! A *read* is a pending fetch of one partition. A *channel* is one connection to a broker, with its queues. *Quiet*
+//! partitions rarely get records, and are fetched in a fetch session on a channel of their own.
 
 use std::time::Instant;
 
@@ -10,23 +13,23 @@ use crate::wire::quiet::READS_MIN;
 impl Cluster {
     /// Moves quiet reads to their broker's channel for quiet partitions, if that can send a request now.
     pub(super) fn move_quiet_reads(&mut self, now: Instant) {
-        let mut busy_ids = Vec::new();
-        for (id, channel) in self.channels.iter().filter(|(_, channel)| channel.quiet_reads > 0) {
+        let mut origin_ids = Vec::new();
+        for (id, channel) in self.channels.iter().filter(|(_, channel)| channel.quiet_read_count > 0) {
             let already_moved = self.channels.get(&ChannelId::quiet(id.broker)).map_or(0, |quiet| quiet.reads.len());
-            if channel.quiet_reads + already_moved >= READS_MIN {
-                busy_ids.push(*id);
+            if channel.quiet_read_count + already_moved >= READS_MIN {
+                origin_ids.push(*id);
             }
         }
-        for busy_id in busy_ids {
-            let quiet_id = ChannelId::quiet(busy_id.broker);
+        for origin_id in origin_ids {
+            let quiet_id = ChannelId::quiet(origin_id.broker);
             // This creates the channel if it does not exist yet.
             self.channel(quiet_id);
             let quiet = self.channels.get_mut(&quiet_id).expect("the channel was just created");
             let is_ready = quiet.prepare_quiet_fetch(&mut self.last_connection_id, &self.context, now);
             if is_ready {
-                let busy = self.channel(busy_id);
-                busy.quiet_reads = 0;
-                let reads = Vec::from_iter(busy.reads.extract_if(.., |_, read| read.is_quiet()));
+                let origin = self.channel(origin_id);
+                origin.quiet_read_count = 0;
+                let reads = Vec::from_iter(origin.reads.extract_if(.., |_, read| read.is_quiet()));
                 self.channel(quiet_id).reads.extend(reads);
             }
         }
@@ -45,7 +48,7 @@ impl Cluster {
         self.channel(ChannelId::main(broker)).reads.append(&mut reads);
     }
 
-    /// See `BatchClient::at_end_as_of`.
+    /// Returns a recent time at which the read was at the end offset of its partition.
     pub(in crate::wire) fn at_end_as_of(&self, request_id: RequestId, now: Instant) -> Option<Instant> {
         self.channels.values().find_map(|channel| channel.at_end_as_of(request_id, now))
     }

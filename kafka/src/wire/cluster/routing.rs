@@ -72,7 +72,7 @@ impl Cluster {
 
     /// Queues a read for a Fetch request, or for the offset lookup that it needs first. A read with `returns_at_end`
     /// completes at the end offset instead of waiting for records, and always goes to the leader. Other reads may go to
-    /// a follower (KIP-392), which `is_at_replica` records.
+    /// a follower (KIP-392), which `is_at_follower` records.
     pub(super) fn route_read(&mut self, request_id: RequestId, mut read: Read) {
         let Some(&leader) = self.leaders.get(&read.partition) else {
             self.unrouted_reads.insert(request_id, read);
@@ -80,7 +80,7 @@ impl Cluster {
         };
         read.current_leader_epoch = leader.epoch;
         read.topic_id = leader.topic_id;
-        read.is_at_replica = false;
+        read.is_at_follower = false;
         // A new read inherits the end offset and the idle time from the partition's last response.
         if read.partition_state == PartitionState::default() {
             read.partition_state = leader.partition_state;
@@ -98,7 +98,7 @@ impl Cluster {
                 Some(replica) if !read.position.returns_at_end => replica,
                 _ => leader.broker,
             };
-            read.is_at_replica = broker != leader.broker;
+            read.is_at_follower = broker != leader.broker;
             let channel_id = self.channel_for_read(broker, &read);
             self.channel(channel_id).reads.insert(request_id, read);
         }
@@ -126,7 +126,7 @@ impl Cluster {
         if previous_epoch != Some(read.current_leader_epoch) {
             self.metadata.reset_backoff();
         }
-        read.note_delay(error.text.into(), now);
+        read.record_delay(error.text.into(), now);
         self.unrouted_reads.insert(request_id, read);
     }
 }

@@ -1,5 +1,7 @@
 //! Reports the results of Produce, DeleteRecords and WriteTxnMarkers requests.
 //!
+//! A *write* is one partition's part of such a request. A *log operation* is a write other than a Produce batch.
+//!
 //! Invariant: each write gets exactly one event, even if the response omits its partition or cannot be decoded.
 
 use std::collections::VecDeque;
@@ -106,7 +108,7 @@ impl Cluster {
     /// Reports each result, and removes its partition from `request_ids`.
     fn finish_log_operations(
         &mut self,
-        results: log_operations::Results,
+        results: log_operations::OffsetResults,
         request_ids: &mut RequestIds,
         events: &mut VecDeque<Event>,
     ) {
@@ -114,7 +116,7 @@ impl Cluster {
             let Some(request_id) = request_ids.remove(&partition) else { continue };
             let outcome = match result {
                 Ok(offset) => Ok(Written { offset, is_repeated: false }),
-                Err(code) => Err(log_operations::classify(code, write_error(code, &partition))),
+                Err(code) => Err(log_operations::classify_unsupported(code, write_error(code, &partition))),
             };
             self.finish_write(request_id, partition, outcome, events);
         }
@@ -167,9 +169,9 @@ pub(super) fn produce_outcome(
         }
         return Err(error);
     }
-    let is_placeholder = is_mock && data.log_append_time_ms == MOCK_APPEND_TIME_MS;
+    let is_mock_append_time = is_mock && data.log_append_time_ms == MOCK_APPEND_TIME_MS;
     // A broker returns an append time only for a duplicate batch, or if the topic uses `LogAppendTime`.
-    let is_repeated = data.log_append_time_ms >= 0 && !is_placeholder;
+    let is_repeated = data.log_append_time_ms >= 0 && !is_mock_append_time;
     Ok(Written { offset: data.base_offset, is_repeated })
 }
 
