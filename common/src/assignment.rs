@@ -1,6 +1,10 @@
-//! The messages between the leader and a worker. The leader sends the complete desired state, and the worker reports
-//! its observed state. Messages can be lost, repeated or delayed without harm: each one contains numbers that show
-//! whether it is outdated.
+//! The messages between the controller leader and a worker. The leader sends the complete desired state, and the worker
+//! reports its observed state. Messages can be lost, repeated or delayed without harm: each one contains numbers that
+//! show whether it is outdated.
+//!
+//! A *fleet* is one deployment of controllers and workers, and the *table* is the controllers' replicated state. A
+//! *route* is a replication flow between two clusters. A *session* is one registration of a worker. It keeps its
+//! partitions for the time of a *lease* after its last heartbeat.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +25,7 @@ use crate::reason::{Reason, Side};
 use crate::route_options::{Provenance, RouteOptions};
 use crate::weight::Weight;
 
-/// The right to copy one partition, under one epoch.
+/// The right to copy one partition, under an epoch that fences earlier owners.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Grant {
     pub partition: RoutePartition,
@@ -33,8 +37,9 @@ pub struct Grant {
     pub start: StartPosition,
     /// Where copying starts if Kafka has expired the committed offset: the last committed offset that the leader noted.
     pub noted_offset: Option<NextOffset>,
-    /// Whether this grant accepts a committed offset of another identity.
+    /// Whether this grant accepts an offset that was committed by another fleet or route, or for other topic ids.
     pub accept_foreign_offset: bool,
+    /// The source batches that must not be copied after a failover.
     pub filter: Option<Box<BatchFilter>>,
 }
 
@@ -56,7 +61,7 @@ impl Grant {
 pub struct Version {
     /// Grows when the controllers are restored from a backup.
     pub incarnation: FleetIncarnation,
-    /// Grows with each leadership.
+    /// Grows with each new controller leader.
     pub controller_epoch: ControllerEpoch,
     /// Grows with each change of the table.
     pub revision: Revision,
@@ -138,7 +143,7 @@ pub struct Progress {
     pub foreign: Option<Incident>,
     /// Records that the target acknowledged and then lost, and that are not copied again.
     pub lost: Option<Incident>,
-    /// Where the copies are at the target, if whole batches are copied.
+    /// Pairs of matching source and target offsets, if whole batches are copied.
     pub offset_syncs: Option<OffsetSyncs>,
     /// With identical offsets: the number of offsets that must be filled at the target before the next record. Short
     /// gaps are not reported.
@@ -204,7 +209,10 @@ impl Progress {
 
     /// Like `open_transaction`, but only after `OPEN_TRANSACTION_MAX`.
     pub fn long_transaction(&self, now_ms: i64) -> Option<Reason> {
-        let is_long = |reason: &Reason| matches!(reason, Reason::OpenTransaction { seconds, .. } if *seconds >= OPEN_TRANSACTION_MAX.as_secs());
+        let is_long = |reason: &Reason| match reason {
+            Reason::OpenTransaction { seconds, .. } => *seconds >= OPEN_TRANSACTION_MAX.as_secs(),
+            _ => false,
+        };
         self.open_transaction(now_ms).filter(is_long)
     }
 
@@ -262,7 +270,7 @@ pub struct Hello {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Abilities {
     pub copies_batches: bool,
-    /// See `RouteOptions::provenance`.
+    /// Whether it supports `--provenance header`.
     pub provenance: bool,
     pub identical_offsets: bool,
     pub rate_limits: bool,
@@ -299,7 +307,7 @@ pub struct Inventory {
     pub applied: Version,
     /// All partitions that the worker may still write.
     pub running: Vec<Running>,
-    /// The latest unclean releases.
+    /// The latest releases after which records may be copied twice.
     pub unclean: Vec<UncleanRelease>,
 }
 
@@ -357,7 +365,7 @@ pub struct Renewal {
     pub every: Duration,
     /// The interval of progress reports that the leader requests.
     pub progress_every: Duration,
-    /// How long the leader keeps the partitions of a silent session.
+    /// How long the leader keeps the partitions of a session without heartbeats.
     pub lease: Duration,
     /// The current addresses of the fleet's controllers, as `HOST:PORT`.
     pub controllers: Vec<String>,
@@ -369,7 +377,7 @@ pub struct Renewal {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
     pub kind: RefusalKind,
-    /// How long the leader keeps the partitions and the worker id of a silent session.
+    /// How long the leader keeps the partitions and the worker id of a session without heartbeats.
     pub lease: Duration,
     /// For display only.
     pub text: String,

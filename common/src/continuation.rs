@@ -1,11 +1,11 @@
-//! Decides at which source offset the copying of a partition continues. Pure.
+//! Decides at which source offset the copying of a partition continues. The module does no I/O.
 //!
-//! A worker applies this rule when it claims a partition. The leader and the mirror apply it to count the records that
-//! remain. The first of these that exists decides:
+//! A worker applies this rule when it claims (takes ownership of) a partition. The controller leader and the `mirror`
+//! command apply it to count the records that remain. The first of these that exists decides:
 //!
-//! 1. the offset that is committed in the route's consumer group,
-//! 2. the last committed offset that the leader has noted, because Kafka may have expired the commit,
-//! 3. the configured start position.
+//! 1. the offset that is committed in the consumer group of the route (the replication flow),
+//! 2. the *noted offset*, which is the controllers' copy of the committed offset, because Kafka may have expired the
+//! commit, 3. the configured start position.
 
 use crate::identity::{CommittedOffset, Identity};
 use crate::ids::Revision;
@@ -58,9 +58,10 @@ pub struct StartPolicy {
     pub start: StartPosition,
     /// The start if the committed offset has expired.
     pub noted_offset: Option<NextOffset>,
-    /// The first route incarnation whose offsets belong to this route.
+    /// The first incarnation (version) of the route whose commits count as its own. Earlier ones belong to a removed
+    /// route with the same name.
     pub offsets_since: Revision,
-    /// Whether an offset that was committed under another identity is accepted.
+    /// Whether an offset that was committed by another deployment or route, or for other topic ids, is accepted.
     pub accept_foreign: bool,
 }
 

@@ -12,6 +12,8 @@
 //! If the target rejects an id, or its sequences run out, a *successor* id continues at sequence 0. It is computed from
 //! the previous id and its record count. The next worker therefore recognises its batches at the target, even if that
 //! id was never committed.
+//!
+//! With *identical offsets*, an option of a route, each record gets the same offset at the target as at the source.
 
 use std::fmt;
 use std::ops::Range;
@@ -96,7 +98,8 @@ pub struct OffsetSyncs {
     /// The syncs, newest first. The last entry stays at sequence 0. If there was no offset gap since then, it gives the
     /// target offset of each record.
     entries: [OffsetSync; ENTRY_COUNT],
-    /// The number of calls of `keep` that found progress. It decides which of the older entries are replaced.
+    /// The number of calls of `rotate` at which the two newest entries differed. It decides which of the older entries
+    /// are replaced.
     rotations: u32,
     /// Set if offsets are kept identical.
     pub diverged: Option<DivergedRange>,
@@ -107,7 +110,10 @@ pub struct OffsetSyncs {
 impl OffsetSyncs {
     /// Starts at sequence 0 with a new producer id. `partition` identifies the source and the target partition.
     pub fn begin(partition: &str, source: i64, target: i64) -> Self {
-        Self::at(computed(&format!("{partition} {source} {target}")), OffsetSync { source, sequence: 0, target })
+        Self::at(
+            computed_producer_id(&format!("{partition} {source} {target}")),
+            OffsetSync { source, sequence: 0, target },
+        )
     }
 
     /// Creates a history with a single offset sync.
@@ -175,7 +181,7 @@ impl OffsetSyncs {
     /// `next_offset`.
     pub fn is_identical_at(&self, offset: i64, next_offset: i64) -> bool {
         let OffsetSync { source, target, .. } = self.newest();
-        // Copying advances over source offsets without records only after the target has used them up, too.
+        // Copying advances over source offsets without records only after the target has filled the same offsets.
         let copied_until = if source == target { next_offset.max(source) } else { source.min(target) };
         (self.identical_from()..=copied_until).contains(&offset)
             && self.diverged.is_some_and(|diverged| !(diverged.from..diverged.until).contains(&offset))
@@ -205,7 +211,7 @@ impl OffsetSyncs {
     }
 
     /// Replaces the newest offset sync with a later one.
-    pub fn reach(&mut self, sync: OffsetSync) {
+    pub fn advance_to(&mut self, sync: OffsetSync) {
         // With identical offsets, the log start offset of the target was advanced before the first record was copied.
         // The target offsets of the older syncs no longer exist, so they move up.
         if let OffsetSync { sequence: 0, target, .. } = self.newest()
@@ -220,7 +226,7 @@ impl OffsetSyncs {
 
     /// Shifts offset syncs into the older entries, at intervals that grow by `AGE_FACTOR` for each entry. Call this
     /// about once a second.
-    pub fn keep(&mut self) {
+    pub fn rotate(&mut self) {
         if self.entries[0] == self.entries[1] {
             return;
         }
@@ -288,7 +294,7 @@ impl OffsetSyncs {
 pub fn successor(producer: i64, records: u64) -> i64 {
     match records {
         0 => producer.checked_add(1).unwrap_or(COMPUTED_ID_BIT.cast_signed()),
-        _ => computed(&format!("{producer} {records}")),
+        _ => computed_producer_id(&format!("{producer} {records}")),
     }
 }
 
@@ -303,7 +309,7 @@ pub fn is_computed(producer: i64) -> bool {
 }
 
 /// Hashes a name to a producer id.
-pub fn computed(name: &str) -> i64 {
+pub fn computed_producer_id(name: &str) -> i64 {
     let (high, _) = Uuid::new_v5(&NAMESPACE, name.as_bytes()).as_u64_pair();
     (high & (COMPUTED_ID_BIT - 1) | COMPUTED_ID_BIT).cast_signed()
 }
@@ -320,8 +326,8 @@ mod tests {
     fn offset_syncs_reach_back_over_minutes() {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         for second in 1..=1_000 {
-            offset_syncs.reach(sync(second));
-            offset_syncs.keep();
+            offset_syncs.advance_to(sync(second));
+            offset_syncs.rotate();
             let ages: Vec<u64> = offset_syncs.entries().iter().map(|sync| second - sync.sequence / 10).collect();
             if second > 400 {
                 let bounds = [(0, 0), (0, 5), (6, 41), (42, 257), (second, second)];
@@ -335,12 +341,12 @@ mod tests {
     }
 
     #[test]
-    fn without_gaps_the_first_mark_tells_every_place() {
+    fn without_gaps_each_offset_is_interpolated_from_the_first_sync() {
         let mut offset_syncs = OffsetSyncs::begin("a", 3, 7);
         for second in 1..=300_u64 {
             let records = second.cast_signed() * 1_000;
-            offset_syncs.reach(OffsetSync { source: 3 + records, sequence: second * 1_000, target: 7 + records });
-            offset_syncs.keep();
+            offset_syncs.advance_to(OffsetSync { source: 3 + records, sequence: second * 1_000, target: 7 + records });
+            offset_syncs.rotate();
         }
         assert_eq!(offset_syncs.entries().last(), Some(&OffsetSync { source: 3, sequence: 0, target: 7 }));
         assert_eq!(
@@ -348,29 +354,33 @@ mod tests {
             Some(OffsetSync { source: 1_003, sequence: 1_000, target: 1_007 })
         );
         assert_eq!((offset_syncs.at_target_offset(6), offset_syncs.at_target_offset(300_008)), (None, None));
-        offset_syncs.reach(OffsetSync { source: 400_000, sequence: 300_001, target: 300_008 });
+        offset_syncs.advance_to(OffsetSync { source: 400_000, sequence: 300_001, target: 300_008 });
         assert_eq!(offset_syncs.at_target_offset(1_007), None, "the source has left out offsets");
     }
 
     #[test]
-    fn other_places_have_other_producers_that_no_broker_allocates() {
-        let trails = [
+    fn each_start_has_its_own_producer_id_that_no_broker_allocates() {
+        let histories = [
             OffsetSyncs::begin("a", 0, 0),
             OffsetSyncs::begin("b", 0, 0),
             OffsetSyncs::begin("a", 1, 0),
             OffsetSyncs::begin("a", 0, 1),
         ];
-        for (at, offset_syncs) in trails.iter().enumerate() {
+        for (at, offset_syncs) in histories.iter().enumerate() {
             assert!(offset_syncs.producer >= 1 << 62);
-            assert!(trails[..at].iter().all(|other| other.producer != offset_syncs.producer));
+            assert!(histories[..at].iter().all(|other| other.producer != offset_syncs.producer));
         }
-        assert_eq!(OffsetSyncs::begin("a", 0, 0), trails[0], "two owners that start at one place continue each other");
+        assert_eq!(
+            OffsetSyncs::begin("a", 0, 0),
+            histories[0],
+            "two owners that start at one place continue each other"
+        );
     }
 
     #[test]
     fn damaged_text_is_rejected() {
         let mut offset_syncs = OffsetSyncs::begin("a", 5, 7);
-        offset_syncs.reach(sync(1_000));
+        offset_syncs.advance_to(sync(1_000));
         let text = offset_syncs.to_text();
         let wrong = [
             String::new(),
@@ -392,7 +402,7 @@ mod tests {
     fn offsets_are_identical_from_the_start_to_the_last_filled_gap_except_those_that_differ() {
         let mut offset_syncs = OffsetSyncs::begin("a", 10, 0).with_identical_offsets(true);
         assert!(!offset_syncs.is_identical_at(10, 10), "the target is not prepared yet");
-        offset_syncs.reach(OffsetSync { source: 50, sequence: 30, target: 50 });
+        offset_syncs.advance_to(OffsetSync { source: 50, sequence: 30, target: 50 });
         offset_syncs.diverged = Some(DivergedRange::default().with(20..22).with(28..30));
         let identical = Vec::from_iter((0..60).filter(|offset| offset_syncs.is_identical_at(*offset, 52)));
         assert_eq!(identical, Vec::from_iter((10..20).chain(30..=52)));
@@ -401,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_copies_differ_unless_the_marks_show_that_they_do_not() {
+    fn earlier_offsets_diverge_unless_the_syncs_show_that_they_are_identical() {
         for (first, newest, until) in [
             ((5, 0), (5, 0, 0), 0),
             ((5, 9), (5, 0, 9), 9),
@@ -410,7 +420,7 @@ mod tests {
             ((5, 5), (8, 2, 8), 9),
         ] {
             let mut offset_syncs = OffsetSyncs::begin("a", first.0, first.1);
-            offset_syncs.reach(OffsetSync { source: newest.0, sequence: newest.1, target: newest.2 });
+            offset_syncs.advance_to(OffsetSync { source: newest.0, sequence: newest.1, target: newest.2 });
             assert_eq!(
                 offset_syncs.with_identical_offsets(true).diverged,
                 Some(DivergedRange { from: 0, until }),
@@ -420,11 +430,11 @@ mod tests {
     }
 
     #[test]
-    fn going_back_forgets_newer_marks_only() {
+    fn a_rewind_discards_only_newer_syncs() {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         for second in 1..=100 {
-            offset_syncs.reach(sync(second));
-            offset_syncs.keep();
+            offset_syncs.advance_to(sync(second));
+            offset_syncs.rotate();
         }
         let older = offset_syncs.entries()[3];
         let oldest = offset_syncs.entries()[4];

@@ -38,7 +38,8 @@ impl fmt::Debug for NextOffset {
     }
 }
 
-/// An optional offset that needs half the memory of `Option<NextOffset>`, because the table stores one per partition.
+/// An optional offset that needs half the memory of `Option<NextOffset>`, because the controllers' replicated state
+/// stores one per partition.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(from = "Option<NextOffset>", into = "Option<NextOffset>")]
 pub struct OptionalOffset(i64);

@@ -1,5 +1,5 @@
-//! The reasons why partitions and topics are not copied, with the fix. The table, logs, metrics and the exit code use
-//! the same reasons.
+//! The reasons why partitions and topics are not copied, with the fix. The controllers' replicated state, logs, metrics
+//! and the exit code use the same reasons.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{Epoch, SessionId, TopicId, TopicName};
 use crate::offsets::NextOffset;
 
-/// A cluster of a route.
+/// One of the two clusters of a route (a replication flow).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Side {
@@ -67,9 +67,9 @@ pub enum Reason {
         /// The id of the current topic.
         found: TopicId,
     },
-    /// Another fleet, or another incarnation of the route, committed the offset.
+    /// Another fleet (Replisome deployment), or another incarnation (version) of the route, committed the offset.
     ForeignOffset {
-        /// The difference.
+        /// How the commit's metadata differs from what was expected.
         text: String,
     },
     /// The source has deleted the next records, or the next offset is beyond its end.
@@ -88,7 +88,8 @@ pub enum Reason {
         /// One past the last available offset.
         log_end: NextOffset,
     },
-    /// Another owner committed an offset under a greater epoch, or under the same epoch with a newer session.
+    /// This worker is fenced: another one committed an offset under a greater assignment epoch, or under the same epoch
+    /// with a newer session.
     Superseded {
         epoch: Epoch,
         /// `None` if unknown.
@@ -116,7 +117,7 @@ pub enum Reason {
         /// The condition and the fix.
         text: String,
     },
-    /// An operator paused it.
+    /// An operator has paused copying.
     Paused,
     /// An open transaction at the source blocks all records from its first one on.
     OpenTransaction {
@@ -196,7 +197,7 @@ fn wrong_unit(timestamp: i64) -> Option<&'static str> {
     units.into_iter().find(|(per_second, _)| DATES.contains(&(timestamp / per_second))).map(|(_, unit)| unit)
 }
 
-/// The way out if the committed offset cannot be used.
+/// The advice if the committed offset cannot be used.
 const DECIDE: &str = "decide where to continue: `kafka-consumer-groups --reset-offsets --bootstrap-server SOURCE --group GROUP \
                       --topic TOPIC:PARTITION --to-offset OFFSET --execute`";
 

@@ -76,7 +76,7 @@ pub struct WorkerConfig {
 }
 
 /// Runs a worker until `shutdown`, then releases all partitions: finishes their in-flight records and commits their
-/// offsets. `readiness` is `None` while a leader renews the lease, and otherwise says why the worker is not ready.
+/// offsets. `unready_reason` is `None` while a leader renews the lease.
 ///
 /// # Errors
 /// If the leader refuses the worker, another process uses its id, a thread panics, or partitions cannot be released in
@@ -86,7 +86,7 @@ pub async fn run<C: Clients>(
     clients: Arc<C>,
     host: Arc<dyn Host>,
     mut dial: impl Dial,
-    readiness: &watch::Sender<Option<String>>,
+    unready_reason: &watch::Sender<Option<String>>,
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
     loop {
@@ -120,7 +120,7 @@ pub async fn run<C: Clients>(
             host: host.as_ref(),
             lease: &lease,
             rates: &rates,
-            readiness,
+            unready_reason,
             shutdown: shutdown.clone(),
         };
         let end = tokio::select! {

@@ -24,7 +24,7 @@ fn settings(route: &str, offsets: Offsets) -> RouteSettings {
 
 /// Cluster `x` is another name of cluster `c`.
 fn topic_id(cluster: &str, topic: &str) -> TopicId {
-    let number = common::offset_syncs::computed(&format!("{} {topic}", cluster.replace('x', "c")));
+    let number = common::offset_syncs::computed_producer_id(&format!("{} {topic}", cluster.replace('x', "c")));
     TopicId(uuid::Uuid::from_u128(number.unsigned_abs().into()))
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use common::config::ClientProperties;
 use common::ids::{Partition, TopicName, TopicPartition};
-use common::offset_syncs::computed;
+use common::offset_syncs::computed_producer_id;
 use common::offsets::NextOffset;
 use common::reason::Side;
 
@@ -263,7 +263,7 @@ impl Check<'_> {
 
     /// Returns the first `N` sequences of a new producer id.
     fn sequences<const N: usize>(&self, probe: Probe) -> [ProducerSequence; N] {
-        let producer = computed(&format!("{} {} {probe}", self.partition, self.now_ms));
+        let producer = computed_producer_id(&format!("{} {} {probe}", self.partition, self.now_ms));
         std::array::from_fn(|sequence| ProducerSequence { producer, sequence: sequence as u64 })
     }
 

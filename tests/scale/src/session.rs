@@ -9,7 +9,7 @@ use common::assignment::{
 };
 use common::ids::{PoolName, RoutePartition, SessionId};
 use common::net::{Closed, LeaderLink};
-use common::offset_syncs::{OffsetSync, OffsetSyncs, computed};
+use common::offset_syncs::{OffsetSync, OffsetSyncs, computed_producer_id};
 use common::offsets::NextOffset;
 use common::weight::Weight;
 use tokio::sync::watch;
@@ -160,7 +160,7 @@ impl Simulated {
         let offset_syncs = offset_syncs_after(COPYING_SINCE.elapsed());
         let offset_syncs_of = |partition: &RoutePartition| {
             let mut offset_syncs = offset_syncs;
-            offset_syncs.producer = computed(&partition.to_string());
+            offset_syncs.producer = computed_producer_id(&partition.to_string());
             offset_syncs
         };
         let next = Some(NextOffset(offset_syncs.newest().source));
@@ -184,8 +184,8 @@ fn offset_syncs_after(elapsed: Duration) -> OffsetSyncs {
     let mut offset_syncs = OffsetSyncs::at(0, OffsetSync { source: FIRST_OFFSET, sequence: 0, target: 0 });
     for second in 1..=300 + elapsed.as_secs().cast_signed() {
         let records = second * RECORDS_PER_SECOND;
-        offset_syncs.keep();
-        offset_syncs.reach(OffsetSync {
+        offset_syncs.rotate();
+        offset_syncs.advance_to(OffsetSync {
             source: FIRST_OFFSET + records,
             sequence: records.unsigned_abs(),
             target: records,

@@ -110,7 +110,7 @@ impl FetchScheduler {
 
     /// The permit of a partition that `next_permit` has not selected.
     pub(super) fn permit(&self, route: &RouteName) -> Permit {
-        self.rates.with(route, |_| Permit::Wait).unwrap_or(Permit::Unlimited)
+        self.rates.with_bucket(route, |_| Permit::Wait).unwrap_or(Permit::Unlimited)
     }
 
     /// Removes the state of the partition with this index, so that the lane can reuse the index.
@@ -148,7 +148,7 @@ impl FetchScheduler {
         for (QueueKey { priority, route }, queue) in &mut self.queues {
             let Some(&index) = queue.front() else { continue };
             let Some(state) = self.states.get_mut(&index) else { continue };
-            let permit = self.rates.with(route, |bucket| {
+            let permit = self.rates.with_bucket(route, |bucket| {
                 let Some(bytes_per_second) = bucket.admit(*priority == Priority::Live, now) else {
                     return Permit::Wait;
                 };
@@ -180,7 +180,7 @@ impl FetchScheduler {
         let mut to_cancel = Vec::new();
         for (route, indexes) in &mut self.unreserved_fetches {
             // If the limit was removed, the fetches are cancelled too, and sent again without it.
-            let must_cancel = self.rates.with(route, |bucket| bucket.is_used_up()).unwrap_or(true);
+            let must_cancel = self.rates.with_bucket(route, |bucket| bucket.is_used_up()).unwrap_or(true);
             if must_cancel {
                 to_cancel.extend(indexes.extract_if(.., |index| !is_delayed(*index)));
             }
@@ -200,7 +200,7 @@ impl FetchScheduler {
         }
         let reserved_bytes = std::mem::take(&mut state.reserved_bytes);
         let is_live = state.is_live(now);
-        self.rates.with(route, |bucket| bucket.charge(bytes, reserved_bytes, is_live));
+        self.rates.with_bucket(route, |bucket| bucket.charge(bytes, reserved_bytes, is_live));
         state.last_response_bytes = state.has_lag.then_some(bytes);
     }
 

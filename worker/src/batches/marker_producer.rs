@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use common::offset_syncs::computed;
+use common::offset_syncs::computed_producer_id;
 use kafka::batch::ProducerSequence;
 use kafka::client::batches::LogOperation;
 use kafka::error::ErrorKind;
@@ -113,7 +113,7 @@ impl MarkerProducer {
         let assignment_epoch = (grant.epoch.0 % (1 << ASSIGNMENT_EPOCH_BITS)) as i16;
         let failures = i16::from(self.failures.min((1 << FAILURE_BITS) - 1));
         LogOperation::Markers {
-            producer: computed(&id_seed),
+            producer: computed_producer_id(&id_seed),
             producer_epoch: assignment_epoch << FAILURE_BITS | failures,
             offsets,
         }

@@ -160,7 +160,7 @@ impl Recovery {
         self.offset_syncs.rewind_to(sync);
         // With identical offsets, a search can return a newer offset sync than it started from.
         if (sync.sequence, sync.target) > (newest.sequence, newest.target) {
-            self.offset_syncs.reach(sync);
+            self.offset_syncs.advance_to(sync);
         }
         if bug::is(Bug::NewProducer) {
             self.offset_syncs.producer = self.offset_syncs.restart_at(acked_offset.next_offset.0, end).producer;
@@ -303,7 +303,7 @@ impl Recovery {
     pub(super) fn on_records_filtered(&mut self, source: i64, next_sequence: ProducerSequence) {
         let sync = self.offset_syncs.newest();
         if next_sequence == (ProducerSequence { producer: self.offset_syncs.producer, sequence: sync.sequence }) {
-            self.offset_syncs.reach(OffsetSync { source: sync.source.max(source), ..sync });
+            self.offset_syncs.advance_to(OffsetSync { source: sync.source.max(source), ..sync });
         }
     }
 }
@@ -367,7 +367,7 @@ impl Recovery {
 
     /// Shifts the offset syncs into the older entries, and returns them for the commit. Call this about once a second.
     pub(super) fn rotate_offset_syncs(&mut self) -> OffsetSyncs {
-        self.offset_syncs.keep();
+        self.offset_syncs.rotate();
         self.offset_syncs
     }
 
@@ -384,7 +384,7 @@ impl Recovery {
     /// Sets the newest offset sync. If `producer` is a new producer id, the offset syncs of the old one are discarded.
     fn advance_to(&mut self, sync: OffsetSync, producer: i64) {
         if self.offset_syncs.producer == producer {
-            self.offset_syncs.reach(sync);
+            self.offset_syncs.advance_to(sync);
         } else {
             self.offset_syncs = OffsetSyncs::at(producer, sync);
         }

@@ -9,10 +9,10 @@ const OTHER: i64 = 5;
 fn offset_syncs(newest: u64) -> OffsetSyncs {
     let mut offset_syncs = OffsetSyncs::begin("p", 0, 0);
     for sequence in [40, 40, 40, 40, 40, 40, newest] {
-        offset_syncs.reach(OffsetSync { source: sequence as i64, sequence, target: sequence as i64 });
-        offset_syncs.keep();
+        offset_syncs.advance_to(OffsetSync { source: sequence as i64, sequence, target: sequence as i64 });
+        offset_syncs.rotate();
     }
-    offset_syncs.reach(OffsetSync { source: newest as i64, sequence: newest, target: newest as i64 });
+    offset_syncs.advance_to(OffsetSync { source: newest as i64, sequence: newest, target: newest as i64 });
     offset_syncs
 }
 
@@ -120,7 +120,7 @@ fn a_target_that_has_deleted_the_synced_offset_restarts_the_sequence() {
 fn sequences_are_compared_after_they_wrap() {
     let mut offset_syncs = OffsetSyncs::begin("p", 0, 0);
     let sequence = (1 << 31) + (1 << 31) - 5;
-    offset_syncs.reach(OffsetSync { source: 9, sequence, target: 10 });
+    offset_syncs.advance_to(OffsetSync { source: 9, sequence, target: 10 });
     let batches = [(true, sequence - 10, 10), (true, sequence, 10), (true, sequence + 10, 3)];
     assert_eq!(search(&offset_syncs, &batches), (sequence, 13, false));
 }

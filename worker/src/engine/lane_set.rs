@@ -200,7 +200,7 @@ impl LaneSet {
         let (commands, receiver) = unbounded();
         let links = LaneLinks {
             commands: receiver,
-            commits: self.commits.sibling(),
+            commits: self.commits.for_another_lane(),
             source_ends: self.source_ends.clone(),
             target_ends: self.target_ends.clone(),
             status_map: self.status_map.clone(),

@@ -217,7 +217,7 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
     let (position, commits) = match *kind {
         RequestKind::Check { acked_offset, commits } => (acked_offset, commits),
         RequestKind::Watch { acked_offset } => {
-            let position = rules::watched_position(&job.identity, committed, acked_offset);
+            let position = rules::position_awaiting_operator(&job.identity, committed, acked_offset);
             if position.next_offset != acked_offset.next_offset {
                 *offset_syncs = committed.and_then(|committed| committed.offset_syncs);
             }

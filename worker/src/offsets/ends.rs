@@ -6,7 +6,7 @@
 //!   lanes --lookup--> EndOffsetCache <--update-- EndOffsetPoller --ListOffsets--> cluster
 //! ```
 //!
-//! Partitions that no lane has looked up for a while are dropped.
+//! Partitions that no lane (a thread that copies partitions) has looked up for a while are dropped.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -25,7 +25,7 @@ use crate::host::{Turn, Work, receive};
 
 /// How often the end offsets are requested.
 const SOURCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval grows by a second for each this many partitions, up to its maximum.
+/// The poll interval grows with the partition count, up to its maximum, so that this rate is not exceeded.
 const PARTITIONS_PER_SECOND: u32 = 200;
 const SOURCE_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// The target is polled less often, because Produce responses reveal other producers unless the partition is idle.
@@ -46,7 +46,7 @@ pub struct EndOffsets {
     pub high_watermark: NextOffset,
     /// When they were requested.
     pub requested_at: Instant,
-    /// Whether the cluster did not respond the last request.
+    /// Whether the cluster did not respond to the last request.
     pub is_stale: bool,
     /// When the open transaction at `last_stable` was first seen, if there is one. In milliseconds since the Unix
     /// epoch.
@@ -54,7 +54,7 @@ pub struct EndOffsets {
 }
 
 impl EndOffsets {
-    /// The end offsets from a new response. `previous` contains the previous ones.
+    /// The end offsets from a new response.
     pub fn new(
         last_stable: NextOffset,
         high_watermark: NextOffset,
@@ -63,8 +63,8 @@ impl EndOffsets {
         now_ms: i64,
     ) -> Self {
         // Each completed transaction advances the last stable offset, so several short ones do not count as a long one.
-        let same = previous.filter(|previous| previous.last_stable == last_stable);
-        let since = same.and_then(|previous| previous.transaction_since_ms).unwrap_or(now_ms);
+        let unchanged_offsets = previous.filter(|previous| previous.last_stable == last_stable);
+        let since = unchanged_offsets.and_then(|previous| previous.transaction_since_ms).unwrap_or(now_ms);
         let transaction_since_ms = (last_stable < high_watermark).then_some(since);
         Self { last_stable, high_watermark, requested_at, is_stale: false, transaction_since_ms }
     }
@@ -73,7 +73,7 @@ impl EndOffsets {
 /// The latest end offsets of partitions at one cluster.
 pub struct EndOffsetCache {
     entries: Mutex<BTreeMap<TopicPartition, Entry>>,
-    /// Ends the thread when it is dropped.
+    /// Ends the poller's thread when it is dropped.
     _stop: Sender<()>,
 }
 
@@ -83,7 +83,7 @@ struct Entry {
     /// The number of polls since the last lookup.
     idle_polls: u32,
     /// Whether a lane updates `end` from its Fetch responses.
-    is_fetched: bool,
+    is_updated_by_fetch: bool,
 }
 
 /// The result of ListOffsets for one partition.
@@ -102,21 +102,21 @@ pub struct EndOffsetPoller {
 }
 
 impl EndOffsetCache {
-    /// An empty collection, and the loop that updates it.
+    /// Creates an empty cache, and the poller that updates it.
     pub fn new(cluster: Arc<dyn ClusterAdmin>, side: Side) -> (Arc<Self>, EndOffsetPoller) {
         let (_stop, stop) = bounded(0);
         let ends = Arc::new(Self { entries: Mutex::default(), _stop });
-        let poll = EndOffsetPoller { cluster, side, ends: Arc::downgrade(&ends), stop, next_poll_at: Instant::now() };
-        (ends, poll)
+        let poller = EndOffsetPoller { cluster, side, ends: Arc::downgrade(&ends), stop, next_poll_at: Instant::now() };
+        (ends, poller)
     }
 
-    /// The end offsets of a partition; `None` until the cluster has responded. Includes the partition in further
-    /// requests, unless the lane knows them from its own Fetch requests.
+    /// The end offsets of a partition; `None` until the cluster has responded. The partition is polled from now on,
+    /// unless the lane passes recent end offsets from its own Fetch responses as `fetched`.
     pub fn lookup(&self, partition: &TopicPartition, fetched: Option<EndOffsets>) -> Option<EndOffsets> {
         let mut entries = self.entries();
         let entry = entries.entry(partition.clone()).or_default();
         entry.idle_polls = 0;
-        entry.is_fetched = fetched.is_some();
+        entry.is_updated_by_fetch = fetched.is_some();
         if let Some(fetched) = fetched
             && entry.end.is_none_or(|cached| cached.requested_at < fetched.requested_at)
         {
@@ -132,8 +132,9 @@ impl EndOffsetCache {
         for entry in entries.values_mut() {
             entry.idle_polls += 1;
         }
-        let is_current =
-            |entry: &Entry| entry.is_fetched && entry.end.is_some_and(|end| now < end.requested_at + FETCHED_MAX_AGE);
+        let is_current = |entry: &Entry| {
+            entry.is_updated_by_fetch && entry.end.is_some_and(|end| now < end.requested_at + FETCHED_MAX_AGE)
+        };
         entries.iter().filter(|(_, entry)| !is_current(entry)).map(|(partition, _)| partition.clone()).collect()
     }
 
@@ -167,11 +168,11 @@ impl Work for EndOffsetPoller {
             let partitions = poll(&*self.cluster, self.side, &ends, now);
             let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);
             let interval = SOURCE_POLL_INTERVAL.saturating_mul(partitions / PARTITIONS_PER_SECOND);
-            self.next_poll_at = Instant::now()
-                + match self.side {
-                    Side::Source => interval.clamp(SOURCE_POLL_INTERVAL, SOURCE_POLL_INTERVAL_MAX),
-                    Side::Target => interval.clamp(TARGET_POLL_INTERVAL, TARGET_POLL_INTERVAL_MAX),
-                };
+            let interval = match self.side {
+                Side::Source => interval.clamp(SOURCE_POLL_INTERVAL, SOURCE_POLL_INTERVAL_MAX),
+                Side::Target => interval.clamp(TARGET_POLL_INTERVAL, TARGET_POLL_INTERVAL_MAX),
+            };
+            self.next_poll_at = Instant::now() + interval;
         }
         Turn::Next(self.next_poll_at.saturating_duration_since(now))
     }

@@ -1,4 +1,5 @@
-//! Predicts which records a target topic refuses. Such a record is not sent, and its partition is held.
+//! Predicts which records a target topic refuses. Such a record is not sent, and its partition is *held*: copying stops
+//! before that record.
 
 use common::reason::Reason;
 use kafka::client::admin::TopicConfigs;
@@ -22,15 +23,15 @@ pub struct Limits {
     /// `retention.bytes`, if it applies. Transaction markers count towards it.
     pub retention_bytes: Option<u64>,
     /// Whether `compression.type` is `uncompressed`. The broker then checks the size of the uncompressed batch.
-    pub decompresses: bool,
+    pub stores_uncompressed: bool,
     /// `max.message.bytes` of the source topic, if it is known. A record above this size must have been in a compressed
     /// batch at the source.
     pub source_batch_bytes_max: Option<u64>,
     /// Whether one setting limits timestamps in both directions, as before Kafka 3.6 (KIP-937).
     pub uses_timestamp_difference: bool,
-    /// The maximum age of a timestamp in milliseconds.
+    /// `message.timestamp.before.max.ms`: the maximum age of a timestamp in milliseconds.
     pub timestamp_before_ms_max: i64,
-    /// How far a timestamp may be in the future, in milliseconds.
+    /// `message.timestamp.after.max.ms`: how far a timestamp may be in the future, in milliseconds.
     pub timestamp_after_ms_max: i64,
 }
 
@@ -41,7 +42,7 @@ impl Limits {
         compacted: false,
         delete_retention_ms: i64::MAX,
         retention_bytes: None,
-        decompresses: false,
+        stores_uncompressed: false,
         source_batch_bytes_max: None,
         uses_timestamp_difference: false,
         timestamp_before_ms_max: i64::MAX,
@@ -60,7 +61,7 @@ impl Limits {
             retention_bytes: configs.retention_bytes(),
             source_batch_bytes_max: None,
             delete_retention_ms: number("delete.retention.ms").unwrap_or(i64::MAX),
-            decompresses: configs.value("compression.type") == Some("uncompressed"),
+            stores_uncompressed: configs.value("compression.type") == Some("uncompressed"),
             uses_timestamp_difference: number(TIMESTAMP_BEFORE_MAX).is_none()
                 && number(TIMESTAMP_DIFFERENCE_MAX).is_some(),
             timestamp_before_ms_max: window(TIMESTAMP_BEFORE_MAX),
@@ -126,7 +127,7 @@ impl RecordShape {
 pub enum OversizePolicy {
     /// It cannot be copied.
     Reject,
-    /// It can be copied by a sink that compresses.
+    /// It can be copied by a sink (a producer) that compresses.
     Compress,
     /// It can be copied if the source stored it compressed, which is unknown.
     Unknown,
@@ -137,8 +138,8 @@ impl Limits {
     /// compresses anyway or the source also stored it compressed.
     #[cold]
     pub fn oversize_policy(&self, record: &Record<'_>, sink: &impl Sink) -> OversizePolicy {
-        let fits =
-            !self.decompresses && sink.compressed_bytes(record).is_some_and(|bytes| bytes <= self.batch_bytes_max);
+        let fits = !self.stores_uncompressed
+            && sink.compressed_bytes(record).is_some_and(|bytes| bytes <= self.batch_bytes_max);
         match self.source_batch_bytes_max {
             _ if !fits => OversizePolicy::Reject,
             _ if sink.compresses() => OversizePolicy::Compress,

@@ -1,5 +1,6 @@
-//! The blocking requests of lanes: claims, checks and commits (`committer`), and end offsets (`ends`). They run in
-//! threads of their own, and combine the partitions of all routes between two clusters.
+//! The blocking requests of lanes (the threads that copy partitions). `committer` commits offsets, and thereby takes
+//! and checks the ownership of partitions. `ends` reads end offsets. Both run in threads of their own, and combine the
+//! partitions of all routes (replication flows) between two clusters.
 
 mod checks;
 pub mod committer;

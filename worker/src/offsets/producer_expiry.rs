@@ -1,4 +1,5 @@
-//! Reads how long the target brokers keep the state of an idle producer id, once for all partitions of a committer.
+//! Reads how long the target brokers keep the state of an idle producer id. Each committer (a thread that commits
+//! offsets) caches one value for all its partitions.
 
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ pub struct ProducerExpiry {
 }
 
 impl ProducerExpiry {
-    /// Adds the expiry to the jobs of the engine `batches`. If it cannot be read, the last known value applies for a
-    /// while.
+    /// Adds the expiry to the pending requests of partitions that are copied in whole batches. If it cannot be read,
+    /// the last known value applies for a while.
     pub(super) fn add_to(&mut self, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
         for job in pending(jobs).filter(|job| job.request.assignment.route.engine == Engine::Batches) {
             if self.next_read_at.is_none_or(|read_at| read_at <= now) {

@@ -1,8 +1,9 @@
-//! Carries requests from lanes to committers, and the responses back.
+//! Carries requests from lanes (the threads that copy partitions) to committers (the threads that commit their
+//! offsets), and the responses back.
 //!
 //! A committer serves all waiting requests together, so one broker that does not respond delays them all. Therefore
-//! each pair of clusters has two committers. The second one gets the partitions whose last request failed at such a
-//! broker, until they succeed again.
+//! each pair of clusters has two committers. The *slow* one gets the partitions whose last request failed at such a
+//! broker, or whose records the target does not acknowledge.
 //!
 //! The queues need no limit of their own, because a partition has at most one open request.
 
@@ -15,8 +16,8 @@ use crate::host::{Turn, Work, receive};
 use crate::offsets::committer::Committer;
 use crate::offsets::request::{Request, Response};
 
-/// How long a committer waits for requests. A timeout has no effect.
-const WAIT_IDLE: Duration = Duration::from_secs(3_600);
+/// How long a committer waits for requests. After a timeout it waits again.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Requests of one lane, and where their responses go.
 struct Message {
@@ -52,7 +53,7 @@ impl CommitQueue {
     }
 
     /// A queue to the same committers for another lane.
-    pub fn sibling(&self) -> Self {
+    pub fn for_another_lane(&self) -> Self {
         let (reply, responses) = unbounded();
         Self { regular: self.regular.clone(), slow: self.slow.clone(), reply, responses }
     }
@@ -82,20 +83,20 @@ impl Work for CommitLoop {
     fn turn(&mut self, timeout: Duration) -> Turn {
         let first = match receive(&self.messages, timeout) {
             Ok(first) => first,
-            Err(RecvTimeoutError::Timeout) => return Turn::Next(WAIT_IDLE),
+            Err(RecvTimeoutError::Timeout) => return Turn::Next(IDLE_TIMEOUT),
             Err(RecvTimeoutError::Disconnected) => return Turn::End,
         };
-        let mut all = Vec::new();
+        let mut all_requests = Vec::new();
         let mut replies = Vec::new();
         for Message { requests, reply } in std::iter::once(first).chain(self.messages.try_iter()) {
             replies.push((requests.len(), reply));
-            all.extend(requests);
+            all_requests.extend(requests);
         }
-        let mut responses = self.committer.serve(all, Instant::now()).into_iter();
+        let mut responses = self.committer.serve(all_requests, Instant::now()).into_iter();
         for (count, reply) in replies {
             // The lane may have ended.
             let _ = reply.send(responses.by_ref().take(count).collect());
         }
-        Turn::Next(WAIT_IDLE)
+        Turn::Next(IDLE_TIMEOUT)
     }
 }

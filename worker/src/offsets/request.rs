@@ -1,4 +1,7 @@
-//! The requests of a lane to the committer, and the responses. A lane never waits for a response: it continues to copy.
+//! The requests of a lane (a thread that copies partitions) to the committer (the thread that commits their offsets),
+//! and the responses. A lane never waits for a response: it continues to copy.
+//!
+//! The *acked offset* is the source offset below which the target has acknowledged all records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +17,7 @@ use tokio::time::Instant;
 use crate::offsets::cut_off::CutOff;
 use crate::offsets::limits::Limits;
 
-/// A partition that the leader has granted to this worker, and its route.
+/// A partition that the controller leader has assigned to this worker, and its route (replication flow).
 #[derive(Clone, PartialEq, Debug)]
 pub struct Assignment {
     pub route: Arc<RouteConfig>,
@@ -24,6 +27,7 @@ pub struct Assignment {
 /// A request about one partition.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Request {
+    /// Identifies the partition within its lane. It is not the Kafka partition number.
     pub index: PartitionIndex,
     pub assignment: Arc<Assignment>,
     pub kind: RequestKind,
@@ -40,7 +44,7 @@ pub struct Request {
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum RequestKind {
-    /// Find the start offset, and commit it under the grant's epoch.
+    /// Take ownership: find the start offset, and commit it with the grant's epoch, which fences earlier owners.
     Claim,
     /// Check that both topics are unchanged and that no other owner has taken over. With `commits`, commit the acked
     /// offset if it has changed.
@@ -50,11 +54,11 @@ pub enum RequestKind {
 }
 
 /// What the committer knows from earlier requests about a partition. The lane keeps it, so that any committer can serve
-/// the next.
+/// the next request.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct History {
     pub limits: Option<CachedLimits>,
-    /// See `ClusterAdmin::producer_expiry`.
+    /// How long the target brokers keep the state of an idle producer id.
     pub producer_expiry: Option<Duration>,
     pub committed_at: Option<Instant>,
     /// Until when commits omit the offset syncs, so that a previous owner with an older version can parse them.
@@ -63,6 +67,7 @@ pub struct History {
     pub unreadable_since: Option<Instant>,
     /// Whether a broker did not respond during the last request.
     pub was_unreachable: bool,
+    /// Whether the worker was recently isolated from both the controllers and the target.
     pub cut_off: CutOff,
 }
 

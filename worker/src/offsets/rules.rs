@@ -1,7 +1,8 @@
-//! Decides whether a worker may claim a partition, and whether it must commit its offset. Pure.
+//! Decides whether a worker may *claim* a partition (become its owner by an offset commit), and whether it must commit
+//! its offset. The module does no I/O.
 //!
-//! The metadata of each commit contains the `Identity` of its owner. A worker is *detached* while no leader renews its
-//! lease.
+//! The metadata of each commit contains the `Identity` of its owner. A worker is *detached* while no controller leader
+//! renews its lease. The *acked offset* is the source offset below which the target has acknowledged all records.
 
 use common::bug::{self, Bug};
 use common::continuation::{Continuation, StartPolicy, continuation};
@@ -75,7 +76,7 @@ pub(super) fn decide_commit(
     };
     check_not_superseded(own, committed)?;
     let next_offset = committed.position.next_offset;
-    // A commit of an older owner has arrived late, and must be overwritten.
+    // Any other commit, such as a late one of an older owner, must be overwritten.
     let is_own = is_committed_by(own, &committed.committed_by) || bug::is(Bug::LateStoreStays);
     let must_commit = match when {
         CommitWhen::Overwritten => !is_own,
@@ -87,7 +88,7 @@ pub(super) fn decide_commit(
 
 /// The position to keep for a partition that waits for an operator's decision. It is the committed offset, which the
 /// operator may have changed, unless a previous owner committed it late.
-pub(super) fn watched_position(
+pub(super) fn position_awaiting_operator(
     own: &Identity,
     committed: Option<&CommittedOffset>,
     acked_offset: Position,
@@ -102,8 +103,8 @@ pub(super) fn watched_position(
     }
 }
 
-/// Fails if a newer owner has committed the offset. Owners are ordered by route incarnation, then by epoch, and then by
-/// session.
+/// Fails if a newer owner has committed the offset. Owners are ordered by route incarnation (the version of the route's
+/// configuration), then by the epoch of their assignment, and then by worker session.
 fn check_not_superseded(own: &Identity, committed: &CommittedOffset) -> Result<(), Reason> {
     let rank = |identity: &Identity| (identity.route_incarnation, identity.owner);
     match &committed.committed_by {
@@ -261,8 +262,9 @@ mod tests {
         let acked_offset = Position::at(NextOffset(40));
         let position = Position::at(NextOffset(60));
         let operator_offset = CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::OtherTool };
-        let kept =
-            |committed: Option<CommittedOffset>| watched_position(&own, committed.as_ref(), acked_offset).next_offset.0;
+        let kept = |committed: Option<CommittedOffset>| {
+            position_awaiting_operator(&own, committed.as_ref(), acked_offset).next_offset.0
+        };
         assert_eq!(kept(Some(operator_offset)), 60);
         assert_eq!(kept(Some(committed(60, own.clone()))), 60, "it was taken over before");
         assert_eq!(kept(Some(committed(60, identity(1, 9)))), 40);

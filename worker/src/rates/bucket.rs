@@ -1,4 +1,4 @@
-//! A token bucket for one route. Pure.
+//! A token bucket for one route (replication flow). The module does no I/O.
 //!
 //! The bucket fills at this worker's *share* of the route's rate limit. The size of a Fetch response is known only
 //! afterwards, so the balance can be negative. A partition with a backlog is fetched only while the balance is
@@ -9,9 +9,9 @@ use std::time::Duration;
 use common::assignment::Demand;
 use tokio::time::Instant;
 
-/// The capacity of the bucket, as a time at the share's rate.
+/// The bucket fills up to the bytes that the share allows in this time.
 const BURST_MAX: Duration = Duration::from_millis(100);
-/// How far live partitions may overdraw the bucket, as a time at the share's rate.
+/// Live partitions may overdraw the bucket by the bytes that the share allows in this time.
 const DEBT_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct Bucket {
     /// The available bytes at `refilled_at`.
     balance: f64,
     refilled_at: Instant,
-    /// The demand since `demand_since`, in bytes. `take_demand` converts it to bytes per second.
+    /// What was fetched since `demand_since`, in bytes. `take_demand` converts it to bytes per second.
     demand: Demand,
     demand_since: Instant,
 }
@@ -74,7 +74,7 @@ impl Bucket {
     }
 
     fn refill(&mut self, now: Instant) {
-        // Each lane reads the clock by itself, so `now` can be earlier than the last refill.
+        // Each thread reads the clock by itself, so `now` can be earlier than the last refill.
         let elapsed = now.saturating_duration_since(self.refilled_at);
         self.refilled_at += elapsed;
         let capacity = self.bytes_in(BURST_MAX).max(self.balance.min(self.bytes_in(DEBT_MAX)));

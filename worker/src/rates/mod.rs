@@ -1,4 +1,6 @@
-//! The worker's shares of the rate limits of routes. All its lanes take from them.
+//! Enforces the rate limits of routes (replication flows). The controller leader gives each worker a *share* of a
+//! limit, according to its *demand* (its recent throughput). All lanes (the threads that copy partitions) use the same
+//! token bucket for a route.
 //!
 //! ```text
 //!   snapshot ── which routes have a limit ──> Rates <── admit, charge ── lanes
@@ -41,12 +43,12 @@ impl Rates {
         self.has_limits.store(!buckets.is_empty(), Ordering::Relaxed);
     }
 
-    /// Calls `with` if the route has a limit.
-    pub fn with<T>(&self, route: &RouteName, with: impl FnOnce(&mut Bucket) -> T) -> Option<T> {
+    /// Calls `action` with the route's bucket. Returns `None` if the route has no limit.
+    pub fn with_bucket<T>(&self, route: &RouteName, action: impl FnOnce(&mut Bucket) -> T) -> Option<T> {
         if !self.has_limits.load(Ordering::Relaxed) {
             return None;
         }
-        self.buckets().get_mut(route).map(with)
+        self.buckets().get_mut(route).map(action)
     }
 
     /// The demand of each route since the last call. The leader computes the shares from it.
@@ -56,7 +58,7 @@ impl Rates {
 
     pub fn set_shares(&self, shares: &BTreeMap<RouteName, u64>, now: Instant) {
         for (route, share) in shares {
-            self.with(route, |bucket| bucket.set_share(*share, now));
+            self.with_bucket(route, |bucket| bucket.set_share(*share, now));
         }
     }
 

@@ -1,11 +1,12 @@
-//! Tracks the in-flight records of one partition, and the offset below which the target has acknowledged all
-//! records. Pure.
+//! Tracks the in-flight records of one partition, and its *acked offset*: the source offset below which the target has
+//! acknowledged all records. The module does no I/O.
 //!
 //! ```text
 //!   begin(7) begin(8) begin(9)      ack(8)           ack(7)            fail(9)
 //!   [7 .] [8 .] [9 .]               [7 .] [8 x]      [9 .]             [9 !]   rewind() -> read again from 9
 //!   acked offset 7                  acked offset 7   acked offset 9    acked offset 9
 //! ```
+//! `.` is outstanding (no delivery report yet), `x` is acknowledged, and `!` has failed.
 //!
 //! Invariant: the acked offset never passes an unacknowledged record. Offsets only grow. Gaps between them (compaction,
 //! control records) need no acknowledgement.
@@ -24,7 +25,7 @@ pub struct InFlight {
     read_offset: NextOffset,
     /// Records from the acked offset on, ordered by offset. The first one is not acknowledged.
     entries: VecDeque<Entry>,
-    /// The total weight of outstanding records.
+    /// The total memory of outstanding records.
     bytes: usize,
     /// The number of outstanding records.
     outstanding: usize,
@@ -34,7 +35,7 @@ pub struct InFlight {
 struct Entry {
     offset: i64,
     leader_epoch: Option<LeaderEpoch>,
-    weight: u32,
+    memory_bytes: u32,
     is_acked: bool,
 }
 
@@ -44,15 +45,15 @@ impl InFlight {
         Self { acked_offset: start, read_offset: start.next_offset, entries: VecDeque::new(), bytes: 0, outstanding: 0 }
     }
 
-    /// Adds a record that was produced. `weight` is its share of the memory limit in bytes.
+    /// Adds a record that was produced. `memory_bytes` is what it counts towards the memory limit.
     ///
     /// # Panics
     /// If the offset is not greater than all previous ones: the source must deliver each offset once, in order.
-    pub fn begin(&mut self, offset: i64, leader_epoch: Option<LeaderEpoch>, weight: u32) {
+    pub fn begin(&mut self, offset: i64, leader_epoch: Option<LeaderEpoch>, memory_bytes: u32) {
         assert!(offset >= self.read_offset.0, "offset {offset} begun after everything below {}", self.read_offset);
-        self.entries.push_back(Entry { offset, leader_epoch, weight, is_acked: false });
+        self.entries.push_back(Entry { offset, leader_epoch, memory_bytes, is_acked: false });
         self.read_offset = NextOffset::after(offset);
-        self.bytes += weight as usize;
+        self.bytes += memory_bytes as usize;
         self.outstanding += 1;
     }
 
@@ -61,7 +62,7 @@ impl InFlight {
     /// # Panics
     /// If the record is not in flight, because a delivery was counted twice or for the wrong partition.
     pub fn ack(&mut self, offset: i64) {
-        let entry = self.settle(offset);
+        let entry = self.complete_delivery(offset);
         entry.is_acked = true;
         self.advance_acked_offset();
     }
@@ -71,7 +72,7 @@ impl InFlight {
     /// # Panics
     /// Like `ack`.
     pub fn fail(&mut self, offset: i64) {
-        self.settle(offset);
+        self.complete_delivery(offset);
     }
 
     /// The source has no more records below this offset. The acked offset passes this gap when all records before it
@@ -82,7 +83,7 @@ impl InFlight {
             return;
         }
         self.read_offset = next_offset;
-        let gap = Entry { offset: next_offset.0 - 1, leader_epoch, weight: 0, is_acked: true };
+        let gap = Entry { offset: next_offset.0 - 1, leader_epoch, memory_bytes: 0, is_acked: true };
         if self.entries.is_empty() {
             self.acked_offset = Position { next_offset, leader_epoch };
         } else {
@@ -90,7 +91,7 @@ impl InFlight {
         }
     }
 
-    /// Discards all records above the acked offset. They must be read again from there.
+    /// Discards all records from the acked offset on. They must be read again from there.
     ///
     /// # Panics
     /// If records are outstanding: their late delivery would be counted for the repeated ones.
@@ -128,14 +129,14 @@ impl InFlight {
         self.outstanding
     }
 
-    /// The total weight of outstanding records in bytes.
+    /// The total memory of outstanding records in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Marks the record at `offset` as no longer outstanding. Checks the front first, because acknowledgements arrive
     /// nearly in order.
-    fn settle(&mut self, offset: i64) -> &mut Entry {
+    fn complete_delivery(&mut self, offset: i64) -> &mut Entry {
         let index = match self.entries.front() {
             Some(front) if front.offset == offset => 0,
             _ => match self.entries.binary_search_by_key(&offset, |entry| entry.offset) {
@@ -145,9 +146,9 @@ impl InFlight {
         };
         let entry = &mut self.entries[index];
         assert!(!entry.is_acked, "offset {offset} settled twice");
-        self.bytes -= entry.weight as usize;
+        self.bytes -= entry.memory_bytes as usize;
         self.outstanding -= 1;
-        entry.weight = 0;
+        entry.memory_bytes = 0;
         entry
     }
 

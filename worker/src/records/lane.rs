@@ -1,14 +1,17 @@
-//! The loop between a consumer, the partitions of one thread, and a producer.
+//! A *lane* is a thread that copies partitions. This one polls records from a consumer and passes them to a producer. A
+//! partition's *claim* tracks whether this worker owns it. A *held* partition is stopped by an error, and a *released*
+//! one is handed back to the controller.
 //!
 //! The *source* is the consumer, and the *sink* is the producer. If the settings of a target topic show that it would
 //! refuse a record, only that partition stops. If a broker refuses a record unexpectedly, the sink is replaced: all
-//! queued records are discarded, and each partition is read again from its acked offset.
+//! queued records are discarded, and each partition is read again from its *acked offset*, below which the target has
+//! acknowledged all records.
 //!
 //! Invariants:
 //!
 //! - The records of a partition are produced in the order of their offsets, and never after a failed one.
 //! - In-flight records need at most the sink's `queued_bytes`. Stalled partitions never use all of it, except with
-//!   their first records through a sink.
+//!   the first record that each of them sends to a new sink.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,7 +57,7 @@ pub struct RecordLane<C: Clients> {
     pub(super) producer: Producer<C>,
     partitions: Partitions<Partition>,
     /// The partitions that may be able to start or to complete their release.
-    to_advance: BTreeSet<PartitionIndex>,
+    to_start_or_release: BTreeSet<PartitionIndex>,
     paused: BTreeSet<PartitionIndex>,
     /// The memory of all in-flight records, and the part of paused partitions.
     in_flight_bytes: usize,
@@ -70,10 +73,12 @@ pub struct RecordLane<C: Clients> {
 /// Why a record was not produced, or why no further one may follow.
 enum Interruption {
     Hold(Reason, Option<RecordShape>),
+    /// Copying waits for a check of the partition's topics and ownership.
     Check(CheckCause),
     SourceFailed(Error),
+    /// The record cannot be sent now. The partition is read again from its acked offset.
     ReadAgain,
-    /// The first record through a sink must be acknowledged first.
+    /// The partition's first record in a new sink must be acknowledged before a second one is sent.
     Pause,
     SinkFailed,
     /// The target takes the record only in a compressed batch.
@@ -81,14 +86,14 @@ enum Interruption {
 }
 
 impl<C: Clients> RecordLane<C> {
-    /// A lane between the clusters of this route. A third of the memory is for reading and a quarter for records in
-    /// flight. The rest is for what librdkafka keeps beside them.
+    /// A lane between the clusters of this route. A third of the memory is for the consumer's queue and a quarter for
+    /// records in flight. The rest is for librdkafka's overhead.
     pub fn new(clients: Arc<C>, route: &RouteConfig, memory_bytes: usize, now: Now) -> Result<Self, Error> {
         Ok(Self {
             source: clients.source(&route.source, SourceBounds { queued_bytes: memory_bytes / 3 })?,
             producer: Producer::new(clients, route.target.clone(), memory_bytes / 4)?,
             partitions: Partitions::new(now),
-            to_advance: BTreeSet::new(),
+            to_start_or_release: BTreeSet::new(),
             paused: BTreeSet::new(),
             in_flight_bytes: 0,
             paused_bytes: 0,
@@ -118,13 +123,13 @@ impl<C: Clients> RecordLane<C> {
             match outcome {
                 Ok(()) => {
                     partition.acknowledged(offset, target_offset, now);
-                    self.producer.acknowledged(now);
+                    self.producer.on_ack(now);
                 }
                 Err(kind) => {
                     partition.failed(offset, now);
                     self.producer.fail(now);
-                    let is_cause = !matches!(kind, ErrorKind::ProducerFatal | ErrorKind::Purged);
-                    if is_cause && refusals.iter().all(|(other, _)| *other != index) {
+                    let is_root_cause = !matches!(kind, ErrorKind::ProducerFatal | ErrorKind::Purged);
+                    if is_root_cause && refusals.iter().all(|(other, _)| *other != index) {
                         refusals.push((index, refusal(kind, offset, "refused when it was written")));
                     }
                 }
@@ -137,10 +142,10 @@ impl<C: Clients> RecordLane<C> {
             if (!partition.is_assigned && partition.in_flight.outstanding() == 0)
                 || !partition.claim.report.log_lines.is_empty()
             {
-                self.to_advance.insert(index);
+                self.to_start_or_release.insert(index);
             }
         }
-        self.producer.note_error();
+        self.producer.store_last_error();
         for (index, reason) in refusals {
             self.hold_after_refusal(index, &reason, now);
         }
@@ -161,9 +166,9 @@ impl<C: Clients> RecordLane<C> {
     }
 
     /// Completes releases, and starts to read the partitions that may be read.
-    fn advance(&mut self, now: Now) {
+    fn start_and_release(&mut self, now: Now) {
         let mut starts = Vec::new();
-        for index in std::mem::take(&mut self.to_advance) {
+        for index in std::mem::take(&mut self.to_start_or_release) {
             let Some(partition) = self.partitions.get_mut(index) else { continue };
             let state = partition.copy_state();
             partition.claim.advance(state, now);
@@ -180,9 +185,9 @@ impl<C: Clients> RecordLane<C> {
             if starts_now && starts.len() < ASSIGNMENTS_PER_TURN {
                 starts.push(index);
             } else if starts_now || partition.claim.is_stopping() {
-                self.to_advance.insert(index);
+                self.to_start_or_release.insert(index);
             }
-            self.review(index);
+            self.on_claim_changed(index);
         }
         self.assign(starts, now);
     }
@@ -204,7 +209,7 @@ impl<C: Clients> RecordLane<C> {
                     let position = partition.in_flight.rewind();
                     assignments.push((index, source, position));
                 }
-                Err(error) => self.interrupt(index, unreachable(Side::Target, &error), now),
+                Err(error) => self.interrupt(index, hold_as_unreachable(Side::Target, &error), now),
             }
         }
         if assignments.is_empty() {
@@ -212,14 +217,14 @@ impl<C: Clients> RecordLane<C> {
         }
         if let Err(error) = self.source.assign(&assignments) {
             for (index, ..) in assignments {
-                self.interrupt(index, unreachable(Side::Source, &error), now);
+                self.interrupt(index, hold_as_unreachable(Side::Source, &error), now);
             }
         }
     }
 
     /// Stops reading a partition. It is read again from its acked offset, if its claim allows that.
     fn unassign(&mut self, index: PartitionIndex) {
-        self.to_advance.insert(index);
+        self.to_start_or_release.insert(index);
         let partition = &mut self.partitions[index];
         if partition.is_paused {
             partition.is_paused = false;
@@ -235,8 +240,8 @@ impl<C: Clients> RecordLane<C> {
         }
     }
 
-    /// Acts on a change of a partition's claim.
-    fn review(&mut self, index: PartitionIndex) {
+    /// Unassigns a partition that may no longer be copied, and closes it in the sink once it is released.
+    fn on_claim_changed(&mut self, index: PartitionIndex) {
         let partition = &self.partitions[index];
         if partition.is_assigned && !partition.claim.may_copy() {
             self.unassign(index);
@@ -268,7 +273,7 @@ impl<C: Clients> RecordLane<C> {
             if !is_cut_off {
                 let text = "reading is paused, because the target acknowledges none of the partition's records";
                 self.partitions[index].claim.report.log_deduplicated(Level::INFO, text, None);
-                self.review(index);
+                self.on_claim_changed(index);
             }
         }
     }
@@ -302,7 +307,7 @@ impl<C: Clients> RecordLane<C> {
             self.unassign(index);
         }
         let limits = self.partitions.iter().map(|(_, partition)| partition.claim.limits().batch_bytes_max);
-        let is_replaced = self.producer.replace(|| limits.min().unwrap_or(u64::MAX), now);
+        let is_replaced = self.producer.try_replace(|| limits.min().unwrap_or(u64::MAX), now);
         if !is_replaced {
             return Turn::Pause(if self.producer.sink.outstanding() > 0 {
                 WAIT_FOR_MEMORY
@@ -314,7 +319,7 @@ impl<C: Clients> RecordLane<C> {
             let partition = &mut self.partitions[index];
             partition.is_open = false;
             partition.has_first_ack = false;
-            self.to_advance.insert(index);
+            self.to_start_or_release.insert(index);
         }
         Turn::Next(Duration::ZERO)
     }
@@ -393,9 +398,9 @@ impl<C: Clients> RecordLane<C> {
             Interruption::ReadAgain => self.unassign(index),
             Interruption::Pause => self.set_paused(index, true),
             Interruption::SinkFailed => self.producer.fail(now),
-            Interruption::Compress => self.producer.compress(now),
+            Interruption::Compress => self.producer.enable_compression(now),
         }
-        self.review(index);
+        self.on_claim_changed(index);
     }
 
     /// How long the lane may wait for the source.
@@ -403,7 +408,7 @@ impl<C: Clients> RecordLane<C> {
         let is_writing = self.producer.sink.outstanding() > 0;
         let timeout = if is_writing && !self.is_target_stalled(now) {
             WAIT_FOR_DELIVERIES
-        } else if is_writing || !self.to_advance.is_empty() {
+        } else if is_writing || !self.to_start_or_release.is_empty() {
             COMMITTER_POLL_TIMEOUT
         } else {
             Duration::MAX
@@ -457,13 +462,13 @@ impl<C: Clients> Lane for RecordLane<C> {
             partition.note_restart();
             self.unassign(index);
         }
-        self.to_advance.insert(index);
-        self.review(index);
+        self.to_start_or_release.insert(index);
+        self.on_claim_changed(index);
     }
 
     fn copy(&mut self, now: Now, timeout: Duration) -> Turn {
         self.handle_deliveries(now);
-        self.advance(now);
+        self.start_and_release(now);
         if !self.producer.is_working() {
             return self.replace_sink(now);
         }
@@ -520,6 +525,6 @@ fn produce(
     Ok(partition.produced(record, now))
 }
 
-fn unreachable(side: Side, error: &Error) -> Interruption {
+fn hold_as_unreachable(side: Side, error: &Error) -> Interruption {
     Interruption::Hold(Reason::Unreachable { side, error: error.text.clone() }, None)
 }

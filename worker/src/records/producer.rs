@@ -1,4 +1,5 @@
-//! Owns the Kafka producer of a lane (its *sink*), and decides when to replace it.
+//! Owns the Kafka producer of a lane (a thread that copies partitions), and decides when to replace it. The producer is
+//! called the *sink*. A *release* hands a partition back to the controller, and has a deadline.
 //!
 //! ```text
 //!             a topic needs smaller or compressed batches
@@ -23,9 +24,9 @@ use tokio::time::Instant;
 use super::partition::STALLED_AFTER;
 use crate::clock::Now;
 
-/// The greatest batch in bytes, unless a topic accepts less. This is librdkafka's default (`batch.size`).
+/// The maximum batch size in bytes, unless a topic accepts less. This is librdkafka's default (`batch.size`).
 const BATCH_BYTES_MAX: usize = 1_000_000;
-/// The least limit, even if a topic's is smaller. An empty batch has 61 bytes.
+/// The minimum `batch.size`, even if a topic's `max.message.bytes` is smaller. An empty batch has 61 bytes.
 const BATCH_BYTES_MIN: usize = 256;
 /// The codec for records that are otherwise too large for the target. No other codec of Kafka makes smaller batches.
 const COMPRESSION: &str = "zstd";
@@ -33,7 +34,7 @@ const COMPRESSION: &str = "zstd";
 const BACKOFF: Backoff = Backoff::from_millis(50, 5_000);
 /// How long to wait for the last delivery reports of a broken sink. Each acknowledgement avoids a duplicate.
 const DELIVERY_REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
-/// If the sink breaks more often without an acknowledgement, its partitions are reported as held.
+/// If the sink breaks more often without an acknowledgement, its partitions are reported as held (stopped by an error).
 const FAILURES_MAX: u32 = 5;
 
 pub(super) struct Producer<C: Clients> {
@@ -78,7 +79,7 @@ impl<C: Clients> Producer<C> {
     }
 
     #[inline]
-    pub(super) fn acknowledged(&mut self, now: Now) {
+    pub(super) fn on_ack(&mut self, now: Now) {
         self.failures = 0;
         self.error = None;
         if let State::Draining { last_ack_at } = &mut self.state {
@@ -86,15 +87,15 @@ impl<C: Clients> Producer<C> {
         }
     }
 
-    /// Keeps the sink's error for the next sink, and logs each cause once.
-    pub(super) fn note_error(&mut self) {
+    /// Stores the sink's last error so that it outlives the sink, and logs each cause once.
+    pub(super) fn store_last_error(&mut self) {
         if let Some(error) = self.sink.last_error().filter(|error| self.error.as_deref() != Some(error)) {
             tracing::warn!(error, "the producer reports an error of the target cluster");
             self.error = Some(error.to_owned());
         }
     }
 
-    /// Gives up the sink.
+    /// Marks the sink as broken, so that it is replaced.
     pub(super) fn fail(&mut self, now: Now) {
         if !matches!(self.state, State::Broken { .. }) {
             self.state = State::Broken { purge_at: Some(now.instant + DELIVERY_REPORTS_TIMEOUT) };
@@ -102,7 +103,7 @@ impl<C: Clients> Producer<C> {
         }
     }
 
-    /// Gives up the sink, and discards its outstanding records at once.
+    /// Marks the sink as broken, and discards its outstanding records at once.
     pub(super) fn purge(&mut self, now: Now) {
         self.fail(now);
         if matches!(self.state, State::Broken { purge_at: Some(_) }) {
@@ -111,15 +112,15 @@ impl<C: Clients> Producer<C> {
         }
     }
 
-    /// Replaces the sink if a topic accepts only smaller batches.
+    /// Starts to replace the sink if a topic accepts only smaller batches.
     pub(super) fn limit_batch_size(&mut self, batch_bytes_max: u64, now: Now) {
         if self.bounds.batch_bytes > batch_bytes(batch_bytes_max) && self.is_working() {
             self.state = State::Draining { last_ack_at: now.instant };
         }
     }
 
-    /// Replaces the sink by one that compresses.
-    pub(super) fn compress(&mut self, now: Now) {
+    /// Starts to replace the sink by one that compresses.
+    pub(super) fn enable_compression(&mut self, now: Now) {
         tracing::info!("a record fits the target only if it is compressed: this lane compresses from now on");
         self.cluster.properties.0.entry("compression.type".to_owned()).or_insert_with(|| COMPRESSION.to_owned());
         self.state = State::Draining { last_ack_at: now.instant };
@@ -127,7 +128,7 @@ impl<C: Clients> Producer<C> {
 
     /// Replaces the sink once it has no outstanding records and the backoff has passed. Returns whether it did.
     /// `batch_bytes_max` returns the smallest `max.message.bytes` of the target topics.
-    pub(super) fn replace(&mut self, batch_bytes_max: impl FnOnce() -> u64, now: Now) -> bool {
+    pub(super) fn try_replace(&mut self, batch_bytes_max: impl FnOnce() -> u64, now: Now) -> bool {
         if self.sink.outstanding() > 0 {
             match self.state {
                 State::Draining { last_ack_at } if now.instant - last_ack_at > STALLED_AFTER => {

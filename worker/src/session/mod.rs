@@ -102,7 +102,7 @@ pub(crate) struct Session<'a, E> {
     /// This worker's shares of the routes' rate limits. The leader divides each limit among the workers.
     pub rates: &'a Rates,
     /// The reason why the worker is not ready; `None` while it is attached.
-    pub readiness: &'a watch::Sender<Option<String>>,
+    pub unready_reason: &'a watch::Sender<Option<String>>,
     pub shutdown: CancellationToken,
 }
 
@@ -146,10 +146,10 @@ impl<E: Engine> Session<'_, E> {
                 Err(Closed) => Err(Disconnect::Lost),
             };
             self.lease.disconnect();
-            if self.readiness.borrow().is_none() {
+            if self.unready_reason.borrow().is_none() {
                 retries = 0;
             }
-            self.readiness.send_replace(Some("no controller serves this worker".to_owned()));
+            self.unready_reason.send_replace(Some("no controller serves this worker".to_owned()));
             if !matches!(outcome, Err(Disconnect::InUse { .. })) {
                 in_use_since = None;
             }
@@ -186,7 +186,7 @@ impl<E: Engine> Session<'_, E> {
                         tracing::warn!("{text}");
                         last_fleet_warning.clone_from(&text);
                     }
-                    self.readiness.send_replace(Some(text));
+                    self.unready_reason.send_replace(Some(text));
                 }
                 Err(Disconnect::Fatal(error)) => {
                     if matches!(error, RunError::Refused(_)) {
@@ -226,7 +226,7 @@ impl<E: Engine> Session<'_, E> {
 
     /// Handles one connection from the first to the last message.
     async fn run_connection(&mut self, link: &mut LeaderLink, dial: &mut impl Dial) -> Result<(), Disconnect> {
-        let Self { hello, engine, supervisor, host, lease, rates, readiness, shutdown } = self;
+        let Self { hello, engine, supervisor, host, lease, rates, unready_reason, shutdown } = self;
         let mut reporter = Reporter::after_hello(Moment::now());
         send(link, Up::Hello(hello.clone())).await?;
         // With `true`, the inventory is sent even if it has not changed.
@@ -274,7 +274,7 @@ impl<E: Engine> Session<'_, E> {
                         }
                         rates.set_shares(&renewal.shares, Instant::now());
                         dial.update_addresses(&renewal.controllers);
-                        let was_unready = readiness.send_replace(None).is_some();
+                        let was_unready = unready_reason.send_replace(None).is_some();
                         if was_unready {
                             tracing::info!("attached to the leader");
                         }

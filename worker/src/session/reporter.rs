@@ -1,4 +1,6 @@
-//! Stores what was last reported to the leader, so that only changes are sent.
+//! Sends a worker's reports to the controller leader: its *inventory* (the partitions that it runs), their progress,
+//! and heartbeats. It stores the last reports, so that only changes are sent. The leader acknowledges heartbeats with a
+//! *renewal* of the worker's lease.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,7 +15,7 @@ use crate::engine::Engine;
 use crate::rates::Rates;
 use crate::supervisor::Supervisor;
 
-/// The maximum number of unacknowledged heartbeats. More than a lease's worth means that the leader is gone.
+/// How many unacknowledged heartbeats are remembered. A renewal for an older one does not extend the lease.
 const UNACKED_HEARTBEATS_MAX: usize = 64;
 
 /// If the queue to the leader stays full for this long, the connection is given up.
@@ -28,7 +30,7 @@ pub(super) async fn send(link: &LeaderLink, message: Up) -> Result<(), Closed> {
 pub(super) struct Reporter {
     inventory: Option<Inventory>,
     progress: BTreeMap<RoutePartition, Progress>,
-    /// The number of the last heartbeat, and the send times of unacknowledged ones. The hello counts as number 0.
+    /// The number of the last heartbeat. `Hello`, the first message of a connection, counts as number 0.
     last_heartbeat: u64,
     unacked_heartbeats: VecDeque<SentHeartbeat>,
 }

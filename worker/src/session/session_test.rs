@@ -144,7 +144,7 @@ struct Rig {
     engine: Arc<FakeEngine>,
     links: mpsc::Receiver<WorkerLink>,
     shutdown: CancellationToken,
-    readiness: watch::Sender<Option<String>>,
+    unready_reason: watch::Sender<Option<String>>,
     lease: Arc<Lease>,
     addresses: watch::Receiver<Vec<String>>,
     session: tokio::task::JoinHandle<Result<SessionEnd, RunError>>,
@@ -169,28 +169,28 @@ fn rig(engine: FakeEngine) -> Rig {
     let for_session = engine.clone();
     let stop = shutdown.clone();
     let lease = Arc::new(Lease::new(Moment::now()));
-    let readiness = watch::channel(Some("starting".to_owned())).0;
+    let unready_reason = watch::channel(Some("starting".to_owned())).0;
     let its_lease = lease.clone();
-    let its_readiness = readiness.clone();
+    let session_unready_reason = unready_reason.clone();
     let session = tokio::spawn(async move {
         let supervisor = Supervisor::new(for_session.clone(), SESSION);
         let engine = for_session.as_ref();
         let lease = its_lease.as_ref();
-        let readiness = &its_readiness;
+        let unready_reason = &session_unready_reason;
         Session {
             hello,
             engine,
             supervisor,
             host: &ThisHost,
             lease,
-            readiness,
+            unready_reason,
             shutdown: stop,
             rates: &Default::default(),
         }
         .run(&mut Leader { links: sender, addresses: address_sender })
         .await
     });
-    Rig { engine, links, shutdown, readiness, lease, addresses, session }
+    Rig { engine, links, shutdown, unready_reason, lease, addresses, session }
 }
 
 /// A leader that acknowledges each heartbeat until the link closes, then returns the link.
@@ -348,7 +348,7 @@ async fn a_worker_with_a_used_id_retries_for_one_lease() {
 async fn a_worker_leaves_a_leader_without_renewals_and_continues_copying() {
     let (mut rig, link) = copying(FakeEngine::default()).await;
     let silent = renewing(link, 3).await.expect("no panic");
-    assert_eq!(*rig.readiness.borrow(), None);
+    assert_eq!(*rig.unready_reason.borrow(), None);
     let fell_silent = Instant::now();
     let mut next = rig.links.recv().await.expect("dialled again");
     let waited = fell_silent.elapsed();

@@ -1,4 +1,6 @@
-//! Starts and stops partitions until the running ones match the leader's snapshot.
+//! Starts and stops partitions until the running ones match the controller leader's *snapshot*: the complete assignment
+//! of this worker's *session* (its registration). Each *grant* in it assigns one partition under an epoch, which fences
+//! earlier owners. The *engine* does the copying.
 //!
 //! Owns the latest snapshot. Ignores snapshots of other sessions and older ones, and never starts a partition that
 //! still runs under another epoch.
@@ -25,7 +27,7 @@ pub struct Supervisor<E> {
     applied: Version,
     routes: BTreeMap<RouteName, Arc<RouteConfig>>,
     wanted: BTreeMap<RoutePartition, Grant>,
-    /// The number of grants in the applied snapshot, even if they are no longer wanted.
+    /// The number of grants in the applied snapshot, including those that are ignored while draining.
     grant_count: usize,
     /// Whether all partitions are being released.
     is_draining: bool,
@@ -66,7 +68,8 @@ impl<E: Engine> Supervisor<E> {
         self.reconcile(now);
     }
 
-    /// Stops partitions of another incarnation of a route. Their epochs cannot be compared with those of the new one.
+    /// Stops the partitions of routes that have a new incarnation, because they were updated or recreated. Epochs of
+    /// different incarnations cannot be compared.
     fn stop_other_incarnations(&self, snapshot: &Snapshot, now: Instant) {
         let is_other = |route: &&RouteConfig| {
             self.routes.get(&route.name).is_some_and(|current| current.incarnation != route.incarnation)
@@ -90,8 +93,8 @@ impl<E: Engine> Supervisor<E> {
         self.reconcile(now);
     }
 
-    /// Starts and stops partitions that differ from the snapshot. Call it again when the engine has changed, because a
-    /// completed stop can permit a start.
+    /// Starts and stops partitions that differ from the snapshot. Call it again when a partition's status has changed,
+    /// because a completed stop can permit a start.
     pub fn reconcile(&mut self, now: Instant) {
         let wanted =
             self.wanted.values().filter_map(|grant| Some((&**self.routes.get(&grant.partition.route)?, grant)));
@@ -132,11 +135,12 @@ impl<E: Engine> Supervisor<E> {
         !self.failed_starts.is_empty()
     }
 
-    /// The inventory for the leader.
+    /// Lists the running partitions and the failed starts for the leader.
     pub fn inventory(&self) -> Inventory {
         let running = self.engine.statuses().into_iter().map(|status| status.running);
         let running = running.chain(self.failed_starts.values().cloned()).collect();
-        // Read this after the running partitions: an inventory that omits a partition must contain its unclean release.
+        // Read this after the running partitions: an inventory that omits a partition must contain its unclean release
+        // (one after which records may be copied twice).
         Inventory { applied: self.applied, running, unclean: self.engine.unclean_releases() }
     }
 

@@ -1,7 +1,8 @@
-//! Determines which partitions to stop and to start, so that the running ones match the grants. Pure.
+//! Determines which partitions to stop and to start, so that the running ones match the *grants*: the controller's
+//! assignments of partitions to this worker, each with an epoch that fences earlier owners. The module does no I/O.
 //!
-//! A partition that runs under another epoch is stopped first, and started when it is released. So two grants of one
-//! partition never run at the same time. Planning again after the stop returns the start.
+//! A partition that runs under another epoch is stopped first, and started when that stop is complete. So two grants of
+//! one partition never run at the same time. Planning again after the stop returns the start.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,9 +23,9 @@ pub struct WorkPlan {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StopReason {
-    /// The snapshot does not grant it.
+    /// The partition has no grant.
     NotWanted,
-    /// The snapshot grants it under another epoch.
+    /// The partition's grant has another epoch.
     OtherEpoch { running: Epoch, wanted: Epoch },
 }
 

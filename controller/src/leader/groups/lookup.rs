@@ -168,7 +168,7 @@ impl Lookup {
             let sync = checkpoint.offset_syncs?.newest;
             let mut offset_syncs = self.reached[&request.source].offset_syncs?;
             offset_syncs.rewind_to(sync);
-            offset_syncs.reach(sync);
+            offset_syncs.advance_to(sync);
             Some((request.source.clone(), CopyProgress { next_offset: checkpoint.next_offset.0, offset_syncs }))
         };
         let mut translator = Translator::default();

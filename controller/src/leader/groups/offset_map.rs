@@ -202,8 +202,8 @@ mod tests {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         let mut offset_map = OffsetMap::default();
         for second in 1..=100 {
-            offset_syncs.reach(sync(second * 11, second.cast_unsigned() * 10, second * 10));
-            offset_syncs.keep();
+            offset_syncs.advance_to(sync(second * 11, second.cast_unsigned() * 10, second * 10));
+            offset_syncs.rotate();
             offset_map.update(second * 11 + 1, &offset_syncs);
         }
         assert!(offset_map.syncs.len() > 90, "{offset_map:?}");
@@ -222,10 +222,10 @@ mod tests {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         let mut offset_map = OffsetMap::default();
         // Fifty records of another producer precede this offset sync.
-        offset_syncs.reach(sync(1_000, 1_000, 1_050));
+        offset_syncs.advance_to(sync(1_000, 1_000, 1_050));
         offset_map.update(1_000, &offset_syncs);
         // The target has lost all of them, and has other records there now.
-        offset_syncs.reach(sync(1_200, 1_200, 1_200));
+        offset_syncs.advance_to(sync(1_200, 1_200, 1_200));
         assert!(!offset_map.update(1_200, &offset_syncs));
         assert_eq!(offset_map.locate(1_000), Mapping::At(1_000));
     }

@@ -60,7 +60,7 @@ fn batch(offset: i64, letter: u8, producer: i64, sequence: i32) -> Batch {
 
 fn offset_syncs(first_target: i64, sequence: u64, target: i64) -> OffsetSyncs {
     let mut offset_syncs = OffsetSyncs::at(OURS, OffsetSync { source: 0, sequence: 0, target: first_target });
-    offset_syncs.reach(OffsetSync { source: sequence.cast_signed(), sequence, target });
+    offset_syncs.advance_to(OffsetSync { source: sequence.cast_signed(), sequence, target });
     offset_syncs
 }
 
