@@ -5,7 +5,8 @@
 //!
 //! 1. the offset that is committed in the consumer group of the route (the replication flow),
 //! 2. the *noted offset*, which is the controllers' copy of the committed offset, because Kafka may have expired the
-//! commit, 3. the configured start position.
+//!    commit,
+//! 3. the configured start position.
 
 use crate::identity::{CommittedOffset, Identity};
 use crate::ids::Revision;

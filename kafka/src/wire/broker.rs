@@ -114,12 +114,12 @@ pub(super) struct Lookup {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum LookupKind {
     /// The log start offset. This is the first lookup after OFFSET_OUT_OF_RANGE.
-    LogStartOffset,
+    LogStart,
     /// The end offset. After OFFSET_OUT_OF_RANGE, this is the second lookup and carries the result of the first. It
     /// also confirms that a new leader has an up-to-date high watermark.
-    EndOffset { log_start_offset: Option<i64> },
+    End { log_start_offset: Option<i64> },
     /// The end offset of the last fetched leader epoch. It detects truncation on brokers whose Fetch version cannot.
-    EpochEndOffset(i32),
+    EpochEnd(i32),
 }
 
 /// A request that was sent and has no response yet.
@@ -363,12 +363,12 @@ impl BrokerChannel {
             let list_offsets =
                 |timestamp| messages::list_offsets([&lookup.read.partition], timestamp, context.isolation_level);
             let result = match lookup.kind {
-                LookupKind::LogStartOffset => self.connection.send(&list_offsets(EARLIEST), NO_WAIT, context),
-                LookupKind::EndOffset { .. } => self.connection.send(&list_offsets(LATEST), NO_WAIT, context),
-                LookupKind::EpochEndOffset(epoch) if needs_epoch_lookup => {
+                LookupKind::LogStart => self.connection.send(&list_offsets(EARLIEST), NO_WAIT, context),
+                LookupKind::End { .. } => self.connection.send(&list_offsets(LATEST), NO_WAIT, context),
+                LookupKind::EpochEnd(epoch) if needs_epoch_lookup => {
                     self.connection.send(&messages::offset_for_leader_epoch(&lookup.read, epoch), NO_WAIT, context)
                 }
-                LookupKind::EpochEndOffset(_) => {
+                LookupKind::EpochEnd(_) => {
                     if let Some(lookup) = self.lookups.remove(&request_id) {
                         self.reads.insert(request_id, lookup.read);
                     }

@@ -6,7 +6,7 @@
 //! other partitions are fetched in between.
 
 use std::collections::VecDeque;
-use std::transfer_time::{Duration, Instant};
+use std::time::{Duration, Instant};
 
 use crate::budget::RATE_INTERVAL;
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use openssl::base64::{decode_block, encode_block};
 use openssl::hash::{MessageDigest, hash};
-use openssl::hmac::Signer;
 use openssl::memcmp;
 use openssl::pkcs5::pbkdf2_hmac;
 use openssl::pkey::PKey;
+use openssl::sign::Signer;
 
 use crate::auth::oauth::Provider;
 use crate::error::{Error, ErrorKind};

@@ -122,7 +122,7 @@ fn markers_that_a_slow_broker_writes_after_the_search_do_not_overfill_a_gap() {
 }
 
 #[test]
-fn a_foreign_record_is_reported_and_the_next_gap_recommits_the_offsets() {
+fn a_foreign_record_is_reported_and_the_next_gap_restores_the_offsets() {
     for restarts in [false, true] {
         let mut world = world(0);
         write_round(&world, 0);

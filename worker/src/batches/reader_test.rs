@@ -70,7 +70,7 @@ fn a_damaged_batch_is_merged_with_no_other() {
     let good = bytes(0, &["a", "b"]);
     let bad = bytes(2, &["c", "d"]);
     let end = bad.len() - 2;
-    let pending_batches = |second| [good.clone(), second].map(pending).into_iter().collect::<VecDeque<_>>();
+    let pending_batches = |second| [good.clone(), second].map(pending_batch).into_iter().collect::<VecDeque<_>>();
     assert_eq!(merged(&pending_batches(bad.clone())).0, 2);
     assert_eq!(merged(&pending_batches(damaged(bad.clone(), end))).0, 1);
 }

@@ -15,7 +15,7 @@
 //! - The next owner of the partition. So a surplus counts only after a *check* (a read of the committed offset)
 //!   has confirmed our ownership.
 //! - An owner that uses our producer id. The sequence in the *offset syncs* (pairs of source and target offsets)
-//! includes   its records once we have read them at the source.
+//!   includes its records once we have read them at the source.
 //! - Our own duplicates: records whose delivery was reported as failed, or that the previous owner wrote under another
 //!   producer id. Their number has an upper bound, and only the surplus above that bound is foreign.
 //!

@@ -59,7 +59,7 @@ impl Cluster {
                 Outcome::PreferredReplica(_) => self.fall_back_to_leader(request_id, read, now),
                 Outcome::Retriable(error) => self.retry_after_metadata(request_id, read, error, now),
                 Outcome::OffsetOutOfRange => {
-                    self.channel(ChannelId::main(broker)).queue_lookup(request_id, read, LookupKind::LogStartOffset);
+                    self.channel(ChannelId::main(broker)).queue_lookup(request_id, read, LookupKind::LogStart);
                 }
                 Outcome::Done(Err(error)) => events.push_back(Event::Fetched { request_id, outcome: Err(error) }),
             }

@@ -58,15 +58,15 @@ impl Cluster {
             return Ok(());
         }
         match kind {
-            LookupKind::EpochEndOffset(epoch) => self.check_truncation(request_id, read, epoch, &result, events),
+            LookupKind::EpochEnd(epoch) => self.check_truncation(request_id, read, epoch, &result, events),
             _ if result.offset < 0 => {
                 let error = partition_error(Code::LEADER_NOT_AVAILABLE, &read.partition);
                 self.retry_after_metadata(request_id, read, error, now);
             }
-            LookupKind::LogStartOffset => {
-                channel.queue_lookup(request_id, read, LookupKind::EndOffset { log_start_offset: Some(result.offset) });
+            LookupKind::LogStart => {
+                channel.queue_lookup(request_id, read, LookupKind::End { log_start_offset: Some(result.offset) });
             }
-            LookupKind::EndOffset { log_start_offset } => {
+            LookupKind::End { log_start_offset } => {
                 self.on_end_offset(request_id, read, log_start_offset, result.offset, events);
             }
         }
@@ -140,7 +140,7 @@ impl Leader {
 
 fn decode(connection: &Connection, kind: LookupKind, response: Bytes) -> Result<LookupResult, String> {
     const PARTITION_OMITTED: &str = "the broker's response omits the partition";
-    if let LookupKind::EpochEndOffset(_) = kind {
+    if let LookupKind::EpochEnd(_) = kind {
         let response = connection.decode_response::<OffsetForLeaderEpochRequest>(response)?;
         let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(PARTITION_OMITTED)?;
         Ok(LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.end_offset })

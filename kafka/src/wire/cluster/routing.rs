@@ -88,11 +88,11 @@ impl Cluster {
         let main = ChannelId::main(leader.broker);
         if read.position.returns_at_end && !leader.has_high_watermark {
             // Unlike Fetch, ListOffsets fails until the high watermark of a new leader has caught up (KIP-207).
-            self.channel(main).queue_lookup(request_id, read, LookupKind::EndOffset { log_start_offset: None });
+            self.channel(main).queue_lookup(request_id, read, LookupKind::End { log_start_offset: None });
         } else if let Some(epoch) = leader.epoch_to_validate(read.position)
             && self.channels[&main].needs_epoch_lookup()
         {
-            self.channel(main).queue_lookup(request_id, read, LookupKind::EpochEndOffset(epoch));
+            self.channel(main).queue_lookup(request_id, read, LookupKind::EpochEnd(epoch));
         } else {
             let broker = match leader.preferred_read_replica {
                 Some(replica) if !read.position.returns_at_end => replica,
