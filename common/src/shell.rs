@@ -1,6 +1,6 @@
 //! Commands that a message suggests, in a form that users can paste into a shell.
 //!
-//! A message is one line wherever it is stored or sent, and a command in it stands in backticks. [`command!`] quotes the
+//! A message is one line wherever it is stored or sent, and a command in it stands in backticks. [`command!`](crate::command) quotes the
 //! values and adds the backticks. Output for people finds the commands with [`parts`], and gives each a line of its own.
 
 use std::fmt::{self, Write};
