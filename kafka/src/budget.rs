@@ -14,15 +14,13 @@ const BATCH_BYTES_MAX: usize = 256 << 20;
 const BYTES_MIN: usize = 512 << 10;
 /// Enough of one partition of a near broker. With less, more of each response is a batch that was cut off.
 const PARTITION_BYTES: usize = 1 << 20;
-/// What a connection can transfer, so that one request at a time keeps it busy.
+/// The assumed bandwidth to a cluster. Its connections share it, and each has one request in flight.
 const BYTES_PER_MS: usize = 400_000;
 /// A broker looks up the offset of each listed partition with lag, even if the response is full. This pays for that.
 const BYTES_PER_LAGGING_PARTITION: usize = 8 << 10;
 const LAGGING_PARTITIONS_MAX: usize = 512;
 /// A broker that needs longer for a response reads from slow storage. Shorter times vary with the load.
 const SLOW_STORAGE: Duration = Duration::from_millis(50);
-/// Tiered storage returns nothing of a partition unless it can read the whole amount in time.
-const SLOW_PARTITION_BYTES_MAX: usize = 4 << 20;
 /// Under a quota or a rate limit, a request reads what the rate allows in this time.
 pub const RATE_INTERVAL: Duration = Duration::from_millis(250);
 /// A broker cuts off the last batch of a response, and sends it again. With smaller ones, that would waste too much.
@@ -65,7 +63,8 @@ impl Budget {
     pub fn size(self, demand: Demand) -> FetchSize {
         let storage_time = if demand.broker_time >= SLOW_STORAGE { demand.broker_time } else { Duration::ZERO };
         let response_ms = (demand.round_trip + storage_time).as_millis() as usize;
-        let for_link = response_ms.saturating_mul(BYTES_PER_MS).max(BYTES_MIN);
+        let bytes_in_transit = response_ms.saturating_mul(BYTES_PER_MS);
+        let for_link = (bytes_in_transit / self.connections.max(1)).max(BYTES_MIN);
         let needed = for_link.max(demand.lagging_partitions.min(LAGGING_PARTITIONS_MAX) * BYTES_PER_LAGGING_PARTITION);
 
         let memory = self.configured.bytes_max.min(self.free_bytes.unwrap_or(usize::MAX));
@@ -75,10 +74,8 @@ impl Budget {
         let allowed = memory_share.min(at_rate(demand.quota, RATE_INTERVAL.max(2 * demand.round_trip)));
 
         let bytes_max = needed.min(allowed);
-        let for_storage = if storage_time.is_zero() { usize::MAX } else { SLOW_PARTITION_BYTES_MAX };
         // A Produce request carries one batch of each partition, so a response should have several partitions.
-        let partition_bytes_max =
-            bytes_max.min(for_link.max(PARTITION_BYTES)).min(for_storage).min(self.configured.partition_bytes_max);
+        let partition_bytes_max = bytes_max.min(for_link.max(PARTITION_BYTES)).min(self.configured.partition_bytes_max);
         let batch_bytes = demand.batch_bytes.min(BATCH_BYTES_MAX);
         FetchSize { bytes_max: bytes_max.max(batch_bytes), partition_bytes_max: partition_bytes_max.max(batch_bytes) }
     }
@@ -124,9 +121,16 @@ mod tests {
     fn a_request_grows_with_distance_slow_storage_and_lagging_partitions() {
         let after = |ms| Demand { broker_time: Duration::from_millis(ms), ..Demand::default() };
         assert_eq!(kib(BUDGET, after(20)), (512, 512));
-        assert_eq!(kib(BUDGET, after(300)), (12 << 10, 4 << 10));
+        assert_eq!(kib(BUDGET, after(300)), (12 << 10, 8 << 10));
         assert_eq!(kib(BUDGET, far()), (12 << 10, 8 << 10));
         assert_eq!(kib(BUDGET, Demand { lagging_partitions: 500, ..Demand::default() }), (4_000, 1_024));
+    }
+
+    #[test]
+    fn connections_share_the_bandwidth_of_the_link() {
+        let demand = Demand { round_trip: Duration::from_millis(20), ..Demand::default() };
+        let size = |connections| Budget { connections, ..BUDGET }.size(demand).bytes_max;
+        assert_eq!([1, 4, 24].map(size), [8_000_000, 2_000_000, 512 << 10]);
     }
 
     #[test]

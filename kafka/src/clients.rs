@@ -46,7 +46,7 @@ impl Clients for KafkaClients {
     ) -> Result<WireBatchClient, Error> {
         let mut source = Settings::of(source, Role::Consumer)?;
         let target = Settings::of(target, Role::Producer)?;
-        source.fetching_batches(bounds);
+        source.fetching(bounds);
         WireBatchClient::new(source, target)
     }
 

@@ -19,8 +19,8 @@ const FETCH_BYTES_MAX: usize = 48 << 20;
 /// client.
 pub const CRL_LOCATION: &str = "ssl.crl.location";
 
-/// The default of `max.partition.fetch.bytes` for librdkafka. With more, quiet partitions would wait longer for busy
-/// ones.
+/// The default of `max.partition.fetch.bytes`. With more, quiet partitions would wait longer for busy ones, tiered
+/// storage could time out, and the benchmark `read-150ms` is slower.
 const PARTITION_FETCH_BYTES: usize = 4 << 20;
 
 /// Settings by librdkafka's names, and the certificates with TLS.
@@ -96,14 +96,7 @@ impl Settings {
         self.default("reconnect.backoff.max.ms", initial_ms.unwrap_or(0).max(1_000));
     }
 
-    /// The upper limits of `budget.rs`: open responses may fill this memory, and one partition a half of it.
-    pub fn fetching_batches(&mut self, bounds: SourceBounds) -> &mut Self {
-        let fetch_bytes = bounds.queued_bytes.clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX);
-        self.default("fetch.max.bytes", fetch_bytes);
-        self.default("max.partition.fetch.bytes", fetch_bytes / 2)
-    }
-
-    /// Sizes the Fetch requests of librdkafka for this memory.
+    /// Sets the upper limits of Fetch requests for this memory.
     pub fn fetching(&mut self, bounds: SourceBounds) -> &mut Self {
         let fetch_bytes = (bounds.queued_bytes / 2).clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX);
         // A client has one Fetch request in flight for each broker. With a high round-trip time, its size limits the
