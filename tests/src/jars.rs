@@ -56,12 +56,18 @@ impl Jars {
         }
     }
 
+    /// A `java` command with these jars on the class path. It has no logging configuration and no input.
+    pub fn java_without_logging(self, heap_mib_max: u32) -> Command {
+        let mut command = Command::new("java");
+        command.arg(format!("-Xmx{heap_mib_max}m")).arg("-cp").arg(self.directory().join("*"));
+        command.stdin(Stdio::null());
+        command
+    }
+
     /// A `java` command with these jars on the class path. It logs to stdout and has no input.
     pub fn java(self, heap_mib_max: u32) -> Command {
-        let directory = self.directory();
-        let mut command = Command::new("java");
-        command.arg(format!("-Xmx{heap_mib_max}m")).arg("-cp").arg(directory.join("*"));
-        let logging = directory.join(self.logging().0);
+        let mut command = self.java_without_logging(heap_mib_max);
+        let logging = self.directory().join(self.logging().0);
         match self {
             Self::Kafka | Self::Kafka44 | Self::Connect | Self::Streams | Self::Flink => {
                 command.arg(format!("-Dlog4j2.configurationFile={}", logging.display()))
@@ -70,7 +76,6 @@ impl Jars {
                 command.arg(format!("-Dlog4j.configuration=file:{}", logging.display()))
             }
         };
-        command.stdin(Stdio::null());
         command
     }
 

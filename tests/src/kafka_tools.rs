@@ -23,10 +23,10 @@ pub fn run(class: &str, args: &[&str]) -> String {
 
 /// The command that runs the tool with this class name.
 pub fn command(class: &str) -> Command {
-    let mut java = Jars::Kafka.java(256);
+    let mut java = Jars::Kafka.java_without_logging(256);
     java.args(quick_start_flags());
     // The tools print their results to stdout, so their log must not go there.
-    java.arg("-Dlog4j2.level=OFF").arg("-Dlog4j2.configurationFile=").arg(class);
+    java.arg("-Dlog4j2.level=OFF").arg(class);
     java
 }
 

@@ -95,7 +95,8 @@ impl User {
     }
 
     fn moves_a_group(&mut self) {
-        self.manual.run("kafka-console-consumer --bootstrap-server $WEST");
+        let output = self.manual.run("kafka-console-consumer --bootstrap-server $WEST");
+        assert!(!output.contains("Error"), "{output}");
         self.wait_for("group list", |groups| {
             groups[0]["state"] == "synced" && groups[0]["offsets"][0]["stored_offset"] == 3
         });
