@@ -63,6 +63,8 @@ fn renamed_topics_switch_and_come_back_under_their_first_names() {
         fleet.json(&["group", "list", "--route", "sales"]) == serde_json::json!([])
     });
     there.commit(&group, renamed, 0, 120, "");
+    let later_group = "sales-later";
+    fleet.ok(&["route", "update", "sales-back", "--groups", &group, "--groups", later_group]);
     fleet.ok(&["route", "switch", "sales-back"]);
     assert_eq!(here.committed(&group, topic)[&0].offset, 150);
     assert_eq!(fleet.json(&["route", "describe", "sales"])["rename"], "west.{topic}");
@@ -70,6 +72,10 @@ fn renamed_topics_switch_and_come_back_under_their_first_names() {
     Producer::new(west.bootstrap()).send_all(topic, &records("third", 100));
     fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
     assert_equal(&contents::read(west.bootstrap(), topic), &contents::read(east.bootstrap(), renamed));
+    here.commit(later_group, topic, 0, 250, "");
+    wait::until_true("the resumed route copies the group that was added while it was paused", TIMEOUT, || {
+        there.committed(later_group, renamed).get(&0).is_some_and(|committed| committed.offset == 220)
+    });
     assert!(
         !fleet.ok(&["route", "export"]).stdout.contains("routes.sales.topics"),
         "its pattern selects the topic, as before"

@@ -71,7 +71,11 @@ pub async fn prepare(
     let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
     let (settings, notes) = match known {
         Some((mut known, is_paused)) => {
-            let notes = if is_paused { Vec::new() } else { add_needs(&back, &mut known, &proposed)? };
+            let mut notes = add_groups(&back, &mut known, &proposed)?;
+            if !is_paused {
+                notes.extend(add_identical_offsets(&back, &mut known, &proposed));
+            }
+            route_settings::check_engine(&back, &known)?;
             (continued(route, known, is_paused, proposed, is_whole), notes)
         }
         None => {
@@ -137,9 +141,9 @@ fn continued(
     known
 }
 
-/// Gives a running reverse route the groups and the identical offsets that the route has got since the last switch. The
-/// applications of the next topics need them to return. Returns notes about the changes.
-fn add_needs(
+/// Gives a reverse route the groups that the route has got since the last switch. Otherwise their committed offsets
+/// would not return. Returns notes about the changes.
+fn add_groups(
     back: &RouteName,
     known: &mut RouteSettings,
     proposed: &v1::AddRouteRequest,
@@ -161,12 +165,22 @@ fn add_needs(
         parse::matcher(&groups)?;
         known.groups = Some(groups);
     }
-    if proposed.options.as_ref().is_some_and(|options| options.identical_offsets()) && !known.options.keeps_offsets() {
-        known.options.offsets = Offsets::Identical;
-        notes.push(format!("route {back} gets --offsets identical"));
-    }
-    route_settings::check_engine(back, known)?;
     Ok(notes)
+}
+
+/// Gives a running reverse route identical offsets if the route has got them since the last switch of a topic. Returns
+/// a note about the change.
+fn add_identical_offsets(
+    back: &RouteName,
+    known: &mut RouteSettings,
+    proposed: &v1::AddRouteRequest,
+) -> Option<String> {
+    let is_needed = proposed.options.as_ref().is_some_and(|options| options.identical_offsets());
+    if !is_needed || known.options.keeps_offsets() {
+        return None;
+    }
+    known.options.offsets = Offsets::Identical;
+    Some(format!("route {back} gets --offsets identical"))
 }
 
 /// The topics to switch with their target names: the named ones, or all.
