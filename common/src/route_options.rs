@@ -160,8 +160,8 @@ route_options! {
         label: Some("Engine"),
     }
     delivery: Delivery = Delivery::AtLeastOnce, {
-        help: "Delivery guarantee. at-least-once: nothing is lost. exactly-once: records also arrive only once; \
-               rejected if the clusters do not allow it",
+        help: "Weakest guarantee to accept. at-least-once: copy exactly once where the clusters allow it, and lose \
+               nothing elsewhere. exactly-once: reject the route if they do not allow it",
         heading: Heading::Copying,
         label: Some("Delivery"),
         value_name: Some("GUARANTEE"),

@@ -25,9 +25,16 @@ pub fn bytes(bytes: Option<u64>) -> String {
     }
 }
 
-/// A throughput per second.
+/// A throughput per second. It has a decimal, so that the rates of several rows add up to their total.
 pub fn rate(bytes: Option<u64>) -> String {
-    bytes.map_or_else(unknown, |rate| format!("{}/s", self::bytes(Some(rate))))
+    let Some(bytes) = bytes else { return unknown() };
+    let in_unit = |unit: &str, unit_bytes: u32| format!("{:.1}{unit}/s", bytes as f64 / f64::from(unit_bytes));
+    match bytes {
+        0..0x400 => format!("{bytes}B/s"),
+        0x400..0x10_0000 => in_unit("KiB", 1 << 10),
+        0x10_0000..0x4000_0000 => in_unit("MiB", 1 << 20),
+        _ => in_unit("GiB", 1 << 30),
+    }
 }
 
 /// A delay.
@@ -72,7 +79,7 @@ mod tests {
     fn numbers_are_readable_and_unknown_values_are_a_dash() {
         assert_eq!([count(Some(1_234)), count(None), offset(Some(1_234)), offset(None)], ["1,234", "-", "1234", "-"]);
         assert_eq!([None, Some(2048), Some(96 << 20), Some(3 << 29)].map(bytes), ["-", "2KiB", "96MiB", "1.5GiB"]);
-        assert_eq!([None, Some(5), Some(3 << 20)].map(rate), ["-", "5B/s", "3MiB/s"]);
+        assert_eq!([None, Some(0), Some(1_950), Some(3 << 20)].map(rate), ["-", "0B/s", "1.9KiB/s", "3.0MiB/s"]);
         let seconds = [None, Some(0.0), Some(61.0), Some(7_260.0)];
         assert_eq!(seconds.map(behind), ["-", "0.0s", "1m 1s", "2h 1m"]);
         assert_eq!([text(""), names(&[]), names(&["a".to_owned(), "b".to_owned()])], ["-", "-", "a, b"]);
