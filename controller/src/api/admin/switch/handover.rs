@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
-use common::config::{ClusterConfig, RouteSettings};
+use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::plural::listed;
 use common::route_options::Offsets;
@@ -71,11 +71,7 @@ pub async fn prepare(
     let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
     let (settings, notes) = match known {
         Some((mut known, is_paused)) => {
-            let mut notes = add_groups(&back, &mut known, &proposed)?;
-            if !is_paused {
-                notes.extend(add_identical_offsets(&back, &mut known, &proposed));
-            }
-            route_settings::check_engine(&back, &known)?;
+            let notes = add_needs(&back, &mut known, is_paused, &proposed)?;
             (continued(route, known, is_paused, proposed, is_whole), notes)
         }
         None => {
@@ -139,6 +135,25 @@ fn continued(
         known.way_back_of = Some(route.clone());
     }
     known
+}
+
+/// Gives an existing reverse route what the applications need to return. Returns notes about the changes.
+fn add_needs(
+    back: &RouteName,
+    known: &mut RouteSettings,
+    is_paused: bool,
+    proposed: &v1::AddRouteRequest,
+) -> Result<Vec<String>, ApiError> {
+    // The engine of a paused route must not prevent a failover.
+    if is_paused && known.engine == Engine::Records && !proposed.groups.is_empty() {
+        return Ok(vec![format!("route {back} copies no groups: update it with --engine batches and --groups")]);
+    }
+    let mut notes = add_groups(back, known, proposed)?;
+    if !is_paused {
+        notes.extend(add_identical_offsets(back, known, proposed));
+        route_settings::check_engine(back, known)?;
+    }
+    Ok(notes)
 }
 
 /// Gives a reverse route the groups that the route has got since the last switch. Otherwise their committed offsets
