@@ -223,3 +223,34 @@ fn paused_topics(
         None => Ok(topics),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::leader::fleet_test::settings;
+
+    fn add_billing(reverse_route: &mut RouteSettings, is_paused: bool) -> Result<Vec<String>, ApiError> {
+        let name: RouteName = "back".parse().unwrap();
+        let proposed = v1::AddRouteRequest { groups: vec!["billing".to_owned()], ..Default::default() };
+        add_needs(&name, reverse_route, is_paused, &proposed)
+    }
+
+    #[test]
+    fn the_engine_records_gives_a_note_for_a_paused_reverse_route_and_an_error_for_a_running_one() {
+        let mut reverse_route = RouteSettings { engine: Engine::Records, ..settings() };
+        let notes = add_billing(&mut reverse_route, true).unwrap();
+        assert_eq!(notes, ["route back copies no groups: update it with --engine batches and --groups"]);
+        assert_eq!(reverse_route.groups, None);
+
+        let error = add_billing(&mut reverse_route, false).unwrap_err();
+        assert!(matches!(error, ApiError::Conflict(_)), "{error}");
+    }
+
+    #[test]
+    fn a_paused_reverse_route_with_the_engine_batches_gets_the_groups() {
+        let mut reverse_route = RouteSettings { engine: Engine::Batches, ..settings() };
+        let notes = add_billing(&mut reverse_route, true).unwrap();
+        assert_eq!(notes, ["route back gets --groups billing"]);
+        assert_eq!(reverse_route.groups.unwrap().include, ["billing"]);
+    }
+}
