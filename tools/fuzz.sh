@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 
 export seconds=${1:-600}
 targets=("${@:2}")
-[ $# -gt 1 ] || targets=(answers batches certificates files messages tables)
+[ $# -gt 1 ] || targets=(batches certificates files messages responses tables)
 
 RUSTC_WORKSPACE_WRAPPER="$PWD/tools/fuzz-rustc.sh" tools/cargo.sh build --bin replisome-fuzz
 out=$(tools/target-directory.sh)/fuzz

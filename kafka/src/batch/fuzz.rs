@@ -11,7 +11,7 @@ use crate::record::Record;
 ///
 /// # Panics
 /// If a record changes on the way.
-pub fn answer(mut bytes: Bytes) {
+pub fn response(mut bytes: Bytes) {
     let mut transactions = Transactions::new(Vec::new());
     while let Some(Ok(batch)) = Batch::take(&mut bytes) {
         let _ = (transactions.is_visible(&batch), batch.header.next_offset(), batch.header.is_forwardable());
@@ -84,5 +84,5 @@ pub fn changed_batch(choices: &[u8]) {
         let place = usize::from(u16::from_be_bytes([change[0], change[1]])) % bytes.len();
         bytes[place] = change[2];
     }
-    answer(bytes.into());
+    response(bytes.into());
 }

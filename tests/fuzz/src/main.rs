@@ -19,11 +19,11 @@ type Decoder = fn(&[u8]);
 
 static TARGET: LazyLock<Decoder> =
     LazyLock::new(|| match std::env::var("REPLISOME_FUZZ").unwrap_or_default().as_str() {
-        "answers" => |bytes| one_of(kafka::wire::fuzz::DECODERS, bytes),
         "batches" => |bytes| one_of(&[batches, kafka::batch::fuzz::changed_batch], bytes),
         "certificates" => certificates,
         "files" => replisome::fuzz::file,
-        "messages" => |bytes| one_of(&[of_worker, of_leader, of_operator, stored_offset], bytes),
+        "messages" => |bytes| one_of(&[of_worker, of_leader, of_operator, committed_offset], bytes),
+        "responses" => |bytes| one_of(kafka::wire::fuzz::DECODERS, bytes),
         "tables" => controller::raft::fuzz::stored,
         other => panic!("REPLISOME_FUZZ={other:?} is no target: run make fuzz"),
     });
@@ -36,7 +36,7 @@ fn one_of(decoders: &[Decoder], bytes: &[u8]) {
 }
 
 fn batches(bytes: &[u8]) {
-    kafka::batch::fuzz::answer(bytes.to_vec().into());
+    kafka::batch::fuzz::response(bytes.to_vec().into());
 }
 
 fn certificates(bytes: &[u8]) {
@@ -56,16 +56,22 @@ fn of_operator(bytes: &[u8]) {
     let _ = AddRouteRequest::decode(bytes).map(controller::api::check_new_route);
 }
 
-/// Any Kafka client can write the metadata of a stored offset.
-fn stored_offset(bytes: &[u8]) {
+/// Any Kafka client can write the metadata of a committed offset.
+fn committed_offset(bytes: &[u8]) {
     let parsed = CommittedOffset::parse(NextOffset(5), None, &String::from_utf8_lossy(bytes));
     if parsed.owner().is_some() {
         let again = CommittedOffset::parse(NextOffset(5), None, &parsed.metadata());
-        // Repeated marks are written once.
-        let meaning = |stored: CommittedOffset| {
-            let mut marks = stored.offset_syncs.map(|offset_syncs| offset_syncs.entries().to_vec()).unwrap_or_default();
-            marks.dedup();
-            (stored.position, stored.committed_by, stored.offset_syncs.map(|offset_syncs| offset_syncs.producer), marks)
+        // Repeated offset syncs are written once.
+        let meaning = |offset: CommittedOffset| {
+            let mut entries =
+                offset.offset_syncs.map(|offset_syncs| offset_syncs.entries().to_vec()).unwrap_or_default();
+            entries.dedup();
+            (
+                offset.position,
+                offset.committed_by,
+                offset.offset_syncs.map(|offset_syncs| offset_syncs.producer),
+                entries,
+            )
         };
         assert_eq!(meaning(again), meaning(parsed), "the metadata changes when it is written again");
     }
