@@ -53,9 +53,9 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
     let mut problems = Vec::new();
     let all = controllers.iter().filter(|controller| controller.votes).count();
     let majority = all / 2 + 1;
-    match &standing.leader {
+    match reachable_leader(controllers, standing) {
         _ if is_led => {}
-        Some((leader, address)) if *leader != node && standing.has_quorum => problems.push(Problem::warning(
+        Some((leader, address)) if leader != node && standing.has_quorum => problems.push(Problem::warning(
             format!("controller {node} does not lead, so this page is incomplete"),
             format!("ask controller {leader}, which leads: {}", command!("replisome status --controllers {}", address)),
         )),
@@ -110,6 +110,17 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
         ));
     }
     problems
+}
+
+/// The id and the address of the leader. Raft names a dead leader until an election, so a leader that does not respond
+/// is replaced by the controller that reports this role, if any.
+fn reachable_leader(controllers: &[v1::Controller], status: &RaftStatus) -> Option<(u64, String)> {
+    let (id, address) = status.leader.clone()?;
+    if !controllers.iter().any(|controller| controller.id == id && controller.role == "unreachable") {
+        return Some((id, address));
+    }
+    let leaders = controllers.iter().filter(|controller| controller.role == "leader");
+    leaders.max_by_key(|leader| leader.term).map(|leader| (leader.id, leader.address.clone()))
 }
 
 /// Controllers and workers of an older release.

@@ -36,7 +36,7 @@ fn a_follower_names_the_leader_and_a_minority_says_how_many_are_needed() {
     let all = [controller(1, "follower"), controller(2, "unreachable"), controller(3, "unreachable")];
     let follows =
         RaftStatus { leader: Some((3, "host:3".into())), initialized: true, has_quorum: true, ..RaftStatus::default() };
-    let problems = of_controllers(&all, &follows, 1, false);
+    let problems = of_controllers(&[controller(1, "follower"), controller(3, "leader")], &follows, 1, false);
     assert!(problems[0].remedy.contains("--controllers host:3"), "{problems:?}");
     let cut_off = RaftStatus { has_quorum: false, ..follows.clone() };
     let problems = of_controllers(&all, &cut_off, 1, false);
@@ -45,6 +45,18 @@ fn a_follower_names_the_leader_and_a_minority_says_how_many_are_needed() {
     assert_eq!(problems.len(), 3, "{problems:?}");
     assert!(problems[2].what.contains("controller 3 at host:3"), "{problems:?}");
     assert_eq!(of_controllers(&all[..1], &follows, 1, true), []);
+}
+
+#[test]
+fn a_follower_does_not_name_a_leader_that_does_not_respond() {
+    let status =
+        RaftStatus { leader: Some((3, "host:3".into())), initialized: true, has_quorum: true, ..RaftStatus::default() };
+    let mut controllers = [controller(1, "follower"), controller(2, "follower"), controller(3, "unreachable")];
+    let problems = of_controllers(&controllers, &status, 1, false);
+    assert!(problems[0].what.contains("no controller leads"), "{problems:?}");
+    controllers[1] = controller(2, "leader");
+    let problems = of_controllers(&controllers, &status, 1, false);
+    assert!(problems[0].remedy.contains("--controllers host:2"), "{problems:?}");
 }
 
 #[test]
