@@ -5,6 +5,7 @@ use std::time::Duration;
 use common::config::{Engine, NameFilter, RouteSettings, TOPIC};
 use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
+use common::plural::listed;
 use common::route_options::{GivenOptions, OnDelete, Value};
 use common::{command, shell};
 use kafka::engines::Wanted;
@@ -148,6 +149,27 @@ pub fn updated(
     checked(with_options(to, asked.options.unwrap_or_default())?)
 }
 
+/// Notes on the patterns that an update drops by replacing a list. An emptied list gets no note, because that takes an
+/// explicit request.
+pub fn dropped_pattern_notes(from: &RouteSettings, to: &RouteSettings) -> Vec<String> {
+    let old_groups = from.groups.clone().unwrap_or_default();
+    let new_groups = to.groups.clone().unwrap_or_default();
+    let mut notes = Vec::new();
+    for (flag, old_patterns, new_patterns) in [
+        ("--include", &from.filter.include, &to.filter.include),
+        ("--exclude", &from.filter.exclude, &to.filter.exclude),
+        ("--groups", &old_groups.include, &new_groups.include),
+        ("--exclude-groups", &old_groups.exclude, &new_groups.exclude),
+    ] {
+        let dropped_patterns = old_patterns.iter().filter(|pattern| !new_patterns.contains(pattern));
+        let names = listed(dropped_patterns.map(|pattern| format!("'{pattern}'")));
+        if !names.is_empty() && !new_patterns.is_empty() {
+            notes.push(format!("{flag} replaces the whole list, which no longer has {names}"));
+        }
+    }
+    notes
+}
+
 /// The consumer groups to keep at the target.
 fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilter>, ApiError> {
     let filter = NameFilter { include, exclude };
@@ -260,4 +282,29 @@ pub fn check_new_route(asked: v1::AddRouteRequest) -> Result<(), String> {
         check_engine(&route, &RouteSettings { engine, ..added(&route, &parse::name("any")?, asked)? })
     };
     check().map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::ClusterName;
+
+    use super::*;
+
+    fn with_groups(patterns: &[&str]) -> RouteSettings {
+        let [source, target] = ["west", "east"].map(|name| ClusterName::new(name).unwrap());
+        let include = patterns.iter().copied().map(String::from).collect();
+        RouteSettings {
+            groups: Some(NameFilter { include, exclude: Vec::new() }),
+            ..RouteSettings::new(source, target, "offsets".into())
+        }
+    }
+
+    #[test]
+    fn only_a_replaced_list_gets_a_note_on_its_dropped_patterns() {
+        let from = with_groups(&["a-.*", "b", "c"]);
+        let notes = dropped_pattern_notes(&from, &with_groups(&["b", "d"]));
+        assert_eq!(notes, ["--groups replaces the whole list, which no longer has 'a-.*', 'c'"]);
+        assert!(dropped_pattern_notes(&from, &with_groups(&["d", "c", "b", "a-.*"])).is_empty());
+        assert!(dropped_pattern_notes(&from, &RouteSettings { groups: None, ..from.clone() }).is_empty());
+    }
 }

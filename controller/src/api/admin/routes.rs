@@ -157,7 +157,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         let from = known.settings.clone();
         let to = route_settings::updated(&route, &from, asked)?;
         let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
-        let mut notes = Vec::new();
+        let mut notes = route_settings::dropped_pattern_notes(&from, &to);
         if has_start && known.surveyed {
             notes.push(
                 "--start has no effect now: it applies to partitions that existed when the route was added".into(),
