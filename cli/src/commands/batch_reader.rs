@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use common::config::ClusterConfig;
-use common::ids::TopicPartition;
+use common::ids::{ClusterName, TopicPartition};
 use common::reason::Side;
 use kafka::batch::Batch;
 use kafka::client::Clients;
@@ -23,9 +23,8 @@ const READ_MAX: Duration = Duration::from_secs(30);
 
 /// Reads from both clusters of a route, and keeps to a rate.
 pub struct Throttled {
-    /// Each cluster is the source of a reader, because only a source is read with `read_committed`.
-    source: Reader,
-    target: Reader,
+    source: ClusterReader,
+    target: ClusterReader,
     started: Instant,
     /// In bytes per second.
     rate: Option<usize>,
@@ -33,23 +32,21 @@ pub struct Throttled {
 
 impl Throttled {
     pub fn new(source: &ClusterConfig, target: &ClusterConfig, rate: Option<usize>) -> Result<Self, Error> {
-        let reader = |cluster| {
-            let client = KafkaClients.batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
-            Ok::<_, Error>(Reader::new(Box::new(client), READ_MAX))
-        };
-        Ok(Self { source: reader(source)?, target: reader(target)?, started: Instant::now(), rate })
+        let source = ClusterReader::new(source, READ_MAX)?;
+        let target = ClusterReader::new(target, READ_MAX)?;
+        Ok(Self { source, target, started: Instant::now(), rate })
     }
 
     /// How much was read in bytes.
     pub fn bytes(&self) -> u64 {
-        self.source.bytes + self.target.bytes
+        self.source.reader.bytes + self.target.reader.bytes
     }
 
     /// The batches from an offset on, which is before the end.
     pub fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         self.keep_rate();
         let reader = if side == Side::Source { &mut self.source } else { &mut self.target };
-        reader.read(Side::Source, partition, offset)
+        reader.read(partition, offset)
     }
 
     /// Waits until more may be read.
@@ -59,6 +56,31 @@ impl Throttled {
             thread::sleep(earliest.saturating_sub(self.started.elapsed()));
         }
     }
+}
+
+/// Reads from one cluster, and names it in each error.
+struct ClusterReader {
+    name: ClusterName,
+    reader: Reader,
+}
+
+impl ClusterReader {
+    fn new(cluster: &ClusterConfig, timeout: Duration) -> Result<Self, Error> {
+        let client = KafkaClients
+            .batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })
+            .map_err(|error| with_cluster_name(&cluster.name, error))?;
+        Ok(Self { name: cluster.name.clone(), reader: Reader::new(Box::new(client), timeout) })
+    }
+
+    fn read(&mut self, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+        // Each cluster is the source of its client, because only a source is read with `read_committed`.
+        self.reader.read(Side::Source, partition, offset).map_err(|error| with_cluster_name(&self.name, error))
+    }
+}
+
+/// Prefixes an error with its cluster. Errors in client properties already have that prefix.
+fn with_cluster_name(name: &ClusterName, error: Error) -> Error {
+    if error.text.starts_with(&format!("cluster {name}:")) { error } else { error.context(format!("cluster {name}")) }
 }
 
 /// A partition from an offset up to another.
@@ -88,5 +110,34 @@ impl Span {
             }
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use common::config::ClientProperties;
+    use common::ids::{Partition, TopicName};
+
+    use super::*;
+
+    #[test]
+    fn a_failed_read_names_the_cluster_of_its_side_once() {
+        let silent_broker = TcpListener::bind("127.0.0.1:0").unwrap();
+        let reader = |name: &str| {
+            let address = silent_broker.local_addr().unwrap().to_string();
+            let properties = ClientProperties([("bootstrap.servers".to_owned(), address)].into());
+            let cluster = ClusterConfig { name: ClusterName::new(name).unwrap(), properties };
+            ClusterReader::new(&cluster, Duration::ZERO).unwrap()
+        };
+        let mut throttled =
+            Throttled { source: reader("west"), target: reader("east"), started: Instant::now(), rate: None };
+        let partition = TopicPartition::new(TopicName::new("orders").unwrap(), Partition(0));
+        for (side, name) in [(Side::Source, "west"), (Side::Target, "east")] {
+            let error = throttled.read(side, &partition, 0).unwrap_err();
+            assert!(error.text.starts_with(&format!("cluster {name}: reading ")), "{error}");
+            assert_eq!(with_cluster_name(&ClusterName::new(name).unwrap(), error.clone()), error);
+        }
     }
 }

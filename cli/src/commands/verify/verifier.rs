@@ -75,7 +75,7 @@ impl<'a> Verifier<'a> {
         let admin = |cluster: &ClusterConfig| KafkaClients.admin(cluster).map_err(|error| on(cluster, error));
         let source = admin(&plan.source)?;
         let target = admin(&plan.target)?;
-        let throttled = Throttled::new(&plan.source, &plan.target, rate).map_err(|error| on(&plan.source, error))?;
+        let throttled = Throttled::new(&plan.source, &plan.target, rate).map_err(Failure::failed)?;
         let offsets = source.group_offsets(&plan.group).unwrap_or_default().into_iter();
         let committed = offsets
             .map(|(partition, it)| (partition, CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)));
