@@ -17,7 +17,7 @@ const PARTITION_BYTES: usize = 1 << 20;
 /// The assumed bandwidth to a cluster. Its connections share it, and each has one request in flight.
 const BYTES_PER_MS: usize = 400_000;
 /// A broker looks up the offset of each listed partition with lag, even if the response is full. This pays for that.
-const BYTES_PER_LAGGING_PARTITION: usize = 8 << 10;
+const BYTES_PER_LAGGING_PARTITION: usize = 32 << 10;
 const LAGGING_PARTITIONS_MAX: usize = 512;
 /// A broker that needs longer for a response reads from slow storage. Shorter times vary with the load.
 const SLOW_STORAGE: Duration = Duration::from_millis(50);
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(kib(BUDGET, after(20)), (512, 512));
         assert_eq!(kib(BUDGET, after(300)), (12 << 10, 8 << 10));
         assert_eq!(kib(BUDGET, far()), (12 << 10, 8 << 10));
-        assert_eq!(kib(BUDGET, Demand { lagging_partitions: 500, ..Demand::default() }), (4_000, 1_024));
+        assert_eq!(kib(BUDGET, Demand { lagging_partitions: 250, ..Demand::default() }), (8_000, 1_024));
     }
 
     #[test]
