@@ -74,6 +74,10 @@ impl SequenceCheck {
         now: Instant,
     ) -> Option<i64> {
         let sample = self.take_sample(write)?;
+        if self.result != SequenceVisibility::Unknown {
+            // Another batch or another partition of the topic has given the result in the meantime.
+            return None;
+        }
         let offset = offset?.saturating_add(sample.sent_header.last_offset_delta.into());
         self.samples.push(Sample { request: fetch, offset: Some(offset), ..sample });
         self.fetch_count += 1;
