@@ -9,6 +9,7 @@
 //! of all its groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
@@ -29,6 +30,9 @@ const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a partition is not searched after a failed search.
 const RETRY_BACKOFF: Duration = Duration::from_secs(10);
+/// How often the target is searched for records that a match has skipped. With records in random order, each search
+/// halves their number on average.
+const SKIPPED_SEARCHES_MAX: usize = 16;
 
 /// An offset of a source partition.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -344,8 +348,36 @@ impl Search<'_> {
         let count = self.scanner.count(&request.source, unread..first.source, None)?;
         // If the count is partial and no copy was found, each uncounted offset is taken to be a record.
         let uncounted = if matches!(found, Match::At { .. }) { 0 } else { first.source.abs_diff(count.until) };
-        let missing = (count.records + uncounted).saturating_sub(first.target.abs_diff(offset));
+        let mut missing = (count.records + uncounted).saturating_sub(first.target.abs_diff(offset));
+        // Other records at the target, such as stranded ones, lower that difference, but replace no unread record.
+        if let Match::At { source: matched, .. } = found
+            && matched.abs_diff(unread) > missing
+        {
+            missing = missing.max(self.count_skipped(request, unread..matched, offset + 1..first.target)?);
+        }
         Ok(Translation { offset, is_exact: found != Match::Unknown, missing })
+    }
+
+    /// Counts the unread source records before a match, up to the first one that the target has after that match. The
+    /// target can have such a record if the match is too early, because the topic has equal records.
+    fn count_skipped(
+        &mut self,
+        request: &TranslationRequest,
+        mut source_offsets: Range<i64>,
+        mut target_offsets: Range<i64>,
+    ) -> Result<u64, Error> {
+        for _ in 0..SKIPPED_SEARCHES_MAX {
+            let found = self.scanner.find_record(
+                &request.source,
+                source_offsets.clone(),
+                &request.target,
+                target_offsets.clone(),
+            )?;
+            let Match::At { source, target } = found else { break };
+            source_offsets.end = source;
+            target_offsets.start = target + 1;
+        }
+        Ok(self.scanner.count(&request.source, source_offsets, None)?.records)
     }
 
     /// Finds the first unread record at the target, from the offset `from` up to an offset sync. A ListOffsets request
@@ -387,3 +419,7 @@ fn first_needed_offset(
         && is_compacted(&admin.topic_configs(std::slice::from_ref(&request.target.topic))?.remove(0)?);
     Ok(if is_replaced { source } else { request.source_offset })
 }
+
+#[cfg(test)]
+#[path = "translate_test.rs"]
+mod tests;
