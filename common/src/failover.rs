@@ -5,7 +5,7 @@ use std::ops::Add;
 
 use jiff::Timestamp;
 
-use crate::lag::{Basis, Lag};
+use crate::lag::Lag;
 use crate::plural::counted;
 
 /// What the applications of one or more routes would miss at the target.
@@ -17,11 +17,12 @@ pub struct FailoverLoss {
     pub groups: GroupLoss,
     /// When the source last responded, in milliseconds since the Unix epoch.
     pub source_seen_ms: Option<i64>,
+    /// Whether a route has the engine `records`. See [`qualifier`].
+    pub is_estimate: bool,
 }
 
-/// The words before a number of records that were missing when the source last responded. The number is an estimate
-/// while the copies since the last checkpoint count as missing. Only a switch finds them at the target, and it needs
-/// the sequences of the engine `batches` for that.
+/// The words before a number of records that were missing when the source last responded. The engine `records` has no
+/// sequence numbers, so its copies since the last checkpoint count as missing, and the number is only an estimate.
 pub fn qualifier(is_estimate: bool) -> &'static str {
     if is_estimate { "about" } else { "at least" }
 }
@@ -70,6 +71,7 @@ impl Add for FailoverLoss {
             rpo_seconds: self.rpo_seconds.zip(other.rpo_seconds).map(|(one, other)| one.max(other)),
             groups,
             source_seen_ms: self.source_seen_ms.into_iter().chain(other.source_seen_ms).min(),
+            is_estimate: self.is_estimate || other.is_estimate,
         }
     }
 }
@@ -80,12 +82,7 @@ impl fmt::Display for FailoverLoss {
         match self.records() {
             None => write!(f, "an unknown number of records")?,
             Some(records) if self.is_lower_bound() => {
-                // The lag includes what a worker has copied after its last commit, so only 0 cannot be too high.
-                let is_estimate = records > 0;
-                write!(f, "{} {}", qualifier(is_estimate), counted(records, "record"))?;
-                if self.lag == Lag::new(records, Basis::Partial) {
-                    write!(f, " or more")?;
-                }
+                write!(f, "{} {}", qualifier(self.is_estimate), counted(records, "record"))?;
                 if let Some(Ok(time)) = self.source_seen_ms.map(Timestamp::from_millisecond) {
                     write!(f, ", as of {time:.0}")?;
                 }
@@ -113,35 +110,40 @@ impl fmt::Display for GroupLoss {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lag::Basis;
 
     const CURRENT: FailoverLoss = FailoverLoss {
         lag: Lag::new(1, Basis::Current),
         rpo_seconds: Some(0.5),
         groups: GroupLoss::NotKept,
         source_seen_ms: Some(1_700_000_060_000),
+        is_estimate: false,
     };
     const LAST_KNOWN: FailoverLoss = FailoverLoss {
         lag: Lag::new(250, Basis::LastKnown),
         rpo_seconds: Some(4.2),
         groups: GroupLoss::NotCurrent(2),
         source_seen_ms: Some(1_700_000_000_123),
+        is_estimate: false,
     };
-    const UNKNOWN: FailoverLoss =
-        FailoverLoss { lag: Lag::UNKNOWN, rpo_seconds: None, groups: GroupLoss::Unknown, source_seen_ms: None };
+    const UNKNOWN: FailoverLoss = FailoverLoss {
+        lag: Lag::UNKNOWN,
+        rpo_seconds: None,
+        groups: GroupLoss::Unknown,
+        source_seen_ms: None,
+        is_estimate: false,
+    };
 
     #[test]
     fn a_loss_and_a_sum_of_losses_say_how_certain_they_are() {
         for (loss, text) in [
             (CURRENT, "1 record (RPO 0.5s, no groups kept)"),
             (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
-            (CURRENT + LAST_KNOWN, "about 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)"),
+            (CURRENT + LAST_KNOWN, "at least 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)"),
+            (LAST_KNOWN + UNKNOWN, "at least 250 records, as of 2023-11-14T22:13:20Z (RPO unknown, groups unknown)"),
             (
-                LAST_KNOWN + UNKNOWN,
-                "about 250 records or more, as of 2023-11-14T22:13:20Z (RPO unknown, groups unknown)",
-            ),
-            (
-                FailoverLoss { lag: Lag::new(0, Basis::LastKnown), ..LAST_KNOWN },
-                "at least 0 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)",
+                FailoverLoss { is_estimate: true, ..CURRENT } + LAST_KNOWN,
+                "about 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)",
             ),
         ] {
             assert_eq!(loss.to_string(), text);

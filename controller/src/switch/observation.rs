@@ -30,8 +30,7 @@ pub struct Observation {
     /// What the target lacks, and as of when.
     pub lag: Lag,
     pub source_seen_ms: Option<i64>,
-    /// Whether `lag` can include records that were copied after the last commit or report of a worker.
-    pub estimates_loss: bool,
+    pub(super) estimates_loss: bool,
     /// How far each partition is copied at least.
     pub positions: Vec<v1::SourcePosition>,
     pub has_workers: bool,
@@ -93,7 +92,7 @@ impl Observation {
             may_lack_topics: !matches!(state, Some(RouteState::Running | RouteState::Paused)),
             lag: Lag::ZERO,
             source_seen_ms: route.source_seen_ms,
-            estimates_loss: true,
+            estimates_loss: route.estimates_loss(),
             positions: Vec::new(),
             has_workers: false,
             is_preparing: false,

@@ -1,4 +1,4 @@
-use common::lag::{Basis, Lag};
+use common::lag::Lag;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
 use super::*;
@@ -150,11 +150,4 @@ fn only_the_target_can_stop_a_failover() {
         assert_eq!((result(plan(false, &[])), result(plan(true, &[]))), (usually, now), "{subject} {outcome:?}");
         assert!(result(plan(false, &[Risk::OtherCluster, Risk::StrandedRecords])) >= Verdict::Accepted);
     }
-}
-
-#[test]
-fn the_lag_before_the_cutover_is_not_called_a_lower_bound() {
-    let mut behind = listing(Lag::new(204, Basis::LastKnown), Vec::new());
-    behind.route.engine = v1::Engine::Batches.into();
-    assert_eq!(lines(&behind, &plan(true, &[]), "records"), ["accepted a: about 204 records are not at the target"]);
 }

@@ -18,10 +18,16 @@ impl v1::Route {
             None => GroupLoss::Unknown,
         };
         let lag = Lag::read(self.lag_records, &self.lag_state).unwrap_or(Lag::UNKNOWN);
-        Some(FailoverLoss { lag, rpo_seconds: self.rpo_seconds, groups, source_seen_ms: self.source_seen_ms })
+        Some(FailoverLoss {
+            lag,
+            rpo_seconds: self.rpo_seconds,
+            groups,
+            source_seen_ms: self.source_seen_ms,
+            is_estimate: self.estimates_loss(),
+        })
     }
 
-    /// Whether copies since the last checkpoint count as missing even after a switch has searched the target.
+    /// Whether copies since the last checkpoint count as missing.
     pub fn estimates_loss(&self) -> bool {
         self.engine() == v1::Engine::Records
     }

@@ -125,9 +125,7 @@ impl Report {
         let reply = self.reply.as_ref().filter(|_| plan.now && self.failure().is_none())?;
         let as_of = self.source_seen_at().map(|time| format!(", as of {time}")).unwrap_or_default();
         let target = &route.target;
-        // Only the positions of cutovers have end offsets. A dry run and an older fleet do not search the target.
-        let has_cutovers = reply.partitions.iter().any(|position| position.end_offset.is_some());
-        let bound = qualifier(route.estimates_loss() || !has_cutovers);
+        let bound = qualifier(route.estimates_loss());
         let mut loss = match lag_of(reply) {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),

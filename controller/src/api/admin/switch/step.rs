@@ -137,7 +137,6 @@ impl Execution<'_> {
         observed.positions = outcome.positions;
         if plan.now || outcome.loss.records() > 0 {
             observed.lag = outcome.loss;
-            observed.estimates_loss = listing.route.estimates_loss();
         }
         if outcome.loss.records() > 0 && !plan.now && !plan.accepted.contains(&Risk::LostRecords) {
             let why = format!(
