@@ -115,7 +115,7 @@ common::families! {
     WORKER_STATE = gauge("replisome_worker_state");
     /// Partitions that are assigned to the worker
     WORKER_PARTITIONS = gauge("replisome_worker_partitions");
-    /// Bytes per second that the worker copied during the last ten seconds; NaN while unknown
+    /// Load of the worker's partitions in bytes per second, as used for balancing; NaN while unknown
     WORKER_BYTES_PER_SECOND = gauge("replisome_worker_bytes_per_second");
     /// When the token was created, in seconds since the Unix epoch
     TOKEN_START = gauge("replisome_token_start_timestamp_seconds");

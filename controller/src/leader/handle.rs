@@ -187,12 +187,7 @@ impl LeaderHandle {
 
     /// The recent throughput of a route, per second.
     pub fn throughput(&self, route: &RouteName) -> Option<Copied> {
-        self.observations.route_throughput.per_second(route, Instant::now())
-    }
-
-    /// The recent throughput of a session, per second.
-    pub fn session_throughput(&self, session: SessionId) -> Option<Copied> {
-        self.observations.session_throughput.per_second(&session, Instant::now())
+        self.observations.throughput.per_second(route, Instant::now())
     }
 
     /// The rate of a partition in bytes per second; `None` until shortly after its first report.
@@ -201,7 +196,6 @@ impl LeaderHandle {
     }
 
     /// The rate of each partition in bytes per second.
-    #[cfg(test)]
     pub fn rates(&self) -> BTreeMap<RoutePartition, u64> {
         self.observations.meters.rates()
     }

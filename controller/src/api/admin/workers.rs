@@ -53,6 +53,7 @@ pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
     for (session, _) in state.slots().values().filter_map(|slot| slot.life.owner()) {
         *partitions.entry(session).or_default() += 1;
     }
+    let rates = observed.rates_of_sessions(state);
     let row = |(id, worker): (&WorkerId, &Worker)| {
         let partitions = partitions.get(&worker.session).copied().unwrap_or_default();
         let session = state.sessions().get(&worker.session);
@@ -65,7 +66,7 @@ pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
             partitions,
             version: worker.software.clone(),
             rss_bytes: heard.map(|heard| heard.rss_bytes).unwrap_or_default(),
-            bytes_per_second: session.and_then(|_| observed.session_rate(worker.session, partitions)),
+            bytes_per_second: session.and_then(|_| rates.get(&worker.session).copied().unwrap_or(Some(0))),
             weight: session.map(|session| session.weight.number()).unwrap_or_default(),
             pool: worker.pool.to_string(),
         })

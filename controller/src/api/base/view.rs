@@ -130,11 +130,17 @@ impl Observed {
         row.progress.as_ref().and_then(|_| self.handle.rate(row.id))
     }
 
-    /// The bytes that a session with so many partitions copies per second, measured like the throughput of a route.
-    /// The rate is unknown while an owner of partitions sends no heartbeats, because it may still copy.
-    pub fn session_rate(&self, session: SessionId, partitions: u32) -> Option<u64> {
-        let rate = self.handle.session_throughput(session).map(|copied| copied.bytes);
-        if partitions == 0 { Some(rate.unwrap_or(0)) } else { rate.filter(|_| self.is_heard(session)) }
+    /// The rate of each session with partitions in bytes per second; `None` while none of them is measured.
+    pub fn rates_of_sessions(&self, state: &State) -> BTreeMap<SessionId, Option<u64>> {
+        let (all, mut rates) = (self.handle.rates(), BTreeMap::new());
+        for (id, slot) in state.slots() {
+            let Some((session, _)) = slot.life.owner() else { continue };
+            let sum: &mut Option<u64> = rates.entry(session).or_default();
+            if let Some(rate) = all.get(id) {
+                *sum.get_or_insert(0) += rate;
+            }
+        }
+        rates
     }
 
     /// The sums of all topics. Calls `see` with each row.

@@ -1,7 +1,6 @@
 //! The smoothed rate of each partition in bytes per second, from the reports of its owners. A meter is kept when its partition
 //! moves, so the load of the new owner is known at once.
 
-#[cfg(test)]
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -70,7 +69,6 @@ impl Meters {
     }
 
     /// The rate of each measured partition.
-    #[cfg(test)]
     pub fn rates(&self) -> BTreeMap<RoutePartition, u64> {
         let rate = |(partition, meter): &(RoutePartition, Option<Meter>)| {
             Some((partition.clone(), meter.as_ref().filter(|meter| meter.samples > 0)?.rate))
