@@ -90,6 +90,7 @@ pub struct WorkerRow {
     weight: Option<u32>,
     pool: String,
     bytes_per_second: Option<u64>,
+    copied_bytes_per_second: Option<u64>,
 }
 
 impl From<Worker> for WorkerRow {
@@ -105,6 +106,7 @@ impl From<Worker> for WorkerRow {
             weight: Some(worker.weight).filter(|weight| *weight > 0),
             pool: worker.pool,
             bytes_per_second: worker.bytes_per_second,
+            copied_bytes_per_second: worker.copied_bytes_per_second,
         }
     }
 }
@@ -170,6 +172,7 @@ async fn describe(fleet: Fleet, id: &WorkerId) -> Result<(), Failure> {
             ("Pool", worker.pool.clone()),
             ("Weight", units::count(worker.weight.map(u64::from))),
             ("Partitions", worker.partitions.to_string()),
+            ("Throughput", units::rate(worker.copied_bytes_per_second)),
             ("Load", units::rate(worker.bytes_per_second)),
         ]);
         print::page_above(page, assignments)

@@ -40,6 +40,8 @@ async fn a_route_and_its_history_show_what_was_copied_under_this_leader() {
     .await;
     assert_eq!(sample.lag, Some(7));
     assert!((Some(10)..=Some(50)).contains(&sample.records_per_second), "100 records in 2 to 10 s: {sample:?}");
+    let copied = served.listed_worker(|_| true).await.copied_bytes_per_second;
+    assert!((Some(100)..=Some(500)).contains(&copied), "1,000 bytes in 2 to 10 s: {copied:?}");
     assert_eq!(route().await.lag_seconds, Some(90.0));
     assert_eq!(history("other").await.unwrap_err().code(), Code::NotFound);
 }

@@ -187,7 +187,12 @@ impl LeaderHandle {
 
     /// The recent throughput of a route, per second.
     pub fn throughput(&self, route: &RouteName) -> Option<Copied> {
-        self.observations.throughput.per_second(route, Instant::now())
+        self.observations.route_throughput.per_second(route, Instant::now())
+    }
+
+    /// The recent throughput of a session, per second.
+    pub fn session_throughput(&self, session: SessionId) -> Option<Copied> {
+        self.observations.session_throughput.per_second(&session, Instant::now())
     }
 
     /// The rate of a partition in bytes per second; `None` until shortly after its first report.

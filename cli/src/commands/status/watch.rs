@@ -127,7 +127,9 @@ fn essence(reply: &GetStatusReply) -> GetStatusReply {
         controller.applied = 0;
     }
     for worker in &mut reply.workers {
-        (worker.rss_bytes, worker.bytes_per_second) = (0, None);
+        worker.rss_bytes = 0;
+        worker.bytes_per_second = None;
+        worker.copied_bytes_per_second = None;
     }
     for route in &mut reply.routes {
         (route.bytes_per_second, route.records_per_second, route.lag_seconds) = (None, None, None);

@@ -67,6 +67,7 @@ pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
             version: worker.software.clone(),
             rss_bytes: heard.map(|heard| heard.rss_bytes).unwrap_or_default(),
             bytes_per_second: session.and_then(|_| rates.get(&worker.session).copied().unwrap_or(Some(0))),
+            copied_bytes_per_second: session.and_then(|_| observed.copy_rate(worker.session, partitions)),
             weight: session.map(|session| session.weight.number()).unwrap_or_default(),
             pool: worker.pool.to_string(),
         })

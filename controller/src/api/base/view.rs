@@ -143,6 +143,13 @@ impl Observed {
         rates
     }
 
+    /// The bytes that a session with so many partitions copies per second, measured like the throughput of a route.
+    /// The rate is unknown while an owner of partitions sends no heartbeats, because it may still copy.
+    pub fn copy_rate(&self, session: SessionId, partitions: u32) -> Option<u64> {
+        let rate = self.handle.session_throughput(session).map(|copied| copied.bytes);
+        if partitions == 0 { Some(rate.unwrap_or(0)) } else { rate.filter(|_| self.is_heard(session)) }
+    }
+
     /// The sums of all topics. Calls `see` with each row.
     pub fn sums(&self, state: &State, mut see: impl FnMut(Row<'_>)) -> BTreeMap<(RouteName, TopicName), Sum> {
         let sum = |(key, topic): (&(RouteName, TopicName), &Topic)| {

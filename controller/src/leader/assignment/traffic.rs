@@ -59,7 +59,8 @@ fn observe(context: &Context, observations: &Observations, now: Instant) {
     {
         let state = context.log.read();
         observations.meters.align(state.slots().keys());
-        observations.throughput.retain(|route| state.routes().contains_key(route));
+        observations.session_throughput.retain(|session| state.sessions().contains_key(session));
+        observations.route_throughput.retain(|route| state.routes().contains_key(route));
     }
     for session in context.registry.sessions() {
         observations.meters.observe(&context.registry.progress_of(session), now);

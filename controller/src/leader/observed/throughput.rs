@@ -1,10 +1,9 @@
-//! How much the workers have copied lately, by route. The meters of `traffic` differ: they are smoothed for balancing, and
-//! count what arrives at the source, too.
+//! How much the workers have copied lately, by route or by session. The meters of `traffic` differ: they are smoothed
+//! for balancing, and count what arrives at the source, too.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Add;
 
-use common::ids::RouteName;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
@@ -20,23 +19,30 @@ pub struct Copied {
     pub bytes: u64,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Throughput(Mutex<BTreeMap<RouteName, Window>>);
+/// The recent throughput of each key, which is a route or a session.
+#[derive(Debug)]
+pub(crate) struct Throughput<K>(Mutex<BTreeMap<K, Window>>);
 
 #[derive(Debug)]
 struct Window {
-    /// The time of the route's first report.
+    /// The time of the key's first report.
     begun: Instant,
     /// What was reported in each of the last seconds, which count from `begun`.
     seconds: VecDeque<(u64, Copied)>,
 }
 
-impl Throughput {
+impl<K> Default for Throughput<K> {
+    fn default() -> Self {
+        Self(Mutex::new(BTreeMap::new()))
+    }
+}
+
+impl<K: Ord> Throughput<K> {
     /// Adds what a worker has copied since its previous report.
-    pub fn add(&self, reported: BTreeMap<RouteName, Copied>, now: Instant) {
+    pub fn add(&self, reported: BTreeMap<K, Copied>, now: Instant) {
         let mut all = self.all();
-        for (route, copied) in reported {
-            let window = all.entry(route).or_insert_with(|| Window { begun: now, seconds: VecDeque::new() });
+        for (key, copied) in reported {
+            let window = all.entry(key).or_insert_with(|| Window { begun: now, seconds: VecDeque::new() });
             let second = now.duration_since(window.begun).as_secs();
             match window.seconds.back_mut() {
                 Some((last, sum)) if *last >= second => *sum = *sum + copied,
@@ -46,10 +52,10 @@ impl Throughput {
         }
     }
 
-    /// What a route copies per second; `None` until a moment after its first report.
-    pub fn per_second(&self, route: &RouteName, now: Instant) -> Option<Copied> {
+    /// What a route or a session copies per second; `None` until a moment after its first report.
+    pub fn per_second(&self, key: &K, now: Instant) -> Option<Copied> {
         let all = self.all();
-        let window = all.get(route)?;
+        let window = all.get(key)?;
         let end = now.duration_since(window.begun).as_secs();
         let length = Some(end.min(WINDOW_SECONDS)).filter(|length| *length >= WINDOW_SECONDS_MIN)?;
         let complete = window.seconds.iter().filter(|(second, _)| (end - length..end).contains(second));
@@ -58,12 +64,12 @@ impl Throughput {
         Some(Copied { records: records.div_ceil(length), bytes: bytes.div_ceil(length) })
     }
 
-    /// Forgets the routes that no longer exist.
-    pub fn retain(&self, exists: impl Fn(&RouteName) -> bool) {
-        self.all().retain(|route, _| exists(route));
+    /// Forgets the keys that no longer exist.
+    pub fn retain(&self, exists: impl Fn(&K) -> bool) {
+        self.all().retain(|key, _| exists(key));
     }
 
-    fn all(&self) -> MutexGuard<'_, BTreeMap<RouteName, Window>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<K, Window>> {
         self.0.lock()
     }
 }
@@ -88,11 +94,14 @@ impl Add for Copied {
 mod tests {
     use std::time::Duration;
 
+    use common::ids::RouteName;
+
     use super::*;
 
     #[test]
     fn a_rate_is_unknown_at_first_and_then_the_mean_of_the_last_seconds() {
-        let (throughput, route, begin) = (Throughput::default(), RouteName::new("r").unwrap(), Instant::now());
+        let (throughput, route, begin) =
+            (Throughput::<RouteName>::default(), RouteName::new("r").unwrap(), Instant::now());
         let at = |millis| begin + Duration::from_millis(millis);
         let records = |millis| throughput.per_second(&route, at(millis)).map(|rate| rate.records);
         for millis in (0..30_000).step_by(500) {

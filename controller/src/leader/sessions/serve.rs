@@ -134,7 +134,7 @@ async fn listen(
                 server.events.note(&progress);
                 server.observations.positions.note_report(&progress, now_ms());
                 server.events.add(server.observations.incidents.note(&progress, || context.log.read(), now_ms()));
-                server.observations.throughput.add(registry.add_progress(session, progress), Instant::now());
+                server.observations.add_copied(session, registry.add_progress(session, progress), Instant::now());
             }
             Up::Draining => {
                 leaves = true;

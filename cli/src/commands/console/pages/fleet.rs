@@ -100,14 +100,14 @@ fn routes(view: View<'_>, routes: &Part<&Route>, history: &[RouteHistory]) -> Ma
 }
 
 fn workers(view: View<'_>, window: Window) -> Markup {
-    let columns = ["Worker", "State", "Pool", "Partitions>", "Load>", "Memory>", "Version"];
+    let columns = ["Worker", "State", "Pool", "Partitions>", "Throughput>", "Memory>", "Version"];
     let row = |worker: &&Worker| {
         html! {
             td { (parts::worker(view, &worker.id)) }
             td { (state(&worker.state)) }
             td { (worker.pool) }
             td .number { (grouped(worker.partitions.into())) }
-            td .number { (units::rate(worker.bytes_per_second)) }
+            td .number { (units::rate(worker.copied_bytes_per_second)) }
             td .number { (units::bytes(Some(worker.rss_bytes).filter(|bytes| *bytes > 0))) }
             td { (worker.version) }
         }

@@ -192,7 +192,8 @@ pub fn reason(reason: Option<&Reason>, pause_reason: &str) -> Markup {
 }
 
 pub fn partitions(view: View<'_>, part: &Part<Assignment>) -> Markup {
-    let columns = ["Partition", "Route", "State", "Worker", "Next offset>", "Lag>", "Behind>", "Load>", "Reason", ""];
+    let columns =
+        ["Partition", "Route", "State", "Worker", "Next offset>", "Lag>", "Behind>", "Avg. load>", "Reason", ""];
     let row = |row: &Assignment| {
         let id = row.partition.clone().unwrap_or_default();
         html! {

@@ -19,7 +19,8 @@ pub fn page(view: View<'_>, worker: &Worker, partitions: &Part<Assignment>) -> P
     };
     let summary = [
         ("Partitions", grouped(worker.partitions.into())),
-        ("Load", units::rate(worker.bytes_per_second)),
+        ("Throughput", units::rate(worker.copied_bytes_per_second)),
+        ("Avg. load", units::rate(worker.bytes_per_second)),
         ("Memory", units::bytes(Some(worker.rss_bytes).filter(|bytes| *bytes > 0))),
         ("Weight", units::count(Some(worker.weight.into()).filter(|weight| *weight > 0))),
     ];
