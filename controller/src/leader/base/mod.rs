@@ -1,5 +1,6 @@
 //! What the tasks of a leader are built on: the log, the connections of workers, and the rules for spawning and blocking.
 
+pub mod call_queue;
 pub mod changes;
 pub mod command_log;
 pub mod config;

@@ -5,9 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::blocking::{Blocking, call};
+use common::blocking::Blocking;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
+
+use super::call_queue::{CallQueue, Completed};
 
 /// The maximum pause after one part of a round. If a part took longer, something else delayed it.
 const REST_MAX: Duration = Duration::from_secs(1);
@@ -18,8 +20,7 @@ const THREADS_MAX: usize = 4;
 /// The rounds of one loop over the table. A task with a loop for each route gives each one a clone.
 #[derive(Clone)]
 pub(crate) struct TableWork {
-    blocking: Arc<dyn Blocking>,
-    threads: Arc<Semaphore>,
+    queue: Arc<CallQueue>,
     rests_until: Instant,
     /// The duration of the last run, without the wait for a thread.
     pub took: Duration,
@@ -29,8 +30,7 @@ impl TableWork {
     /// `blocking` runs the work.
     pub fn new(blocking: Arc<dyn Blocking>) -> Self {
         Self {
-            blocking,
-            threads: Arc::new(Semaphore::new(THREADS_MAX)),
+            queue: CallQueue::new(blocking, THREADS_MAX, Arc::new(Semaphore::new(THREADS_MAX))),
             rests_until: Instant::now(),
             took: Duration::ZERO,
         }
@@ -46,17 +46,12 @@ impl TableWork {
     /// # Panics
     /// If `work` does.
     pub async fn run<T: Send + 'static>(&mut self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let permit = self.threads.clone().acquire_owned().await;
-        let begun = Instant::now();
-        let work = move || {
-            let _permit = permit;
-            work()
-        };
-        let made = call(&*self.blocking, work).await.expect("work over the table does not panic");
-        let owed = self.rests_until.saturating_duration_since(begun);
-        self.took = begun.elapsed();
-        self.rests_until = Instant::now() + owed + self.took.min(REST_MAX);
-        made
+        let Completed { value, took } = self.queue.call(work).await.expect("work over the table does not panic");
+        let now = Instant::now();
+        let owed = self.rests_until.saturating_duration_since(now - took);
+        self.took = took;
+        self.rests_until = now + owed + took.min(REST_MAX);
+        value
     }
 }
 

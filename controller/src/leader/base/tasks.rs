@@ -1,4 +1,4 @@
-//! The only module that spawns tasks.
+//! Spawns the tasks of a leader. Only `call_queue` has tasks of its own, which end with their last call.
 
 use std::future::Future;
 

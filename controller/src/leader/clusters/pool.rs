@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use common::blocking::call;
 use common::config::ClusterConfig;
 use kafka::error::{Error, ErrorKind};
 use parking_lot::Mutex;
@@ -25,6 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::access::ClusterAccess;
 use super::cluster::{Client, Cluster, Expected};
+use crate::leader::base::call_queue::CallQueue;
 
 /// The threads of one pool. A few routes with slow requests of their own do not stall the others.
 pub(super) const POOL_THREADS_MAX: usize = 8;
@@ -68,7 +68,7 @@ pub(crate) struct Pools<const N: usize> {
 
 struct Pool<const N: usize> {
     configs: [ClusterConfig; N],
-    free: Arc<Semaphore>,
+    queue: Arc<CallQueue>,
     free_for_slow: Arc<Semaphore>,
     clients: Mutex<Option<Vec<Client>>>,
     open: Mutex<Option<Arc<Mutex<Round<N>>>>>,
@@ -105,12 +105,12 @@ impl<const N: usize> Pools<N> {
         let (round, place) = pool.join(Box::new(expect));
         sleep(LINGER).await;
         let slow = if self.was_slow { Some(pool.free_for_slow.clone().acquire_owned().await) } else { None };
-        let permits = (slow, pool.free.clone().acquire_owned().await, self.threads.free.clone().acquire_owned().await);
-        pool.open.lock().take_if(|open| Arc::ptr_eq(open, &round));
-        let (access, begun) = (self.threads.access.clone(), Instant::now());
-        let done = call(&*self.threads.access, move || {
+        let access = self.threads.access.clone();
+        let queue = pool.queue.clone();
+        let call = queue.call(move || {
             // The thread stays busy if the route's task is cancelled.
-            let _permits = permits;
+            let _permit = slow;
+            pool.open.lock().take_if(|open| Arc::ptr_eq(open, &round));
             let result = pool.clients(&access).and_then(|clients| {
                 let answers = round.lock().answers(place, &clients);
                 let result = work(&answers.clusters);
@@ -124,9 +124,9 @@ impl<const N: usize> Pools<N> {
             }
             result
         });
-        let result = done.await.expect("a request to a cluster does not panic");
-        self.was_slow = begun.elapsed() >= SLOW;
-        result
+        let completed = call.await.expect("a request to a cluster does not panic");
+        self.was_slow = completed.took >= SLOW;
+        completed.value
     }
 
     /// Leaves the pool. Its connections close when no route uses it.
@@ -150,10 +150,9 @@ impl<const N: usize> Pools<N> {
         let mut all = self.all.lock();
         let found = all.iter().filter_map(Weak::upgrade).find(|pool| pool.configs.each_ref() == configs);
         let pool = found.unwrap_or_else(|| {
-            let (configs, free) = (configs.map(Clone::clone), Arc::new(Semaphore::new(POOL_THREADS_MAX)));
             let pool = Arc::new(Pool {
-                configs,
-                free,
+                configs: configs.map(Clone::clone),
+                queue: CallQueue::new(self.threads.access.clone(), POOL_THREADS_MAX, self.threads.free.clone()),
                 free_for_slow: Arc::new(Semaphore::new(SLOW_THREADS_MAX)),
                 clients: Mutex::default(),
                 open: Mutex::default(),
