@@ -38,6 +38,8 @@ pub struct Undecided(String);
 /// the one that takes linear time.
 #[derive(Debug)]
 enum Pattern {
+    /// A pattern without special characters. Each route matches all names of its source, so this saves much time.
+    Literal(String),
     Linear(Regex),
     /// With the text that the user wrote.
     Backtracking(Box<fancy_regex::Regex>, String),
@@ -69,7 +71,7 @@ impl NameMatcher {
 
     /// Whether the topic belongs to the route. One that is undecided does, and waits. Kafka's own topics never do.
     pub fn matches(&self, topic: &TopicName) -> bool {
-        !topic.is_internal() && self.selects(topic.as_str()) != Ok(false)
+        self.selects(topic.as_str()) != Ok(false) && !topic.is_internal()
     }
 
     /// The name at the target of a topic that no operator named: see `RouteSettings::rename`. `None` if that is no valid name, or
@@ -132,6 +134,9 @@ impl Pattern {
     }
 
     fn new(pattern: &str) -> Result<Self, BadPattern> {
+        if pattern.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')) {
+            return Ok(Self::Literal(pattern.to_owned()));
+        }
         // The lines before the last one repeat the pattern.
         let cause = |error: &str| error.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
         let bad = |error: String| BadPattern { pattern: pattern.to_owned(), error: cause(&error) };
@@ -153,6 +158,7 @@ impl Pattern {
 
     fn capture_count(&self) -> usize {
         match self {
+            Self::Literal(_) => 0,
             Self::Linear(regex) => regex.captures_len() - 1,
             Self::Backtracking(regex, _) => regex.captures_len() - 1,
         }
@@ -161,6 +167,7 @@ impl Pattern {
     /// What each pair of parentheses matches. `None` if the pattern does not match.
     fn captures<'a>(&self, name: &'a str) -> Option<Vec<&'a str>> {
         let places: Vec<_> = match self {
+            Self::Literal(text) => return (text == name).then(Vec::new),
             Self::Linear(regex) => regex.captures(name)?.iter().map(|found| Some(found?.range())).collect(),
             Self::Backtracking(regex, _) => {
                 regex.captures(name).ok()??.iter().map(|found| Some(found?.range())).collect()
@@ -171,6 +178,7 @@ impl Pattern {
 
     fn matches(&self, name: &str) -> Result<bool, Undecided> {
         match self {
+            Self::Literal(text) => Ok(text == name),
             Self::Linear(regex) => Ok(regex.is_match(name)),
             Self::Backtracking(regex, text) => regex.is_match(name).map_err(|_| Undecided(text.clone())),
         }

@@ -102,6 +102,10 @@ impl Round {
                 sources.insert(name.clone(), Source { seen, is_due: at_ms - noted_ms >= QUIET_SOURCE_INTERVAL_MS });
             }
         }
+        // Quiet sources share one command, because each new revision makes all routes read the table again.
+        if sources.values().any(|source| source.is_due) {
+            sources.values_mut().for_each(|source| source.is_due = true);
+        }
         Self { cursor: Bound::Unbounded, is_complete: false, changed: Vec::new(), sources }
     }
 

@@ -13,6 +13,7 @@ use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
 
 use super::{ClusterTopic, Flow, FlowState, Topology};
+use crate::state::Route;
 
 common::named_enums! {
     /// What another route does with a topic of a route.
@@ -47,6 +48,9 @@ enum Side {
     Target,
 }
 
+/// An entry of `State::routes`. Each route is compared with all others, so a lookup by name would dominate the cost.
+type NamedRoute<'a> = (&'a RouteName, &'a Route);
+
 /// A topic of a route in the table.
 #[derive(Clone, Copy)]
 struct Entry<'a> {
@@ -58,8 +62,9 @@ struct Entry<'a> {
 impl<'a> Topology<'a> {
     /// The flows of the table that have this relation to a flow of a route, in any state. Ordered by their routes.
     pub fn links(&self, route: &RouteName, relation: Relation) -> Vec<Link> {
-        let others = self.state.routes().keys().filter(|other| *other != route);
-        others.flat_map(|other| self.links_between(route, other, relation)).collect()
+        let Some(own) = self.state.routes().get_key_value(route) else { return Vec::new() };
+        let others = self.state.routes().iter().filter(|(other, _)| *other != route);
+        others.flat_map(|other| self.links_between(own, other, relation)).collect()
     }
 
     /// The other flows into the target topics of a route, in any state.
@@ -76,7 +81,9 @@ impl<'a> Topology<'a> {
 
     /// Each route skips to the next name of the other. So routes with different prefixes take a few steps, however
     /// many topics they have.
-    fn links_between(&self, route: &RouteName, other_route: &RouteName, relation: Relation) -> Vec<Link> {
+    fn links_between(&self, route: NamedRoute<'a>, other_route: NamedRoute<'a>, relation: Relation) -> Vec<Link> {
+        let (own_name, _) = route;
+        let (other_name, _) = other_route;
         let (own_side, other_side) = relation.sides();
         let mut links = Vec::new();
         let mut from = Bound::Unbounded;
@@ -87,8 +94,8 @@ impl<'a> Topology<'a> {
                 continue;
             }
             from = Bound::Excluded(ours.name);
-            let Some(own) = self.flow(route, ours.source_topic) else { continue };
-            let Some(other) = self.flow(other_route, theirs.source_topic) else { continue };
+            let Some(own) = self.flow(own_name, ours.source_topic) else { continue };
+            let Some(other) = self.flow(other_name, theirs.source_topic) else { continue };
             if own_side.of(&own).is(other_side.of(&other)) {
                 links.push(Link { own, other });
             } else if own.state == FlowState::Copying && other.state == FlowState::Copying {
@@ -99,11 +106,10 @@ impl<'a> Topology<'a> {
         links
     }
 
-    fn first_entry(&self, route: &RouteName, side: Side, from: Bound<&TopicName>) -> Option<Entry<'a>> {
+    fn first_entry(&self, (route, row): NamedRoute<'a>, side: Side, from: Bound<&TopicName>) -> Option<Entry<'a>> {
         match (side, from) {
             (Side::Target, _) => {
-                let sources = &self.state.routes().get(route)?.sources;
-                let (name, source_topic) = sources.range::<TopicName, _>((from, Bound::Unbounded)).next()?;
+                let (name, source_topic) = row.sources.range::<TopicName, _>((from, Bound::Unbounded)).next()?;
                 Some(Entry { name, source_topic })
             }
             (Side::Source, Bound::Unbounded) => {

@@ -137,8 +137,12 @@ impl Cluster {
         once(&self.empty_groups, || self.group_names(is_empty)).map(Vec::as_slice)
     }
 
+    /// The names are sorted, so that a route can compare them with its last ones in one pass.
     fn group_names(&self, is_wanted: impl Fn(&ListedGroup) -> bool) -> Result<Vec<String>, Error> {
-        Ok(self.list_groups()?.iter().filter(|group| is_wanted(group)).map(|group| group.name.clone()).collect())
+        let wanted = self.list_groups()?.iter().filter(|group| is_wanted(group));
+        let mut names = Vec::from_iter(wanted.map(|group| group.name.clone()));
+        names.sort_unstable();
+        Ok(names)
     }
 
     pub fn describe_topics(&self, topics: &[TopicName]) -> Answers<TopicDescription> {

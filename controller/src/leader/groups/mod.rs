@@ -115,6 +115,7 @@ async fn run_route(
     let access = pools.access();
     let commits_groups = view::current_route(&context.log.read(), &incarnation)?.settings.groups.is_some();
     let mut cached_syncer = None;
+    let mut cached_view: Option<Arc<View>> = None;
     loop {
         if view::current_route(&context.log.read(), &incarnation).is_none() {
             if commits_groups {
@@ -124,8 +125,12 @@ async fn run_route(
         }
         let may_have_work = commits_groups || !results.shared.is_empty();
         // The view is a snapshot of the route's settings and topics.
-        let view = may_have_work.then(|| View::of(&context.log.read(), &incarnation)).flatten();
-        let Some(view) = view else {
+        if !may_have_work {
+            cached_view = None;
+        } else if cached_view.as_ref().is_none_or(|view| view.revision != context.log.read().revision()) {
+            cached_view = View::of(&context.log.read(), &incarnation).map(Arc::new);
+        }
+        let Some(view) = cached_view.clone() else {
             cached_syncer = None;
             pools.release();
             sleep_until(pools.next_tick(INTERVAL, Duration::ZERO)).await;

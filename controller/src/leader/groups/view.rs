@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClusterConfig, Engine, NameFilter};
-use common::ids::{Partition, RouteName, RoutePartition, TopicName, TopicPartition};
+use common::ids::{Partition, Revision, RouteName, RoutePartition, TopicName, TopicPartition};
 
 use super::scan::Filters;
 use crate::leader::base::each_route::Incarnation;
@@ -20,6 +20,8 @@ use crate::topology::{ClusterTopic, Flow, FlowState, Link, Relation, Topology};
 
 pub(super) struct View {
     pub route: RouteName,
+    /// The revision of the `State` that this is a snapshot of.
+    pub revision: Revision,
     pub source: ClusterConfig,
     pub target: ClusterConfig,
     /// The consumer group in which the route commits its own progress.
@@ -101,6 +103,7 @@ impl View {
         let may_consume_at_target = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
         Some(Self {
             route: name.clone(),
+            revision: state.revision(),
             source: cluster(&settings.source)?,
             target: cluster(&settings.target)?,
             route_group: settings.group.clone(),

@@ -149,10 +149,15 @@ impl Opposite {
         }
         self.topics = topics;
         let groups = target.empty_groups().inspect_err(|error| self.is_incomplete = error.is_retryable())?;
-        let groups: BTreeSet<&String> = groups.iter().filter(|group| !own.contains(*group)).collect();
+        let groups = groups.iter().filter(|group| !own.contains(*group));
+        let is_due = self.search.is_none_or(|(due, _)| now >= due);
+        if !is_due && self.copiers.is_empty() && self.read.keys().eq(groups.clone()) {
+            self.is_incomplete = false;
+            return Ok(());
+        }
+        let groups: BTreeSet<&String> = groups.collect();
         let copiers: BTreeSet<String> = self.copiers.keys().map(|(_, group)| group.clone()).collect();
         self.read.retain(|group, _| groups.contains(group) && !copiers.contains(group));
-        let is_due = self.search.is_none_or(|(due, _)| now >= due);
         let mut open: Vec<String> =
             groups.iter().copied().filter(|group| is_due || !self.read.contains_key(*group)).cloned().collect();
         open.sort_by_cached_key(|group| (!copiers.contains(group), self.read.get(group).copied()));
