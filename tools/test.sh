@@ -61,14 +61,15 @@ long() {
   local all=("${without_kafka[@]}" --test quick --test faults --test long)
   build_section "build" tools/cargo.sh test --no-run "${all[@]}"
   use_optimised_binary tools/optimized.toml
+  provide_previous_release
+  # CI does not assert these limits, so they are the most likely to fail, and come first.
+  REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
   section "a lost majority, and a site that is cut off" tools/chaos.sh lost-majority cut-off-site
   section "generated migrations" tools/chaos.sh migrations
-  provide_previous_release
   section "old brokers and MirrorMakers" run --test long -- --skip _timed --skip three_brokers::
   section "three brokers" run --test long -- three_brokers:: --test-threads "$threads_with_many_brokers"
-  REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
   section "planted bugs" tools/bugs.sh
   # This is the build of tools/bugs.sh. It plants a bug only on request.
   build_section "build the simulation" \
