@@ -7,10 +7,15 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka::batch::SequencedBatch;
 use kafka::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId};
-use kafka::error::ErrorKind;
+use kafka::error::{Error, ErrorKind};
 use kafka::fake::FakeBatchClient;
+use tokio::time::Instant;
 
 use super::{Direction, Process, View};
+
+/// The simulated clock stands still during a blocking call, so the deadline of such a read never passes. The read fails
+/// instead once the timeouts of its polls add up to this.
+const BLOCKED_MAX: Duration = Duration::from_secs(60);
 
 /// Connections that may be cut.
 pub struct ViewedBatchClient {
@@ -23,6 +28,11 @@ pub struct ViewedBatchClient {
     written: Vec<TopicPartition>,
     /// The partitions of the batches without an answer.
     in_flight: BTreeMap<RequestId, TopicPartition>,
+    last_fetch: Option<RequestId>,
+    /// The simulated time of the last poll.
+    polled_at: Instant,
+    /// The sum of the timeouts of the polls that have returned nothing at that time.
+    blocked: Duration,
 }
 
 impl ViewedBatchClient {
@@ -34,7 +44,24 @@ impl ViewedBatchClient {
             inner,
             written: Vec::new(),
             in_flight: BTreeMap::new(),
+            last_fetch: None,
+            polled_at: Instant::now(),
+            blocked: Duration::ZERO,
         }
+    }
+
+    /// Fails the last fetch if its caller has been blocked for `BLOCKED_MAX`.
+    fn time_out_blocked_fetch(&mut self) -> Option<Event> {
+        if self.polled_at != Instant::now() {
+            self.polled_at = Instant::now();
+            self.blocked = Duration::ZERO;
+        }
+        if self.blocked < BLOCKED_MAX {
+            return None;
+        }
+        let request_id = self.last_fetch.take()?;
+        self.inner.cancel(request_id);
+        Some(Event::Fetched { request_id, outcome: Err(Error::new(ErrorKind::Unreachable, "no response")) })
     }
 
     /// Reports a batch that the target has not stored.
@@ -77,6 +104,7 @@ impl ViewedBatchClient {
 
 impl BatchClient for ViewedBatchClient {
     fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
+        self.last_fetch = Some(request_id);
         self.inner.fetch(request_id, side, partition, from);
     }
 
@@ -102,7 +130,10 @@ impl BatchClient for ViewedBatchClient {
         self.inner.send_log_operation(request_id, target, operation);
     }
 
-    fn poll(&mut self, _wait: Duration) -> Option<Event> {
+    fn poll(&mut self, wait: Duration) -> Option<Event> {
+        if let Some(timed_out) = self.time_out_blocked_fetch() {
+            return Some(timed_out);
+        }
         let mut cut = Vec::new();
         for (side, cluster) in [(Side::Source, self.source.as_str()), (Side::Target, self.direction.target())] {
             if self.inner.waits_for(side) && self.view.reach(cluster).is_err() {
@@ -122,6 +153,9 @@ impl BatchClient for ViewedBatchClient {
         } else {
             self.inner.poll_own()
         };
+        if event.is_none() {
+            self.blocked += wait;
+        }
         event.inspect(|event| self.report_failure(event))
     }
 
