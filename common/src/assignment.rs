@@ -139,6 +139,8 @@ pub struct Progress {
     /// How many records this worker has copied again under this epoch, or has found a second time at the target. Only
     /// the worker's metrics use it; it is not sent to the leader.
     pub repeated: u64,
+    /// How many records the filter has dropped under this epoch; `None` without a filter. It is not sent to the leader.
+    pub dropped: Option<u64>,
     /// Records that other producers have written to the target partition.
     pub foreign: Option<Incident>,
     /// Records that the target acknowledged and then lost, and that are not copied again.
@@ -192,6 +194,7 @@ impl Progress {
             bytes: 0,
             copied_again: None,
             repeated: 0,
+            dropped: None,
             foreign: None,
             lost: None,
             offset_syncs: None,
@@ -276,6 +279,8 @@ pub struct Abilities {
     pub rate_limits: bool,
     /// See `Grant::filter`.
     pub batch_filters: bool,
+    /// Whether it supports record filters and schemas.
+    pub record_rules: bool,
 }
 
 impl Abilities {
@@ -286,6 +291,7 @@ impl Abilities {
         identical_offsets: true,
         rate_limits: true,
         batch_filters: true,
+        record_rules: true,
     };
 
     /// Returns the flag of a route option that a worker with these abilities would ignore.
@@ -295,7 +301,8 @@ impl Abilities {
             (options.keeps_offsets() && !self.identical_offsets, "--offsets identical"),
             (options.rate_limit.is_some() && !self.rate_limits, "--rate-limit"),
         ];
-        flags.into_iter().find_map(|(lacks, flag)| lacks.then_some(flag))
+        let rule_flag = options.record_rule_flag().filter(|_| !self.record_rules);
+        flags.into_iter().find_map(|(lacks, flag)| lacks.then_some(flag)).or(rule_flag)
     }
 }
 

@@ -140,7 +140,7 @@ impl RouteSettings {
             (self.options.keeps_offsets(), "--offsets identical"),
             (self.options.rate_limit.is_some(), "--rate-limit"),
         ];
-        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
+        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag)).or(self.options.record_rule_flag())
     }
 
     /// Whether the partitions must restart for these new settings. Workers follow a rate limit while they copy.

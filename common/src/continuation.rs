@@ -104,7 +104,7 @@ mod tests {
     }
 
     fn offset_of(committed_by: CommittedBy) -> CommittedOffset {
-        CommittedOffset { position: POSITION, offset_syncs: None, committed_by }
+        CommittedOffset::new(POSITION, committed_by)
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Identifies the owner of a committed offset. The metadata of each commit names the owner and both topics. Kafka
 //! accepts offset commits without group membership from any client, so owners compare these identities.
 //!
-//! The text form is ASCII, versioned, and limited by Kafka's `offset.metadata.max.bytes` (4,096 by default):
+//! The text form is versioned, and limited by Kafka's `offset.metadata.max.bytes` (4,096 by default):
 //!
 //! ```text
 //! rpl1 f=mirror i=1 s=5f0c… t=93ab… e=7 l=3 n=01JD…
@@ -14,7 +14,8 @@
 //! ```
 //!
 //! The second version, `rpl2`, has one more field, `p=`: the offset syncs of a partition that is copied in whole
-//! batches.
+//! batches. The third, `rpl3`, ends with `r=`: the history of the record rules, as JSON. Its `p=` can be `-`. A commit
+//! has the lowest version that suffices.
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,11 +24,14 @@ use crate::ids::{Epoch, FleetId, Revision, SessionId, TopicId};
 use crate::offset_syncs::OffsetSyncs;
 use crate::offsets::{LeaderEpoch, NextOffset, Position};
 use crate::reason::{Reason, Side};
+use crate::record_rules::RuleHistory;
 
 /// The first word of the text form: its version.
 const FORMAT: &str = "rpl1";
 /// The version with offset syncs.
 const FORMAT_WITH_OFFSET_SYNCS: &str = "rpl2";
+/// The version with record rules.
+const FORMAT_WITH_RULES: &str = "rpl3";
 /// The greatest valid epoch or incarnation. No real one ever becomes so large.
 const COUNTER_MAX: u64 = 1 << 62;
 
@@ -57,6 +61,7 @@ pub struct CommittedOffset {
     pub position: Position,
     /// The target offsets of the records before the position, if they were copied in whole batches.
     pub offset_syncs: Option<OffsetSyncs>,
+    pub rules: RuleHistory,
     pub committed_by: CommittedBy,
 }
 
@@ -73,18 +78,24 @@ pub enum CommittedBy {
 }
 
 impl CommittedOffset {
+    /// An offset without offset syncs and record rules.
+    pub fn new(position: Position, committed_by: CommittedBy) -> Self {
+        Self { position, offset_syncs: None, rules: RuleHistory::default(), committed_by }
+    }
+
     /// Parses a committed offset. If the commit has no leader epoch, uses the one from Replisome's metadata.
     pub fn parse(next_offset: NextOffset, leader_epoch: Option<LeaderEpoch>, metadata: &str) -> Self {
-        let (committed_by, ours, offset_syncs) = match metadata {
-            "" => (CommittedBy::OtherTool, None, None),
-            text => match text.parse::<CommitMetadata>() {
-                Ok(CommitMetadata { identity, leader_epoch, offset_syncs }) => {
-                    (CommittedBy::Us(identity), leader_epoch, offset_syncs)
-                }
-                Err(_) => (CommittedBy::Unreadable(text.to_owned()), None, None),
+        let position = Position { next_offset, leader_epoch };
+        match metadata.parse() {
+            Ok(CommitMetadata { identity, leader_epoch: own_epoch, offset_syncs, rules }) => Self {
+                position: Position { next_offset, leader_epoch: leader_epoch.or(own_epoch) },
+                offset_syncs,
+                rules,
+                committed_by: CommittedBy::Us(identity),
             },
-        };
-        Self { position: Position { next_offset, leader_epoch: leader_epoch.or(ours) }, offset_syncs, committed_by }
+            Err(UnknownFormat) if metadata.is_empty() => Self::new(position, CommittedBy::OtherTool),
+            Err(UnknownFormat) => Self::new(position, CommittedBy::Unreadable(metadata.to_owned())),
+        }
     }
 
     /// The epoch under which the offset was committed; 0 for other tools.
@@ -107,7 +118,7 @@ impl CommittedOffset {
                 let identity = identity.clone();
                 let leader_epoch = self.position.leader_epoch;
                 let offset_syncs = self.offset_syncs;
-                CommitMetadata { identity, leader_epoch, offset_syncs }.to_string()
+                CommitMetadata { identity, leader_epoch, offset_syncs, rules: self.rules.clone() }.to_string()
             }
             CommittedBy::OtherTool => String::new(),
             CommittedBy::Unreadable(text) => text.clone(),
@@ -147,11 +158,12 @@ impl Identity {
     }
 }
 
-/// The metadata of a commit: an identity, the leader epoch of the last record before the offset, and the offset syncs.
+/// The metadata of a commit. The leader epoch is that of the last record before the offset.
 struct CommitMetadata {
     identity: Identity,
     leader_epoch: Option<LeaderEpoch>,
     offset_syncs: Option<OffsetSyncs>,
+    rules: RuleHistory,
 }
 
 /// The metadata is not in Replisome's format.
@@ -160,7 +172,11 @@ struct UnknownFormat;
 impl fmt::Display for CommitMetadata {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Identity { fleet, route_incarnation, source_topic_id, target_topic_id, owner } = &self.identity;
-        let format = if self.offset_syncs.is_some() { FORMAT_WITH_OFFSET_SYNCS } else { FORMAT };
+        let format = match self.offset_syncs {
+            _ if !self.rules.is_empty() => FORMAT_WITH_RULES,
+            Some(_) => FORMAT_WITH_OFFSET_SYNCS,
+            None => FORMAT,
+        };
         write!(f, "{format} f={fleet} i={route_incarnation}")?;
         for (key, id) in [('s', source_topic_id), ('t', target_topic_id)] {
             match *id {
@@ -174,7 +190,13 @@ impl fmt::Display for CommitMetadata {
             None => f.write_str(" l=-")?,
         }
         write!(f, " n={}", owner.session)?;
-        self.offset_syncs.map_or(Ok(()), |offset_syncs| write!(f, " p={}", offset_syncs.to_text()))
+        if format != FORMAT {
+            write!(f, " p={}", self.offset_syncs.map_or_else(|| "-".to_owned(), OffsetSyncs::to_text))?;
+        }
+        if format == FORMAT_WITH_RULES {
+            write!(f, " r={}", self.rules.to_text())?;
+        }
+        Ok(())
     }
 }
 
@@ -182,12 +204,16 @@ impl FromStr for CommitMetadata {
     type Err = UnknownFormat;
 
     fn from_str(text: &str) -> Result<Self, UnknownFormat> {
-        let mut words = text.split(' ');
-        let has_offset_syncs = match words.next() {
-            Some(FORMAT) => false,
-            Some(FORMAT_WITH_OFFSET_SYNCS) => true,
+        let (format, text) = text.split_once(' ').ok_or(UnknownFormat)?;
+        let (text, rules) = match format {
+            FORMAT | FORMAT_WITH_OFFSET_SYNCS => (text, RuleHistory::default()),
+            FORMAT_WITH_RULES => {
+                let (text, rules) = text.split_once(" r=").ok_or(UnknownFormat)?;
+                (text, RuleHistory::parse(rules).ok_or(UnknownFormat)?)
+            }
             _ => return Err(UnknownFormat),
         };
+        let mut words = text.split(' ');
         let mut field = |key: &str| words.next().and_then(|word| word.strip_prefix(key)).ok_or(UnknownFormat);
         let fleet = FleetId::new(field("f=")?).map_err(|_| UnknownFormat)?;
         let route_incarnation = Revision(parse_counter(field("i=")?)?);
@@ -199,8 +225,11 @@ impl FromStr for CommitMetadata {
             epoch => Some(LeaderEpoch(number(epoch)?)),
         };
         let session = field("n=")?.parse().map_err(|_| UnknownFormat)?;
-        let offset_syncs =
-            if has_offset_syncs { Some(OffsetSyncs::parse(field("p=")?).ok_or(UnknownFormat)?) } else { None };
+        let offset_syncs = match (format != FORMAT).then(|| field("p=")).transpose()? {
+            None => None,
+            Some("-") if format == FORMAT_WITH_RULES => None,
+            Some(text) => Some(OffsetSyncs::parse(text).ok_or(UnknownFormat)?),
+        };
         if words.next().is_some() {
             return Err(UnknownFormat);
         }
@@ -209,6 +238,7 @@ impl FromStr for CommitMetadata {
             identity: Identity { fleet, route_incarnation, source_topic_id, target_topic_id, owner },
             leader_epoch,
             offset_syncs,
+            rules,
         })
     }
 }
@@ -246,7 +276,17 @@ mod tests {
 
     fn stored(leader_epoch: Option<LeaderEpoch>) -> CommittedOffset {
         let position = Position { next_offset: NextOffset(5), leader_epoch };
-        CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::Us(identity()) }
+        CommittedOffset::new(position, CommittedBy::Us(identity()))
+    }
+
+    #[test]
+    fn rules_survive_the_round_trip_with_and_without_offset_syncs() {
+        let rules = RuleHistory::parse(r#"[{"from":0,"rules":{"filter":{"keep_key":["é r= p="]}}}]"#).unwrap();
+        for offset_syncs in [None, Some(OffsetSyncs::begin("t", 5, 9))] {
+            let written = CommittedOffset { offset_syncs, rules: rules.clone(), ..stored(None) };
+            assert!(written.metadata().starts_with("rpl3 "));
+            assert_eq!(CommittedOffset::parse(NextOffset(5), None, &written.metadata()), written);
+        }
     }
 
     #[test]

@@ -26,6 +26,7 @@ pub mod pace;
 pub mod plural;
 pub mod printable;
 pub mod reason;
+pub mod record_rules;
 pub mod route_options;
 pub mod scrape;
 pub mod shell;

@@ -18,7 +18,7 @@ pub enum Kind {
     Rate,
     /// Any text. An empty text means that the option is not set.
     Text,
-    /// Regular expressions that must match a whole name. Their order does not matter.
+    /// A list, usually of regular expressions that must match a whole name. Its order does not matter.
     Patterns,
     Pool,
     Start,

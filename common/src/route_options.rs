@@ -22,6 +22,7 @@ use crate::ids::PoolName;
 use crate::offsets::StartPosition;
 pub use crate::option_value::{Choice, Kind, Rate, Value};
 use crate::option_value::{OptionType, choice};
+use crate::record_rules::RecordFilter;
 
 /// Defines the types and lists of the diagram above from rows of the form `name: type = default, { … }`. The braces
 /// contain fields of [`RouteOption`]: first `format` (for an extended option), `help` and `heading`, then any others.
@@ -270,6 +271,81 @@ route_options! {
         heading: Heading::TargetTopics,
         label: Some("Follow settings"),
     }
+    keep_header: Vec<String> = Vec::new(), {
+        format: 14,
+        help: "Copy only records with this header, and tombstones without it. REGEX must match the whole value",
+        heading: Heading::Records,
+        label: Some("Keep header"),
+        value_name: Some("NAME[=REGEX]"),
+    }
+    drop_header: Vec<String> = Vec::new(), {
+        format: 14,
+        help: "Copy no records with this header. REGEX must match the whole value",
+        heading: Heading::Records,
+        label: Some("Drop header"),
+        value_name: Some("NAME[=REGEX]"),
+    }
+    keep_key: Vec<String> = Vec::new(), {
+        format: 14,
+        help: "Copy only records whose whole key matches",
+        heading: Heading::Records,
+        label: Some("Keep key"),
+        value_name: Some("REGEX"),
+    }
+    drop_key: Vec<String> = Vec::new(), {
+        format: 14,
+        help: "Copy no records whose whole key matches",
+        heading: Heading::Records,
+        label: Some("Drop key"),
+        value_name: Some("REGEX"),
+    }
+    drop_tombstones: bool = false, {
+        format: 14,
+        help: "Copy no records with a null value. The target then keeps keys that the source deletes",
+        heading: Heading::Records,
+        label: Some("Drop tombstones"),
+        flag_without_value: Some("drop-tombstones"),
+    }
+    schemas: Schemas = Schemas::None, {
+        format: 14,
+        help: "check: only report which schema ids are missing or different in the target's registry. copy: import \
+               schemas with the same ids. translate: register schemas, and rewrite the ids in records",
+        heading: Heading::Schemas,
+        label: Some("Schemas"),
+    }
+    schema_context: String = String::new(), {
+        format: 14,
+        help: "With copy or check: the context of the target's registry that has the schemas, such as .west",
+        heading: Heading::Schemas,
+        label: Some("Schema context"),
+        value_name: Some("CONTEXT"),
+    }
+    translate_keys: bool = false, {
+        format: 14,
+        help: "With translate: also rewrite the ids in keys. A changed key stays in its partition, but producers at \
+               the target hash it to another one",
+        heading: Heading::Schemas,
+        label: Some("Translate keys"),
+    }
+    subjects: Vec<String> = Vec::new(), {
+        format: 14,
+        help: "Subjects to include besides those of the topics",
+        heading: Heading::Schemas,
+        label: Some("Subjects"),
+    }
+    schemaless_topics: Vec<String> = Vec::new(), {
+        format: 14,
+        help: "Source topics without schemas, whose records may only seem to begin with a schema id",
+        heading: Heading::Schemas,
+        label: Some("Schemaless topics"),
+    }
+    ignore_schema_id: Vec<String> = Vec::new(), {
+        format: 14,
+        help: "Copy records with this id unchanged and without their schema, for example after it was deleted",
+        heading: Heading::Schemas,
+        label: Some("Ignore schema id"),
+        value_name: Some("ID"),
+    }
 }
 
 choice! {
@@ -323,6 +399,20 @@ choice! {
         Translated = "translated",
         /// Those that they have at the source.
         Identical = "identical",
+    }
+}
+
+choice! {
+    /// What a route does about the schemas of its records.
+    Schemas {
+        /// Nothing.
+        None = "none",
+        /// It reports which ids are missing at the target, or mean another schema there.
+        Check = "check",
+        /// It imports schemas with the same ids and versions.
+        Copy = "copy",
+        /// It registers schemas, and rewrites the ids in records.
+        Translate = "translate",
     }
 }
 
@@ -396,20 +486,24 @@ impl RouteOption {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Heading {
     Topics,
+    Records,
     Groups,
     Start,
     Copying,
     TargetTopics,
+    Schemas,
 }
 
 impl Heading {
     pub fn title(self) -> &'static str {
         match self {
             Self::Topics => "Topics",
+            Self::Records => "Record filters",
             Self::Groups => "Consumer groups",
             Self::Start => "Start position",
             Self::Copying => "Copying",
             Self::TargetTopics => "Target topics",
+            Self::Schemas => "Schemas",
         }
     }
 }
@@ -424,6 +518,36 @@ impl RouteSpec {
 impl RouteOptions {
     pub fn keeps_offsets(&self) -> bool {
         self.offsets == Offsets::Identical
+    }
+
+    /// The options that select records.
+    pub fn record_filter(&self) -> RecordFilter {
+        RecordFilter {
+            keep_header: self.keep_header.clone(),
+            drop_header: self.drop_header.clone(),
+            keep_key: self.keep_key.clone(),
+            drop_key: self.drop_key.clone(),
+            drop_tombstones: self.drop_tombstones,
+        }
+    }
+
+    pub fn with_record_filter(self, filter: RecordFilter) -> Self {
+        let RecordFilter { keep_header, drop_header, keep_key, drop_key, drop_tombstones } = filter;
+        Self { keep_header, drop_header, keep_key, drop_key, drop_tombstones, ..self }
+    }
+
+    /// The flag of an option that needs `RecordRules`.
+    pub fn record_rule_flag(&self) -> Option<&'static str> {
+        let flags = [
+            (!self.keep_header.is_empty(), "--keep-header"),
+            (!self.drop_header.is_empty(), "--drop-header"),
+            (!self.keep_key.is_empty(), "--keep-key"),
+            (!self.drop_key.is_empty(), "--drop-key"),
+            (self.drop_tombstones, "--drop-tombstones"),
+            (self.schemas == Schemas::Copy, "--schemas copy"),
+            (self.schemas == Schemas::Translate, "--schemas translate"),
+        ];
+        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
     }
 
     /// The extended options that do not have their defaults.

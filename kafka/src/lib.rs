@@ -7,6 +7,7 @@
 //!     librdkafka/    over librdkafka: single records
 //!   fake/          clients for a cluster in memory, for tests
 //!   batch/         the format of record batches
+//!   transform/     filters, schema ids and the provenance header of single records
 //!   budget.rs      the size of a Fetch request for whole batches
 //!   check/         tries what a cluster can do, on a scratch topic
 //!   properties/    client properties: which are allowed, and how Java's names translate
@@ -43,6 +44,7 @@ pub mod same_cluster;
 mod settings;
 #[cfg(feature = "librdkafka")]
 mod throttle;
+pub mod transform;
 #[cfg(feature = "librdkafka")]
 pub mod wire;
 

@@ -37,6 +37,7 @@ const PURE: &[&str] = &[
     "controller/src/leader/tombstones/window.rs",
     "controller/src/switch/",
     "controller/src/topology/",
+    "kafka/src/transform/",
     "worker/src/batches/",
     "worker/src/engine/layout.rs",
     "worker/src/lane/claim.rs",

@@ -30,6 +30,7 @@ pub mod metrics;
 mod offsets;
 mod rates;
 mod records;
+mod schemas;
 pub mod session;
 mod supervisor;
 

@@ -32,6 +32,8 @@ common::families! {
     RECORDS_TOTAL = counter("replisome_partition_records_total");
     /// Bytes that this worker has copied
     BYTES_TOTAL = counter("replisome_partition_bytes_total");
+    /// Records that the route's filter has dropped on this worker
+    DROPPED_RECORDS_TOTAL = counter("replisome_partition_dropped_records_total");
     /// Records of other producers that this worker has noticed in the target partition
     FOREIGN_RECORDS_TOTAL = counter("replisome_partition_foreign_records_total");
     /// Acknowledged records that the target has lost and does not get again
@@ -102,6 +104,7 @@ struct RetainedCounters {
 struct Counters {
     records: Counter,
     bytes: Counter,
+    dropped: Counter,
     foreign: Counter,
     lost: Counter,
     repeated: Counter,
@@ -159,6 +162,7 @@ impl Counters {
         Self {
             records: self.records.after(progress.epoch, progress.records),
             bytes: self.bytes.after(progress.epoch, progress.bytes),
+            dropped: self.dropped.after(progress.epoch, progress.dropped.unwrap_or(0)),
             foreign: self.foreign.after(progress.epoch, records(progress.foreign)),
             lost: self.lost.after(progress.epoch, records(progress.lost)),
             repeated: self.repeated.after(progress.epoch, progress.repeated),
@@ -211,6 +215,7 @@ fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Statu
         (OPEN_TRANSACTION_RECORDS, behind_transaction.map(|(end, high)| end.lag_to(high) as f64)),
         (RECORDS_TOTAL, Some(counters.records.total as f64)),
         (BYTES_TOTAL, Some(counters.bytes.total as f64)),
+        (DROPPED_RECORDS_TOTAL, progress.dropped.map(|_| counters.dropped.total as f64)),
     ];
     for (family, value) in values {
         if let Some(value) = value {

@@ -31,6 +31,7 @@ use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::{Assignment, Response};
 use crate::rates::Rates;
 use crate::records::RecordLane;
+use crate::schemas::SchemaQueue;
 
 pub(super) const GROUP: &str = "g";
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
@@ -79,7 +80,8 @@ impl Tested for Batches {
     fn create(clients: &Arc<FakeClients>, memory_bytes: usize, rates: &Arc<Rates>, now: Now) -> Self {
         let client =
             clients.batch_client(&cluster("source"), &cluster("target"), SourceBounds { queued_bytes: memory_bytes });
-        Self::new(client.expect("known"), memory_bytes, rates.clone(), now)
+        let schemas = SchemaQueue::new(clients.clone(), |_| panic!("these routes have no schemas"));
+        Self::new(client.expect("known"), schemas, memory_bytes, rates.clone(), now)
     }
 }
 

@@ -1,8 +1,10 @@
 //! What a command works with, and the requests that several commands send.
 
+use common::route_options::RouteOption;
+use controller::state::stored::TOPOLOGIES;
 use proto::v1::{
-    ChangeReply, GetTopologyRequest, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest, RequestContext, Route,
-    RouteOptions, Topic, TranslateOffsetsRequest,
+    ChangeReply, GetTopologyRequest, ListControllersRequest, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest,
+    RequestContext, Route, RouteOptions, Topic, TranslateOffsetsRequest,
 };
 use tonic::{Response, Status};
 
@@ -49,6 +51,10 @@ pub async fn check_recent_leader(fleet: &Fleet) -> Result<(), Failure> {
 
 /// Checks that the leader would not ignore one of these options.
 pub async fn check_options(fleet: &Fleet, options: Option<&RouteOptions>) -> Result<(), Failure> {
+    let values = common::route_options::RouteOptions::from(options.cloned().unwrap_or_default());
+    if let Some((option, _)) = values.changed().find(|(option, _)| option.format > TOPOLOGIES) {
+        return check_format(fleet, option).await;
+    }
     match options {
         Some(options) if options.follow_settings == Some(false) => {
             // Both came with the same release.
@@ -59,6 +65,22 @@ pub async fn check_options(fleet: &Fleet, options: Option<&RouteOptions>) -> Res
             check_recent_leader(fleet).await
         }
         Some(_) => check_leader(fleet).await,
+        None => Ok(()),
+    }
+}
+
+/// Checks that no controller that responds is too old to store an option.
+async fn check_format(fleet: &Fleet, option: &RouteOption) -> Result<(), Failure> {
+    // The first release does not report its format.
+    check_leader(fleet).await?;
+    let call = async |mut admin: Admin| admin.list_controllers(ListControllersRequest::default()).await;
+    let controllers = fleet.client.read(call).await?.controllers;
+    match controllers.iter().find(|controller| (1..u32::from(option.format)).contains(&controller.format)) {
+        Some(older) => Err(Failure::failed(format!(
+            "--{}: controller {} runs an earlier release, which would ignore it; upgrade all controllers first",
+            option.key(),
+            older.id
+        ))),
         None => Ok(()),
     }
 }

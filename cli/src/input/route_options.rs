@@ -2,7 +2,7 @@
 
 use common::ids::PoolName;
 use common::offsets::StartPosition;
-use common::route_options::{Kind, OnDelete, RouteOption, RouteSpec, Value};
+use common::route_options::{Heading, Kind, OnDelete, RouteOption, RouteSpec, Value};
 use jiff::SignedDuration;
 use serde::Serializer;
 use serde::de::Error;
@@ -74,11 +74,14 @@ pub fn json_fields<S: Serializer>(spec: &RouteSpec, serializer: S) -> Result<S::
     serializer.collect_map(fields)
 }
 
-/// The lines for `route describe`.
+/// The lines for `route describe`. Most routes have no filter and no schemas, so those appear only if they are set.
 pub fn lines(spec: &RouteSpec, engine_reason: &str) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     for (option, value) in spec.values() {
         let Some(label) = option.label else { continue };
+        if matches!(option.heading, Heading::Records | Heading::Schemas) && value == option.default_value() {
+            continue;
+        }
         let mut text = to_text(value);
         if option.name == "on_delete" && spec.options.on_delete != OnDelete::Stop {
             text = format!("{text}, after {}", to_text(Value::Time(spec.options.on_delete_after)));

@@ -77,7 +77,7 @@ mod tests {
     }
 
     fn stored(next: i64, committed_by: CommittedBy) -> CommittedOffset {
-        CommittedOffset { position: Position::at(NextOffset(next)), offset_syncs: None, committed_by }
+        CommittedOffset::new(Position::at(NextOffset(next)), committed_by)
     }
 
     fn ours() -> CommittedBy {

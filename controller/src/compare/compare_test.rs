@@ -51,7 +51,7 @@ fn partition(copied_until: i64) -> CopiedPartition {
         copied_until,
         offset_syncs: None,
         originals: None,
-        provenance: None,
+        transform: Default::default(),
         is_shared: false,
     }
 }
@@ -62,6 +62,7 @@ fn compare(source: &Log<'_>, target: &[Row], other: &[Row], copied_until: i64, k
         source,
         target: &Log { offsets: 0..end(target), fetch: &|offset| fetch(target, offset) },
         other_sources: &[Log { offsets: 0..end(other), fetch: &|offset| fetch(other, offset) }],
+        schema_ids: kafka::transform::IdComparison::Ignore,
         is_foreign: &|_, _| false,
         source_alone_until: 0,
         target_alone_until: 0,

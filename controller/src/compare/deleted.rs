@@ -17,6 +17,7 @@ use common::reason::Side;
 use kafka::batch::{Damaged, RawRecord};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
+use kafka::transform::IdComparison;
 
 use super::keys::key_hash;
 use super::{CopiedPartition, Log, list_offset};
@@ -176,7 +177,7 @@ impl Counter<'_> {
     }
 
     fn head(&self) -> Result<Head, Error> {
-        let is_plain = !self.is_compacted && !self.partition.is_shared && self.partition.provenance.is_none();
+        let is_plain = !self.is_compacted && self.partition.has_only_copies();
         let bytes_max = if is_plain { PLAIN_HEAD_BYTES.min(self.bytes_max) } else { self.bytes_max };
         let mut head = Head::default();
         let offsets = self.target.offsets.clone();
@@ -216,7 +217,7 @@ impl Counter<'_> {
             let mut flow = ControlFlow::Continue(());
             if is_visible
                 && batch.header.records > 0
-                && let Some(copies) = self.partition.copies_in(side, batch)?
+                && let Some(copies) = self.partition.transform.copies_in(side, batch, IdComparison::Ignore)?
             {
                 copies.each_record::<Damaged>(|record| {
                     if flow.is_continue() && offsets.contains(&record.offset) {

@@ -16,6 +16,7 @@ use std::ops::RangeInclusive;
 use common::reason::Side;
 use kafka::batch::{Batch, Damaged};
 use kafka::error::Error;
+use kafka::transform::IdComparison;
 
 use super::{CopiedPartition, Log};
 
@@ -27,6 +28,7 @@ pub struct KeyComparison<'a> {
     pub partition: &'a CopiedPartition,
     pub source: &'a Log<'a>,
     pub target: &'a Log<'a>,
+    pub schema_ids: IdComparison<'a>,
     /// The sources of other routes into the target. The target may have their value of a key.
     pub other_sources: &'a [Log<'a>],
     /// Whether the target's record of this producer at this offset is known to be no copy of the route.
@@ -81,6 +83,8 @@ struct Last {
     has_append_time: bool,
     is_tombstone: bool,
     is_foreign: bool,
+    /// Whether the route's filter drops it. The target may then have an earlier value of its key.
+    is_dropped: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,6 +92,7 @@ enum Outcome {
     Equal,
     /// Neither side has a value, or only the source has deleted the start of its log.
     Deleted,
+    Dropped,
     Skipped,
     Foreign,
     Uncopied(i64),
@@ -198,9 +203,12 @@ impl KeyComparison<'_> {
     /// Returns where the log starts now.
     fn read(&self, side: Side, visit: &mut impl FnMut(Side, &[u8], Last)) -> Result<i64, Error> {
         let log = if side == Side::Source { self.source } else { self.target };
+        let transform = &self.partition.transform;
         log.follow(|batch| {
-            let mut visit_all = |records: &Batch, is_foreign: bool| {
+            let mut visit_all = |records: &Batch, are_copies: bool| {
+                let is_foreign = !are_copies && transform.has_provenance();
                 each_keyed_record(records, |key, mut last| {
+                    last.is_dropped = !are_copies && !is_foreign;
                     last.has_append_time = batch.header.has_append_time();
                     last.is_foreign =
                         is_foreign || side == Side::Target && (self.is_foreign)(batch.header.producer, last.offset);
@@ -209,11 +217,11 @@ impl KeyComparison<'_> {
                     }
                 })
             };
-            // Records from other clusters replace values too. The route's own ones are then visited a second time.
-            if self.partition.provenance.is_some() {
-                visit_all(batch, true)?;
+            // Records that are not copied replace values too. The copied ones are then visited a second time.
+            if transform.has_provenance() || (side == Side::Source && transform.has_filter()) {
+                visit_all(batch, false)?;
             }
-            self.partition.copies_in(side, batch)?.map_or(Ok(()), |copies| visit_all(&copies, false))
+            transform.copies_in(side, batch, self.schema_ids)?.map_or(Ok(()), |copies| visit_all(&copies, true))
         })
     }
 
@@ -223,6 +231,11 @@ impl KeyComparison<'_> {
             return Outcome::Deleted;
         }
         match (entry.source, entry.target) {
+            (Some(source), target) if source.is_dropped => {
+                let was_copied = entry.equal_records().is_some() && !is_foreign(target);
+                if was_copied { Outcome::Differs } else { Outcome::Dropped }
+            }
+            (None, _) if self.partition.transform.drops_tombstones() => Outcome::Dropped,
             _ if entry.equal_records().is_some() => Outcome::Equal,
             (source, target) if is_foreign(source) || is_foreign(target) => Outcome::Foreign,
             (Some(source), _) if source.offset >= self.partition.copied_until => Outcome::Uncopied(source.offset),
@@ -241,7 +254,7 @@ impl ComparedKeys {
             Outcome::Skipped => self.skipped += 1,
             Outcome::Foreign => self.foreign += 1,
             Outcome::Uncopied(offset) => self.uncopied_from = Some(self.uncopied_from.unwrap_or(offset).min(offset)),
-            Outcome::Deleted | Outcome::Differs => {}
+            Outcome::Deleted | Outcome::Dropped | Outcome::Differs => {}
         }
     }
 }
@@ -279,6 +292,7 @@ fn each_keyed_record(batch: &Batch, mut visit: impl FnMut(&[u8], Last)) -> Resul
                 has_append_time: false,
                 is_tombstone: record.value.is_none(),
                 is_foreign: false,
+                is_dropped: false,
             };
             visit(key, last);
         });

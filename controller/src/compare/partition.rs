@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
+use common::config::RouteConfig;
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
-use common::reason::Side;
-use kafka::batch::{Batch, Damaged, Provenance, ProvenanceHeader};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
+use kafka::transform::Transform;
 
 use crate::state::State;
 use crate::topology::{OtherWriters, Topology, Writer};
@@ -25,18 +25,15 @@ pub struct CopiedPartition {
     pub offset_syncs: Option<OffsetSyncs>,
     /// For a reverse route: the offsets of its target that the switched route has copied.
     pub originals: Option<Range<i64>>,
-    pub provenance: Option<ProvenanceHeader>,
+    pub transform: Transform,
     /// Whether other routes write to the target.
     pub is_shared: bool,
 }
 
 impl CopiedPartition {
-    /// The route's records in a batch, as the target must have them.
-    pub(super) fn copies_in(&self, side: Side, batch: &Batch) -> Result<Option<Batch>, Damaged> {
-        match &self.provenance {
-            Some(marker) => marker.copies_in(side, batch),
-            None => Ok(Some(batch.clone())),
-        }
+    /// Whether the target is meant to have no other records than those of this route.
+    pub fn has_only_copies(&self) -> bool {
+        !self.is_shared && !self.transform.has_provenance()
     }
 
     /// A target offset from which on no record is the copy of one before `source_start`.
@@ -46,7 +43,7 @@ impl CopiedPartition {
         }
         match self.offset_syncs.map(|offset_syncs| offset_syncs.first()) {
             Some(first) if source_start <= first.source => first.target,
-            Some(first) if !self.is_shared && self.provenance.is_none() => first.target + (source_start - first.source),
+            Some(first) if self.has_only_copies() => first.target + (source_start - first.source),
             _ => i64::MAX,
         }
     }
@@ -55,14 +52,13 @@ impl CopiedPartition {
 /// Describes the partitions of one route from the table.
 pub struct RouteCopies<'a> {
     state: &'a State,
-    provenance: Option<Provenance>,
+    config: Option<RouteConfig>,
     other_writers: OtherWriters,
 }
 
 impl<'a> RouteCopies<'a> {
     pub fn of(state: &'a State, route: &RouteName) -> Self {
-        let provenance = state.route_config(route).and_then(|config| Provenance::of(&config));
-        Self { state, provenance, other_writers: Topology::of(state).other_writers(route) }
+        Self { state, config: state.route_config(route), other_writers: Topology::of(state).other_writers(route) }
     }
 
     /// The other routes that can have records in a target topic.
@@ -91,7 +87,7 @@ impl<'a> RouteCopies<'a> {
             copied_until: next.0,
             offset_syncs,
             originals: switched.and_then(|route| self.copied_by(route, &target)),
-            provenance: self.provenance.as_ref().map(|provenance| provenance.for_topic(&id.topic, &target.topic)),
+            transform: Transform::of(self.config.as_ref()?, &id.topic, &target.topic, None).ok()?,
             is_shared: self.other_writers.contains_key(&target.topic) || !topic.former_writers.is_empty(),
             target,
         })
@@ -101,7 +97,10 @@ impl<'a> RouteCopies<'a> {
         let id = RoutePartition { route: route.clone(), topic: source.topic.clone(), partition: source.partition };
         let slot = self.state.slots().get(&id)?;
         let checkpoint = slot.checkpoint.as_deref()?;
+        let has_filter = !self.state.routes().get(route)?.settings.options.record_filter().is_empty();
         let start = match slot.start {
+            // No offset is known to be copied.
+            _ if has_filter => checkpoint.copied_until().0,
             StartPosition::Earliest => 0,
             StartPosition::Offset(offset) => offset.0,
             StartPosition::Latest | StartPosition::Time(_) => {

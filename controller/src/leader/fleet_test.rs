@@ -177,11 +177,7 @@ pub fn stored(source: TopicId, target: TopicId, epoch: u64) -> GroupOffset {
         target_topic_id: target,
         owner,
     };
-    let offset = CommittedOffset {
-        position: Position::at(NextOffset(7)),
-        offset_syncs: None,
-        committed_by: CommittedBy::Us(identity),
-    };
+    let offset = CommittedOffset::new(Position::at(NextOffset(7)), CommittedBy::Us(identity));
     GroupOffset { next_offset: NextOffset(7), leader_epoch: None, metadata: offset.metadata() }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::ids::TopicName;
 use common::lag::{Basis, Lag};
 use common::plural::listed;
+use common::record_rules::RecordFilter;
 use common::states::{GroupState, OffsetsState, RouteState, TopicState};
 use proto::v1;
 
@@ -25,6 +26,7 @@ pub struct Listing {
 pub struct Observation {
     pub(super) route: String,
     pub(super) is_route_paused: bool,
+    pub(super) filter: RecordFilter,
     /// Whether the source can have topics that the route has not found.
     pub(super) may_lack_topics: bool,
     /// What the target lacks, and as of when.
@@ -90,6 +92,7 @@ impl Observation {
             route: route.name.clone(),
             is_route_paused: state == Some(RouteState::Paused),
             may_lack_topics: !matches!(state, Some(RouteState::Running | RouteState::Paused)),
+            filter: route.spec().options.record_filter(),
             lag: Lag::ZERO,
             source_seen_ms: route.source_seen_ms,
             estimates_loss: route.estimates_loss(),

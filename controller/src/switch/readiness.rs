@@ -15,6 +15,7 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
     let mut checks =
         [split(observed), records(observed, plan), offsets(observed, plan), groups(observed), vec![writers(observed)]]
             .concat();
+    checks.extend(filter(observed));
     // What the clusters say about a subject is more recent than a good result from the lists.
     checks.retain(|check| check.result != Verdict::Ok || clusters.iter().all(|found| found.subject != check.check));
     checks.extend(clusters.iter().cloned().map(of_cluster));
@@ -127,6 +128,15 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
         texts.push(format!("to switch although records can be lost or skipped, add --accept {}", names.join(",")));
     }
     (!texts.is_empty()).then(|| texts.join("; "))
+}
+
+fn filter(observed: &Observation) -> Option<Check> {
+    let filter = Some(&observed.filter).filter(|filter| !filter.is_empty())?;
+    let detail = format!(
+        "the target lacks the records that {filter} has dropped, and groups continue after them; a new reverse route \
+         has no filter"
+    );
+    Some(Check::new("filter", Verdict::Warning, detail))
 }
 
 fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Check> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use common::command;
+use common::record_rules::RecordFilter;
 use common::route_options::RouteOptions;
 use proto::v1;
 
@@ -19,6 +20,8 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
     // The first source has the originals, perhaps with records that were never copied.
     let options =
         RouteOptions { on_delete: RouteOptions::default().on_delete, ..route.options.unwrap_or_default().into() };
+    // With the filter, a switch back would lose records that were produced meanwhile.
+    let options = options.with_record_filter(RecordFilter::default());
     let mut request = v1::AddRouteRequest {
         name: plan.back.to_string(),
         way_back_of: route.name,

@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::header::{CHECKSUMMED_FROM, HEADER_BYTES, Header, write_checksum};
+use super::header::{APPEND_TIME, CHECKSUMMED_FROM, HEADER_BYTES, Header, write_checksum};
 use super::{Batch, Codec, RawRecord, checksum, codec, varint};
 
 /// A batch under construction.
@@ -29,7 +29,7 @@ impl Builder {
     }
 
     /// Appends a record at the given distance from the base offset.
-    pub(super) fn push_at(&mut self, offset_delta: i32, record: &RawRecord<'_>) {
+    pub(crate) fn push_at(&mut self, offset_delta: i32, record: &RawRecord<'_>) {
         let RawRecord { timestamp_ms, body, .. } = *record;
         if self.count == 0 {
             self.base_timestamp = timestamp_ms;
@@ -64,6 +64,13 @@ impl Builder {
     /// If the codec fails.
     pub fn finish(self, base_offset: i64, leader_epoch: i32) -> Result<Batch, String> {
         self.finish_with_header(base_offset, leader_epoch, |_| ())
+    }
+
+    /// Builds the batch with the base offset, the leader epoch and the timestamp type of another one.
+    pub(crate) fn finish_like(self, other: &Header) -> Result<Batch, String> {
+        self.finish_with_header(other.base_offset, other.leader_epoch, |header| {
+            header.attributes |= other.attributes & APPEND_TIME;
+        })
     }
 
     /// Builds the batch like `finish`, but lets `edit_header` edit the header before the checksum is computed.

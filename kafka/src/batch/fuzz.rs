@@ -1,10 +1,9 @@
 //! Handles bytes as a response of a broker, in all ways in which batches are used. For random tests and the fuzz
 //! targets.
 
-use bytes::{Bytes, BytesMut};
-use common::ids::{ClusterName, TopicName};
+use bytes::Bytes;
 
-use super::{Batch, Builder, Codec, ProducerSequence, Provenance, RawRecord, Transactions, body};
+use super::{Batch, Builder, Codec, ProducerSequence, RawRecord, Transactions, body};
 use crate::record::Record;
 
 /// Reads the batches in these bytes, and builds them anew.
@@ -20,9 +19,6 @@ pub fn response(mut bytes: Bytes) {
         let found: Vec<RawRecord<'_>> = found.unwrap_or_default();
         for record in found.iter() {
             _ = (record.has_key(), record.read(|_| ()));
-        }
-        for record in &found {
-            mark(record);
         }
         let mut expected = found.iter();
         let _ = batch.first_has_key();
@@ -48,18 +44,6 @@ pub fn response(mut bytes: Bytes) {
             let content = |record: RawRecord<'_>| (record.timestamp_ms, record.body.to_vec());
             assert!(again.map(content).eq(found.into_iter().map(content)), "records have changed");
         }
-    }
-}
-
-/// Adds a provenance header, and checks that the copy is not sent back.
-fn mark(record: &RawRecord<'_>) {
-    let topic = TopicName::new("t").expect("a valid name");
-    let [there, back] = [["a", "b"], ["b", "a"]].map(|names| {
-        let [source, target] = names.map(|name| ClusterName::new(name).expect("a valid name"));
-        Provenance { source, target, left_out: [].into() }.for_topic(&topic, &topic)
-    });
-    if let Ok(Some(copy)) = there.add_to(record, &mut BytesMut::new()) {
-        assert_eq!(back.add_to(&copy, &mut BytesMut::new()), Ok(None), "a copy has returned");
     }
 }
 

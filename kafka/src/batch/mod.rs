@@ -16,7 +16,6 @@
 //! - *Fillers* (empty records) and *markers* (transaction abort markers) use up target offsets where the source has no
 //!   record to copy, so that offsets stay identical. `marker_epoch` is the coordinator epoch of such a marker.
 //! - A `Footprint` estimates the disk space of a log at the target, including these markers.
-//! - *Provenance* is a record header that lists the clusters that a record came through. It prevents replication loops.
 //! - The *body* of a record is its encoded key, value and headers.
 //!
 //! Owns: the format, its checks, and the filtering of aborted and control batches.
@@ -33,8 +32,7 @@ mod footprint;
 pub mod fuzz;
 mod header;
 mod legacy;
-mod provenance;
-mod records;
+pub(crate) mod records;
 mod transactions;
 pub(crate) mod varint;
 
@@ -47,7 +45,6 @@ pub use footprint::{Footprint, MARKER_BYTES};
 #[cfg(any(test, feature = "fake"))]
 pub(crate) use header::{APPEND_TIME, CONTROL, TRANSACTIONAL};
 pub use header::{HEADER_BYTES, Header};
-pub use provenance::{Provenance, ProvenanceHeader};
 pub use records::{RawRecord, Records, body};
 pub use transactions::{Aborted, Transactions};
 

@@ -142,7 +142,7 @@ impl RawRecord<'_> {
 
 /// Splits a length-prefixed field off `from`. Returns `None` if it is truncated, and `Some(None)` if it is null.
 #[expect(clippy::option_option, reason = "a field that is null differs from one that is missing")]
-pub(super) fn field<'a>(from: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+pub(crate) fn field<'a>(from: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let size = varint::take(from)?;
     if size == NULL {
         return Some(None);
@@ -166,7 +166,7 @@ pub fn body(record: &Record<'_>) -> Bytes {
 }
 
 /// Appends a length-prefixed, nullable field.
-pub(super) fn put(field: Option<&[u8]>, into: &mut BytesMut) {
+pub(crate) fn put(field: Option<&[u8]>, into: &mut BytesMut) {
     varint::put(field.map_or(NULL, |bytes| bytes.len() as i64), into);
     into.put_slice(field.unwrap_or_default());
 }

@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 
 /// Reads a varint and advances `from` past it. Returns `None` if it is truncated or has more than 64 bits.
-pub(super) fn take(from: &mut &[u8]) -> Option<i64> {
+pub(crate) fn take(from: &mut &[u8]) -> Option<i64> {
     let mut value = 0u64;
     for shift in (0..64).step_by(7) {
         let (byte, remaining) = from.split_first()?;
@@ -16,7 +16,7 @@ pub(super) fn take(from: &mut &[u8]) -> Option<i64> {
     None
 }
 
-pub(super) fn put(value: i64, into: &mut BytesMut) {
+pub(crate) fn put(value: i64, into: &mut BytesMut) {
     put_unsigned(zigzag(value), into);
 }
 

@@ -6,6 +6,7 @@ pub mod batch_cursor;
 pub mod batches;
 pub mod offsets;
 pub mod reader;
+pub mod schemas;
 pub mod sink;
 pub mod source;
 
@@ -13,13 +14,15 @@ use std::sync::Arc;
 
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
+use common::route_options::RouteOptions;
 
 use crate::client::admin::ClusterAdmin;
 use crate::client::batches::BatchClient;
 use crate::client::offsets::{GroupStore, OffsetStore};
+use crate::client::schemas::SchemaResolver;
 use crate::client::sink::{Sink, SinkBounds};
 use crate::client::source::{Source, SourceBounds};
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 pub use crate::record;
 
 /// Creates clients. Creation validates the properties and connects in the background, so an unreachable cluster causes
@@ -51,6 +54,16 @@ pub trait Clients: Blocking + 'static {
     /// The committed offsets of one group.
     fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
         Ok(GroupStore::new(self.offset_store(cluster)?, group))
+    }
+
+    /// A client of the schema registries of both clusters, for a route with these options.
+    fn schema_resolver(
+        &self,
+        source: &ClusterConfig,
+        _target: &ClusterConfig,
+        _options: &RouteOptions,
+    ) -> Result<Box<dyn SchemaResolver>, Error> {
+        Err(Error::new(ErrorKind::Unsupported, format_args!("cluster {} has no schema registry", source.name)))
     }
 
     /// A fingerprint of the secrets, certificates and keys that the cluster's properties refer to. `None` if there are

@@ -56,6 +56,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
         copied_again: Some("the reason".into()),
         foreign: Some(common::assignment::Incident { records: 12, at_ms: 13 }),
         repeated: 0,
+        dropped: None,
         lost: Some(common::assignment::Incident { records: 14, at_ms: 15 }),
         offset_syncs: Some(offset_syncs),
         offsets_to_fill: 16,
@@ -75,6 +76,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
             provenance: false,
             identical_offsets: true,
             rate_limits: false,
+            record_rules: true,
             batch_filters: true,
         },
     };

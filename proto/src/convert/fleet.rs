@@ -37,6 +37,7 @@ impl From<Up> for v1::WorkerMessage {
                 keeps_offsets: hello.abilities.identical_offsets,
                 limits_rates: hello.abilities.rate_limits,
                 filters_batches: hello.abilities.batch_filters,
+                applies_record_rules: hello.abilities.record_rules,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
                 applied: Some(inventory.applied.into()),
@@ -83,6 +84,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                     identical_offsets: hello.keeps_offsets,
                     rate_limits: hello.limits_rates,
                     batch_filters: hello.filters_batches,
+                    record_rules: hello.applies_record_rules,
                 },
             }),
             FromWorker::Inventory(inventory) => Self::Inventory(Inventory {
@@ -266,6 +268,7 @@ impl TryFrom<v1::Progress> for Progress {
             bytes: from.bytes,
             copied_again: Some(from.copied_again).filter(|text| !text.is_empty()),
             repeated: 0,
+            dropped: None,
             foreign: from.foreign.map(incident),
             lost: from.lost.map(incident),
             offset_syncs: OffsetSyncs::parse(&from.trail),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use common::offsets::StartPosition;
 use common::route_options::{
     Delivery, EngineChoice, GivenOptions, GivenSpec, Offsets, OnDelete, Provenance, Rate, RouteOptions, RouteSpec,
+    Schemas,
 };
 
 use crate::v1;
@@ -25,6 +26,22 @@ impl From<GivenOptions> for v1::RouteOptions {
             identical_offsets: from.offsets.map(|offsets| offsets == Offsets::Identical),
             rate_limit_bytes: from.rate_limit.map(|rate| rate.map_or(0, Rate::bytes)),
             follow_settings: from.follow_settings,
+            keep_header: from.keep_header.map(patterns_field),
+            drop_header: from.drop_header.map(patterns_field),
+            keep_key: from.keep_key.map(patterns_field),
+            drop_key: from.drop_key.map(patterns_field),
+            drop_tombstones: from.drop_tombstones,
+            schemas: from.schemas.map(|schemas| match schemas {
+                Schemas::None => v1::Schemas::None.into(),
+                Schemas::Check => v1::Schemas::Check.into(),
+                Schemas::Copy => v1::Schemas::Copy.into(),
+                Schemas::Translate => v1::Schemas::Translate.into(),
+            }),
+            schema_context: from.schema_context,
+            translate_keys: from.translate_keys,
+            subjects: from.subjects.map(patterns_field),
+            schemaless_topics: from.schemaless_topics.map(patterns_field),
+            ignore_schema_id: from.ignore_schema_id.map(patterns_field),
         }
     }
 }
@@ -45,6 +62,22 @@ impl From<v1::RouteOptions> for GivenOptions {
             offsets: from.identical_offsets.map(|are| if are { Offsets::Identical } else { Offsets::Translated }),
             rate_limit: from.rate_limit_bytes.map(Rate::new),
             follow_settings: from.follow_settings,
+            keep_header: from.keep_header.map(|list| list.patterns),
+            drop_header: from.drop_header.map(|list| list.patterns),
+            keep_key: from.keep_key.map(|list| list.patterns),
+            drop_key: from.drop_key.map(|list| list.patterns),
+            drop_tombstones: from.drop_tombstones,
+            schemas: from.schemas.and_then(|number| number.try_into().ok()).map(|schemas| match schemas {
+                v1::Schemas::None => Schemas::None,
+                v1::Schemas::Check => Schemas::Check,
+                v1::Schemas::Copy => Schemas::Copy,
+                v1::Schemas::Translate => Schemas::Translate,
+            }),
+            schema_context: from.schema_context,
+            translate_keys: from.translate_keys,
+            subjects: from.subjects.map(|list| list.patterns),
+            schemaless_topics: from.schemaless_topics.map(|list| list.patterns),
+            ignore_schema_id: from.ignore_schema_id.map(|list| list.patterns),
         }
     }
 }

@@ -19,7 +19,7 @@ type Decoder = fn(&[u8]);
 
 static TARGET: LazyLock<Decoder> =
     LazyLock::new(|| match std::env::var("REPLISOME_FUZZ").unwrap_or_default().as_str() {
-        "batches" => |bytes| one_of(&[batches, kafka::batch::fuzz::changed_batch], bytes),
+        "batches" => |bytes| one_of(&[batches, kafka::batch::fuzz::changed_batch, kafka::transform::fuzz::body], bytes),
         "certificates" => certificates,
         "files" => replisome::fuzz::file,
         "messages" => |bytes| one_of(&[of_worker, of_leader, of_operator, committed_offset], bytes),
@@ -69,6 +69,7 @@ fn committed_offset(bytes: &[u8]) {
             (
                 offset.position,
                 offset.committed_by,
+                offset.rules,
                 offset.offset_syncs.map(|offset_syncs| offset_syncs.producer),
                 entries,
             )

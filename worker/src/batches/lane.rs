@@ -23,16 +23,18 @@ use crate::host::Turn;
 use crate::lane::claim::{Claim, ClaimEvent};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::{Delays, Stall};
-use crate::lane::{IDLE_POLL_TIMEOUT, Lane};
+use crate::lane::{IDLE_POLL_TIMEOUT, Lane, Partition as _};
 use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::Assignment;
 use crate::rates::Rates;
+use crate::schemas::SchemaQueue;
 
-/// The poll timeout after an iteration that has received responses, because more are likely to follow.
+/// The poll timeout while responses are likely: after other responses, and during a lookup of schemas.
 const BUSY_POLL_TIMEOUT: Duration = Duration::from_millis(5);
 
 pub struct BatchLane<C> {
     client: C,
+    schemas: SchemaQueue,
     partitions: Partitions<Partition>,
     memory: Memory,
     scheduler: FetchScheduler,
@@ -54,9 +56,10 @@ struct Timer {
 }
 
 impl<C: BatchClient> BatchLane<C> {
-    pub fn new(client: C, memory_bytes: usize, rates: Arc<Rates>, now: Now) -> Self {
+    pub fn new(client: C, schemas: SchemaQueue, memory_bytes: usize, rates: Arc<Rates>, now: Now) -> Self {
         Self {
             client,
+            schemas,
             partitions: Partitions::new(now),
             memory: Memory::new(memory_bytes, now),
             scheduler: FetchScheduler::new(rates),
@@ -118,6 +121,7 @@ impl<C: BatchClient> BatchLane<C> {
                 Request::LogOperation(id, operation) => {
                     self.client.send_log_operation(id, partition.topic_partition(Side::Target), operation)
                 }
+                Request::ResolveSchemas(id, schemas) => self.schemas.send(id, &partition.claim().assignment, schemas),
                 Request::Cancel(id) => self.client.cancel(id),
             }
         }
@@ -164,6 +168,9 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         for response in responses.drain(..) {
             self.apply(Requests::partition_of(response.request_id()), Event::Client(response), now);
         }
+        while let Some(response) = self.schemas.next_response() {
+            self.apply(Requests::partition_of(response.id), Event::SchemasResolved(response), now);
+        }
         while let Some(&Timer { deadline, index }) = self.timers.first()
             && deadline <= now.instant
         {
@@ -193,7 +200,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
             poll_timeout = Duration::ZERO;
         }
         self.responses = responses;
-        Turn::Next(if self.responses.is_empty() { wait_max } else { BUSY_POLL_TIMEOUT })
+        Turn::Next(if self.responses.is_empty() && self.schemas.is_idle() { wait_max } else { BUSY_POLL_TIMEOUT })
     }
 
     fn fetched_end(&self, index: PartitionIndex, now: Now) -> Option<EndOffsets> {
@@ -212,6 +219,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
             source: delay_at(Side::Source)
                 .map(|(since, cause)| Stall { since: Instant::from_std(since), cause: cause.to_owned() }),
             target: partition.outage(target_error, now),
+            schema: partition.schema_hold().cloned(),
             source_throttled_until: client.throttled_until(Side::Source),
             target_throttled_until: client.throttled_until(Side::Target),
             ..Delays::default()

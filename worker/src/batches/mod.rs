@@ -37,10 +37,12 @@ mod reader;
 mod recovery;
 mod retention;
 mod returned_fillers;
+mod schema_ids;
 mod search;
 mod sequence_check;
 mod source_start;
-mod transform;
+mod splitter;
+mod transformer;
 mod window;
 mod writer;
 
@@ -52,3 +54,5 @@ mod batches_test;
 mod fetch_scheduler_test;
 #[cfg(test)]
 mod offsets_test;
+#[cfg(test)]
+mod rules_test;

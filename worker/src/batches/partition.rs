@@ -32,6 +32,7 @@
 //!
 //! Invariant: the acked offset moves past a batch only when the target has acknowledged it and all earlier ones.
 
+mod rules;
 mod start;
 mod target_checks;
 
@@ -46,10 +47,11 @@ use common::ids::{RouteName, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::batch::{Codec, Provenance, ProvenanceHeader, SequencedBatch};
+use kafka::batch::{Codec, SequencedBatch};
 use kafka::client::batches::{Event as Response, FetchPosition, Fetched, LogOperation, RequestId, Written};
 use kafka::client::record::PartitionIndex;
 use kafka::error::{Error, ErrorKind};
+use kafka::transform::SchemaUse;
 use tokio::time::Instant;
 use tracing::Level;
 
@@ -68,12 +70,14 @@ use super::returned_fillers::ReturnedFillers;
 use super::search::{Search, SearchResult, Step};
 use super::sequence_check::{SequenceCheck, SequenceVisibility};
 use super::source_start::SourceStart;
+use super::transformer::Transformer;
 use super::writer::{Failure, Writer};
 use crate::clock::Now;
 use crate::crash_point;
 use crate::lane::claim::{Claim, ClaimEvent, refusal};
 use crate::lane::report::{CopyState, Stall};
 use crate::offsets::limits::RecordShape;
+use crate::schemas::LookupResponse;
 
 /// The backoff before a search after repeated failures, and before a fetch is retried.
 const BACKOFF: Backoff = Backoff::from_millis(20, 2_000);
@@ -85,8 +89,9 @@ pub struct Partition {
     claim: Claim,
     source: TopicPartition,
     target: TopicPartition,
-    /// Set if records get a provenance header, which prevents replication loops.
-    provenance: Option<ProvenanceHeader>,
+    transformer: Transformer,
+    /// Set from a change of the record rules until the target acknowledges a batch.
+    before_rule_change: Option<Box<rules::BeforeChange>>,
     stage: Stage,
     /// The target has acknowledged all records below this source offset. This is the offset to commit.
     acked_offset: Position,
@@ -147,6 +152,7 @@ enum CopyError {
 pub(super) enum Event {
     Claim(ClaimEvent),
     Client(Response),
+    SchemasResolved(LookupResponse),
     /// The time of `Partition::timer` has come.
     Timer,
     /// The scheduler allows the partition to fetch; see `Context::permit`.
@@ -166,6 +172,7 @@ pub(super) enum Request {
     FetchAtRate(RequestId, FetchPosition, u64),
     Write(RequestId, SequencedBatch),
     LogOperation(RequestId, LogOperation),
+    ResolveSchemas(RequestId, Vec<SchemaUse>),
     Cancel(RequestId),
 }
 
@@ -222,7 +229,8 @@ impl Partition {
         let source = claim.assignment.grant.partition.source();
         let target = claim.assignment.grant.target();
         Self {
-            provenance: Provenance::of(&claim.assignment.route).map(|it| it.for_topic(&source.topic, &target.topic)),
+            transformer: Transformer::default(),
+            before_rule_change: None,
             claim,
             source,
             target,
@@ -253,6 +261,7 @@ impl Partition {
         match event {
             Event::Client(response) => self.on_response(response, cx),
             Event::Claim(event) => self.on_claim_event(event, cx.now),
+            Event::SchemasResolved(response) => self.transformer.schema_ids.on_response(response, cx.now.instant),
             Event::Pause => self.is_paused = true,
             Event::Evict => self.stop(cx),
             Event::CancelFetch if !self.reads_target() => cx.cancel(self.fetch.take()),
@@ -303,6 +312,7 @@ impl Partition {
             self.returned_fillers = Some(ReturnedFillers::new(offset_syncs.identical_from(), now));
         }
         self.begin_comparison(false);
+        self.load_rules(now);
         if offset_syncs.hides_sequences {
             self.set_sequence_visibility(SequenceVisibility::Hidden, now);
         }
@@ -318,6 +328,7 @@ impl Partition {
             self.writer.clear();
             self.notify_gaps(Observation::RequestsAbandoned, cx.now);
         }
+        self.apply_pending_rules(cx);
         self.advance_sequence_check(cx);
         self.send_batches(cx);
         self.fill_gap(cx);
@@ -332,6 +343,7 @@ impl Partition {
             self.send_fetches(cx);
         }
         self.send_target_checks(cx);
+        self.send_schema_lookup(cx);
     }
 
     /// Stops fetching and drops the unsent batches. The responses to in-flight batches are still handled.
@@ -339,6 +351,7 @@ impl Partition {
         self.stage = Stage::Stopped;
         self.writer.drop_unsent();
         self.source_start = SourceStart::default();
+        self.transformer.schema_ids.stop_waiting();
         self.cancel_target_checks(cx);
         cx.cancel(self.fetch.take());
     }
@@ -354,7 +367,7 @@ impl Partition {
             // Offsets without records need no acknowledgement.
             let position = reader.position;
             self.advance_acked_offset(position);
-            if self.provenance.is_some() {
+            if self.transformer.can_leave_out_records() {
                 self.recovery.on_records_filtered(position.next_offset.0, self.writer.next_sequence());
             }
         }
@@ -420,6 +433,7 @@ impl Partition {
         !self.claim.assignment.grant.ends_before(self.acked_offset.next_offset.0)
             && self.writer.unsent_bytes() <= budget.free_bytes
             && !self.gap_status().is_moving_log_start
+            && !self.transformer.schema_ids.is_waiting()
     }
 }
 
@@ -580,17 +594,15 @@ impl Partition {
                 return;
             }
         }
-        let read = reader.read(fetched, self.writer.limits, self.provenance.as_ref(), cx.budget.detaches_batches);
+        let read = reader.read(fetched, self.writer.limits, &mut self.transformer, cx.budget.detaches_batches);
         cx.fetched_bytes = Some(read.bytes);
         let is_source_behind = next_offset >= last_stable_offset && reader.is_skipping();
         let has_timed_out = self.recovery.track_source_behind(is_source_behind, now);
         if has_timed_out {
-            let resume =
-                self.recovery.copy_again("the source lacks records that the target has", &mut self.claim.report);
-            self.resume(resume, now);
+            self.on_mismatch("the source lacks records that the target has", cx);
             return;
         }
-        self.enqueue(read, NextOffset(next_offset), now);
+        self.enqueue(read, NextOffset(next_offset), cx);
     }
 
     fn on_offset_out_of_range(&mut self, next_offset: i64, fetched: &Fetched) {
@@ -617,8 +629,9 @@ impl Partition {
     }
 
     /// Passes the batches that were read from the source offset `from` on to the writer.
-    fn enqueue(&mut self, result: ReadResult, mut from: NextOffset, now: Now) {
-        let ReadResult { skipped_to, pending_batches, error, .. } = result;
+    fn enqueue(&mut self, result: ReadResult, mut from: NextOffset, cx: &mut Context<'_>) {
+        let now = cx.now;
+        let ReadResult { skipped_to, pending_batches, error, timestamp_ms, .. } = result;
         if let Some(position) = skipped_to {
             from = position.next_offset;
             let before = self.recovery.offset_syncs().newest();
@@ -626,7 +639,12 @@ impl Partition {
             let after = self.recovery.offset_syncs().newest();
             self.notify_gaps(Observation::RecordsSkipped { from: before, to: after }, now);
             self.continue_at(position, now);
+            if self.transformer.pending_rules.is_some() {
+                // The following records are read again, by the new rules.
+                return;
+            }
         }
+        self.claim.report.on_read(timestamp_ms, false, now);
         for pending in pending_batches {
             crash_point::pass("after-poll");
             // A batch below the acked offset means that the target has lost records, so the acked offset is rewound.
@@ -646,16 +664,12 @@ impl Partition {
             self.writer.push(pending);
         }
         match error {
-            Some(ReadError::RecordMismatch) => {
-                let resume =
-                    self.recovery.copy_again("the source has other records than the target", &mut self.claim.report);
-                self.resume(resume, now);
-            }
+            Some(ReadError::RecordMismatch) => self.on_mismatch("the source has other records than the target", cx),
             Some(ReadError::Damaged(damaged)) => {
                 let error = Error::new(ErrorKind::Corrupt, format_args!("{}: {damaged}", self.source));
                 self.stage = Stage::Draining(CopyError::Source(error));
             }
-            None => {}
+            Some(ReadError::Unresolved { .. }) | None => {}
         }
     }
 
@@ -740,6 +754,7 @@ impl Partition {
             let records_in_flight = self.writer.records_in_flight();
             self.notify_gaps(Observation::BatchAcked { batch: &acked, records_in_flight }, cx.now);
             self.claim.acknowledged(acked.records, acked.bytes, cx.now);
+            self.before_rule_change = None;
             self.outage = Outage::default();
             self.is_paused = false;
         }
@@ -963,7 +978,11 @@ impl Partition {
     /// When the partition needs its next `Event::Timer`.
     pub(super) fn timer(&self, now: Now) -> Option<Instant> {
         let fillers = self.returned_fillers.as_ref().and_then(|fillers| fillers.timer(now));
-        [self.retry_at, self.claim.deadline(now), self.sequence_check.deadline(), fillers].into_iter().flatten().min()
+        let schemas = self.transformer.schema_ids.timer();
+        [self.retry_at, self.claim.deadline(now), self.sequence_check.deadline(), fillers, schemas]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub(super) fn usage(&self, now: Now) -> Usage {
@@ -1052,6 +1071,7 @@ impl crate::lane::Partition for Partition {
 
     fn describe(&self, progress: &mut Progress) {
         progress.offset_syncs = self.claim.is_claimed().then(|| self.with_target_state(self.recovery.offset_syncs()));
+        progress.dropped = self.transformer.dropped_records();
         progress.offsets_to_fill = self.gap_status().offsets_to_fill;
         let Some(prefix) = &self.prefix else { return };
         let Some(offset_syncs) = &mut progress.offset_syncs else { return };

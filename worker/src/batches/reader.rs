@@ -1,17 +1,20 @@
 //! Splits a Fetch response from the source into the batches to write. It does no I/O.
 //!
 //! The reader drops control batches, aborted transactions, and records that the target already has. It forwards most
-//! other batches unchanged, and `transform` rebuilds the remainder.
+//! other batches unchanged, and a `Splitter` rebuilds the remainder.
 
 use bytes::{Bytes, BytesMut};
 use common::batch_filter::BatchFilter;
 use common::bug::{self, Bug};
 use common::offsets::{NextOffset, Position};
-use kafka::batch::{Batch, Damaged, ProvenanceHeader, Transactions};
+use common::record_rules::IdMode;
+use kafka::batch::{Batch, Damaged, Transactions};
 use kafka::client::batches::{FetchPosition, Fetched};
+use kafka::transform::Outcome;
 
 use super::digest::{Comparison, RecordsToSkip};
-use super::transform::Splitter;
+use super::splitter::Splitter;
+use super::transformer::Transformer;
 use super::writer::{BatchLimits, PendingBatch};
 
 /// A batch keeps the buffer of its whole Fetch response alive. So a partition's data is copied out below this size.
@@ -36,6 +39,8 @@ pub(super) struct ReadResult {
     pub error: Option<ReadError>,
     /// The size of all complete batches in the response.
     pub bytes: usize,
+    /// The greatest timestamp of the last decoded batch, even if all its records were dropped.
+    pub timestamp_ms: Option<i64>,
     /// The size of the rebuilt batches.
     rebuilt_bytes: usize,
 }
@@ -45,6 +50,11 @@ pub(super) enum ReadError {
     Damaged(Damaged),
     /// The source has other records than the target where both should have the same.
     RecordMismatch,
+    /// The record at this offset waits for its schema.
+    Unresolved {
+        offset: i64,
+        mode: IdMode,
+    },
 }
 
 impl From<Damaged> for ReadError {
@@ -73,13 +83,12 @@ impl Reader {
         FetchPosition { offset: next_offset.0, leader_epoch, returns_at_end: self.is_skipping() }
     }
 
-    /// Reads a Fetch response. `provenance` adds a header to each record, or drops a record that would be copied in a
-    /// loop. With `detaches_batches`, the batches are copied out of the response buffer.
+    /// Reads a Fetch response. With `detaches_batches`, the batches are copied out of the response buffer.
     pub(super) fn read(
         &mut self,
         fetched: Fetched,
         limits: BatchLimits,
-        provenance: Option<&ProvenanceHeader>,
+        transformer: &mut Transformer,
         detaches_batches: bool,
     ) -> ReadResult {
         let Fetched { mut batches, aborted, .. } = fetched;
@@ -90,12 +99,19 @@ impl Reader {
         let mut transactions = Transactions::new(aborted);
         while let Some(batch) = Batch::take(&mut batches) {
             let outcome = match batch {
-                Ok(batch) => self.read_batch(batch, &mut transactions, limits, provenance, &mut result),
+                Ok(batch) => self.read_batch(batch, &mut transactions, limits, transformer, &mut result),
                 Err(damaged) => Err(ReadError::Damaged(damaged)),
             };
             if let Err(error) = outcome {
                 result.error = Some(error);
                 break;
+            }
+        }
+        if let Some(ReadError::Unresolved { offset, .. }) = result.error {
+            while let Some(Ok(batch)) = Batch::take(&mut batches) {
+                if transactions.is_visible(&batch) {
+                    look_ahead(&batch, offset, transformer);
+                }
             }
         }
         if detaches_batches {
@@ -111,7 +127,7 @@ impl Reader {
         batch: Batch,
         transactions: &mut Transactions,
         limits: BatchLimits,
-        provenance: Option<&ProvenanceHeader>,
+        transformer: &mut Transformer,
         result: &mut ReadResult,
     ) -> Result<(), ReadError> {
         let header = batch.header;
@@ -122,9 +138,8 @@ impl Reader {
             self.filter.as_ref().is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
         let has_records_to_copy =
             is_visible && !is_filtered && header.records > 0 && header.next_offset() > next_offset;
-        let needs_no_record_changes = self.skip.is_none() && header.base_offset >= next_offset && provenance.is_none();
         let is_forwarded =
-            has_records_to_copy && needs_no_record_changes && header.is_forwardable() && limits.allows(&batch);
+            has_records_to_copy && self.can_forward(&batch, limits) && transformer.is_inactive_from(next_offset);
         // The target verifies the checksum of a forwarded batch. Others are verified here, so that a corrupt header
         // cannot cause records to be skipped.
         let is_decoded = !is_forwarded || header.records == 1;
@@ -138,7 +153,7 @@ impl Reader {
             let has_key = !is_decoded || batch.first_has_key()?;
             result.pending_batches.push(PendingBatch { batch, last_offset: header.next_offset() - 1, has_key });
         } else if has_records_to_copy {
-            self.rebuild(&batch, limits, provenance, result)?;
+            self.read_records(batch, limits, transformer, result)?;
         } else if let Some(skip) = self.skip.as_mut().filter(|_| !is_visible && bug::is(Bug::CountsHidden)) {
             skip.miscount(header.records.unsigned_abs().into());
         }
@@ -147,42 +162,88 @@ impl Reader {
         Ok(())
     }
 
-    /// Builds batches from the records that are still to be copied.
-    fn rebuild(
+    /// Whether a batch can stay whole if none of its records changes.
+    fn can_forward(&self, batch: &Batch, limits: BatchLimits) -> bool {
+        let is_all_new = self.skip.is_none() && batch.header.base_offset >= self.position.next_offset.0;
+        is_all_new && batch.header.is_forwardable() && limits.allows(batch)
+    }
+
+    /// Transforms the records that are still to be copied, and builds batches from them.
+    fn read_records(
         &mut self,
-        batch: &Batch,
+        batch: Batch,
         limits: BatchLimits,
-        provenance: Option<&ProvenanceHeader>,
+        transformer: &mut Transformer,
         result: &mut ReadResult,
     ) -> Result<(), ReadError> {
-        let mut splitter = Splitter::new(batch.header, limits, &mut result.pending_batches, &mut result.rebuilt_bytes);
+        let header = batch.header;
+        let position_at =
+            |offset| Position { next_offset: NextOffset(offset), leader_epoch: header.known_leader_epoch() };
+        let start_offset = self.position.next_offset.0;
+        let is_inactive = transformer.is_inactive_from(start_offset);
+        let earlier_batches = result.pending_batches.len();
+        let mut is_whole = self.can_forward(&batch, limits);
+        let mut splitter = Splitter::new(header, limits, &mut result.pending_batches, &mut result.rebuilt_bytes);
         let mut buffer = BytesMut::new();
-        batch.each_record(|record| {
-            if record.offset < self.position.next_offset.0 {
+        result.timestamp_ms = Some(header.max_timestamp).filter(|time| *time >= 0);
+        let outcome = batch.each_record(|record| {
+            if record.offset < start_offset {
                 return Ok(());
             }
-            let record = match provenance {
-                Some(provenance) => provenance.add_to(&record, &mut buffer)?,
-                None => Some(record),
+            let outcome = if is_inactive { Outcome::Unchanged } else { transformer.apply(&record, &mut buffer)? };
+            is_whole &= matches!(outcome, Outcome::Unchanged | Outcome::Unresolved(_));
+            let record = match outcome {
+                Outcome::Unchanged => record,
+                Outcome::Changed(copy) => copy,
+                Outcome::Skipped | Outcome::Dropped => return Ok(()),
+                Outcome::Unresolved(schema) => {
+                    return Err(ReadError::Unresolved { offset: record.offset, mode: schema.mode });
+                }
             };
-            let Some(record) = record else { return Ok(()) };
-            let Some(skip) = &mut self.skip else {
-                splitter.push(&record)?;
-                return Ok(());
-            };
-            match skip.skip_record(&record) {
-                Comparison::Incomplete => {}
-                Comparison::Different => return Err(ReadError::RecordMismatch),
-                Comparison::Same => {
-                    let leader_epoch = batch.header.known_leader_epoch();
-                    result.skipped_to = Some(Position { next_offset: NextOffset::after(record.offset), leader_epoch });
+            match self.skip.as_mut().map(|skip| skip.skip_record(&record)) {
+                None => splitter.push(&record)?,
+                Some(Comparison::Incomplete) => {}
+                Some(Comparison::Different) => return Err(ReadError::RecordMismatch),
+                Some(Comparison::Same) => {
+                    result.skipped_to = Some(position_at(record.offset + 1));
                     self.skip = None;
                 }
             }
             Ok(())
-        })?;
-        Ok(splitter.finish()?)
+        });
+        match outcome {
+            Ok(()) if is_whole => {
+                let has_key = header.records > 1 || batch.first_has_key()?;
+                result.pending_batches.truncate(earlier_batches);
+                result.pending_batches.push(PendingBatch { batch, last_offset: header.next_offset() - 1, has_key });
+            }
+            Ok(()) => splitter.finish()?,
+            Err(ReadError::Unresolved { offset, mode }) => {
+                if is_whole && mode == IdMode::Keep {
+                    // The whole batch waits, so that it can still be forwarded.
+                    result.pending_batches.truncate(earlier_batches);
+                } else if offset > start_offset.max(header.base_offset) {
+                    splitter.finish()?;
+                    self.position = position_at(offset);
+                }
+                look_ahead(&batch, offset, transformer);
+            }
+            Err(ReadError::Damaged(_) | ReadError::RecordMismatch) => {}
+        }
+        outcome
     }
+}
+
+/// Notes the schemas of the records after an offset.
+fn look_ahead(batch: &Batch, offset: i64, transformer: &mut Transformer) {
+    let mut buffer = BytesMut::new();
+    // A damaged batch is reported when it is its turn.
+    let _ = batch.each_record::<Damaged>(|record| {
+        if record.offset > offset {
+            transformer.look_ahead(&record, &mut buffer);
+        }
+        Ok(())
+    });
 }
 
 #[cfg(test)]

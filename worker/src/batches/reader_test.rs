@@ -36,8 +36,12 @@ fn pending_batch(bytes: Vec<u8>) -> PendingBatch {
 /// Reads from this offset on. Returns the next offset, too.
 fn read(from: i64, batches: Vec<u8>) -> (ReadResult, i64) {
     let mut reader = Reader::new(Position::at(NextOffset(from)), None);
-    let read =
-        reader.read(Fetched { batches: batches.into(), ..Fetched::default() }, BatchLimits::default(), None, false);
+    let read = reader.read(
+        Fetched { batches: batches.into(), ..Fetched::default() },
+        BatchLimits::default(),
+        &mut Transformer::default(),
+        false,
+    );
     (read, reader.fetch_position().offset)
 }
 

@@ -33,6 +33,7 @@ use crate::offsets::queue::CommitQueue;
 use crate::offsets::request::Assignment;
 use crate::rates::Rates;
 use crate::records::RecordLane;
+use crate::schemas::SchemaQueue;
 
 /// The dependencies that all threads share during one session of the worker with the controllers.
 pub struct Environment<C> {
@@ -213,11 +214,8 @@ impl LaneSet {
             Engine::Batches => {
                 let client =
                     env.clients.batch_client(&route.source, &route.target, SourceBounds { queued_bytes: bytes / 2 })?;
-                self.spawn(
-                    &name,
-                    LaneThread::new(BatchLane::new(client, bytes, env.rates.clone(), now), links, now),
-                    env,
-                );
+                let lane = BatchLane::new(client, self.schema_queue(env), bytes, env.rates.clone(), now);
+                self.spawn(&name, LaneThread::new(lane, links, now), env);
             }
             Engine::Records => {
                 let lane = RecordLane::new(env.clients.clone(), route, bytes, now)?;
@@ -233,8 +231,22 @@ impl LaneSet {
         Ok(())
     }
 
+    /// Its thread is never joined, so that a silent registry does not delay a shutdown.
+    fn schema_queue<C: Clients>(&self, env: &Environment<C>) -> SchemaQueue {
+        let name = self.thread_name("schemas");
+        let host = env.host.clone();
+        let status_map = self.status_map.clone();
+        SchemaQueue::new(env.clients.clone(), move |work| {
+            host.start(name.clone(), Box::new(status_map.guard(name, work)));
+        })
+    }
+
+    fn thread_name(&self, job: &str) -> String {
+        format!("{job}-{}-{}", self.layout.source.name, self.layout.target.name)
+    }
+
     fn spawn<C>(&mut self, job: &str, work: impl Work, env: &Environment<C>) {
-        let name = format!("{job}-{}-{}", self.layout.source.name, self.layout.target.name);
+        let name = self.thread_name(job);
         let work = self.status_map.guard(name.clone(), work);
         let thread = env.host.start(name, Box::new(work));
         self.threads.extend(thread);

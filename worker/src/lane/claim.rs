@@ -32,6 +32,7 @@ use common::assignment::{Phase, Progress};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
+use common::record_rules::RuleHistory;
 use kafka::client::record::PartitionIndex;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
@@ -64,6 +65,9 @@ pub struct Claim {
     has_changed: bool,
     /// The committed offset; `None` until the claim has succeeded.
     committed_offset: Option<NextOffset>,
+    /// The record rules for the next commit.
+    rules: RuleHistory,
+    are_rules_committed: bool,
     /// The state of the committer for this partition. Each request and response carries it.
     history: History,
     /// Set once the partition is being released. At this time, the engine abandons its in-flight records.
@@ -138,6 +142,8 @@ impl Claim {
             state: State::Claiming(None),
             has_changed: true,
             committed_offset: None,
+            rules: RuleHistory::default(),
+            are_rules_committed: true,
             history: History::default(),
             release_deadline: None,
             has_open_request: false,
@@ -218,6 +224,17 @@ impl Claim {
     /// Called when the offset syncs may have changed. The partition then counts as idle only after another check.
     pub fn note_activity(&mut self) {
         self.needs_check = true;
+    }
+
+    pub fn rules(&self) -> &RuleHistory {
+        &self.rules
+    }
+
+    /// Replaces the record rules. `is_committed` shows when they are committed.
+    pub fn set_rules(&mut self, rules: RuleHistory) {
+        self.rules = rules;
+        self.are_rules_committed = false;
+        self.commit_with_next_check();
     }
 
     pub fn commit_with_next_check(&mut self) {
@@ -363,6 +380,7 @@ impl Claim {
             kind,
             sent_at: now.instant,
             offset_syncs: None,
+            rules: self.rules.clone(),
             refresh,
             is_stalled: self.report.is_stalled(copy_state, now),
             history: self.history,
@@ -382,12 +400,14 @@ impl Claim {
             Outcome::Claimed(position) => {
                 crash_point::pass("after-claim");
                 self.committed_offset = Some(position.next_offset);
+                self.rules = request.rules;
                 self.report.on_claimed(position, request.offset_syncs, follows_other_producer, now);
                 self.enter(if is_outdated { State::Checking(CheckCause::Suspended) } else { State::Owned });
                 return Some(Start { position, offset_syncs: request.offset_syncs });
             }
             Outcome::Committed(offset) => {
                 self.committed_offset = Some(offset);
+                self.are_rules_committed = request.rules == self.rules;
                 self.report.foreign_writes.confirm_ownership(request.sent_at);
                 let is_committed = self.is_committed(copy_state);
                 if let State::Held(hold) = &mut self.state {
@@ -472,11 +492,11 @@ impl Claim {
         self.has_changed = true;
     }
 
-    /// Whether nothing remains to be committed: the last check found the acked offset committed, or the partition waits
-    /// for an operator to set another offset.
+    /// Whether nothing remains to be committed: the last check found the acked offset and the rules committed, or the
+    /// partition waits for an operator to set another offset.
     pub fn is_committed(&self, copy_state: CopyState) -> bool {
         matches!(&self.state, State::Held(hold) if hold.awaits_offset_reset())
-            || self.committed_offset == Some(copy_state.acked_offset.next_offset)
+            || (self.committed_offset == Some(copy_state.acked_offset.next_offset) && self.are_rules_committed)
     }
 
     /// Whether only the last acked offset must be committed to complete the release.

@@ -49,6 +49,8 @@ pub struct CopyState {
 pub struct Delays {
     pub source: Option<Stall>,
     pub target: Option<Stall>,
+    /// Why the schema of the next record is not at the target.
+    pub schema: Option<Reason>,
     /// The last error of the producer.
     pub target_error: Option<String>,
     /// Whether the producer fails repeatedly.
@@ -246,6 +248,8 @@ impl Report {
             Some(unreachable(Side::Target, cause.map_or(message.clone(), |cause| format!("{message}: {cause}"))))
         } else if let Some(stall) = timed_out_stall(&delays.target) {
             Some(unreachable(Side::Target, stall.cause))
+        } else if let Some(reason) = &delays.schema {
+            Some(reason.clone())
         } else if delays.is_target_failing {
             let cause =
                 delays.target_error.as_deref().unwrap_or("the producer fails repeatedly without an error message");

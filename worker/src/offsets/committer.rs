@@ -23,15 +23,18 @@ use std::time::Duration;
 
 use common::assignment::Grant;
 use common::bug::{self, Bug};
+use common::config::Engine;
 use common::continuation::{Continuation, StartPolicy};
 use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::SessionId;
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{Position, StartPosition};
 use common::reason::{Reason, Side};
+use common::record_rules::RuleHistory;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::offsets::OffsetStore;
 use kafka::error::ErrorKind;
+use kafka::transform::{InvalidRule, rules_of};
 use tokio::time::Instant;
 
 use crate::clock::Moment;
@@ -120,6 +123,10 @@ impl Committer {
     /// Commits the positions of all pending jobs, and sets their outcomes.
     fn commit(&mut self, jobs: &mut [Job], now: Instant) {
         for job in pending(jobs).filter(|job| job.is_claim()) {
+            match initial_rules(job) {
+                Ok(rules) => job.request.rules = rules,
+                Err(error) => job.outcome = Some(Outcome::Blocked(Reason::Waiting { text: error.to_string() })),
+            }
             begin_offset_syncs(job);
             if bug::is(Bug::NoClaim) {
                 job.outcome = job.position.map(Outcome::Claimed);
@@ -211,7 +218,7 @@ impl Committer {
 
 /// Applies the rules to the committed offset. Sets what to commit, or the outcome.
 fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> {
-    let Request { assignment, kind, offset_syncs, history, .. } = &mut job.request;
+    let Request { assignment, kind, offset_syncs, rules: record_rules, history, .. } = &mut job.request;
     let Assignment { route, grant } = &**assignment;
     let committed = job.committed.as_ref();
     let (position, commits) = match *kind {
@@ -260,7 +267,8 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
             committed.position.next_offset == position.next_offset
                 && !committed.offset_syncs.is_some_and(|it| it.has_same_newest(&offset_syncs))
         });
-    let when = if is_recommit_due || has_outdated_syncs {
+    let has_outdated_rules = committed.is_some_and(|committed| committed.rules != *record_rules);
+    let when = if is_recommit_due || has_outdated_syncs || has_outdated_rules {
         CommitWhen::Always
     } else if commits {
         CommitWhen::Changed
@@ -272,6 +280,21 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
         CommitDecision::Skip(offset) => job.outcome = Some(Outcome::Committed(offset)),
     }
     Ok(())
+}
+
+/// The history of record rules that a claim commits.
+fn initial_rules(job: &Job) -> Result<RuleHistory, InvalidRule> {
+    let route = &job.request.assignment.route;
+    let rules = rules_of(&route.options, &job.source.topic)?;
+    let previous = job.committed.as_ref().filter(|committed| {
+        committed.epoch().0 > 0 && job.identity.mismatch(&committed.committed_by, route.offsets_since).is_none()
+    });
+    Ok(match previous {
+        // The previous owner may have copied beyond its commit. The lane finds out how far, and changes the rules there.
+        Some(previous) if previous.offset_syncs.is_some() && route.engine == Engine::Batches => previous.rules.clone(),
+        Some(previous) => previous.rules.changed_at(position(job).next_offset.0, rules),
+        None => RuleHistory::constant(rules),
+    })
 }
 
 /// Creates the offset syncs for a claim of the engine `batches`, unless it continues those of the previous owner.
@@ -347,7 +370,12 @@ fn position(job: &Job) -> Position {
 
 fn offset_to_commit(job: &Job, now: Instant) -> CommittedOffset {
     let offset_syncs = job.request.history.offset_syncs_to_commit(job.request.offset_syncs, now);
-    CommittedOffset { position: position(job), offset_syncs, committed_by: CommittedBy::Us(job.identity.clone()) }
+    CommittedOffset {
+        position: position(job),
+        offset_syncs,
+        rules: job.request.rules.clone(),
+        committed_by: CommittedBy::Us(job.identity.clone()),
+    }
 }
 
 /// After an offset has expired, the records since the *noted offset* (the last commit that the controllers have

@@ -62,6 +62,7 @@ impl Rig {
             kind,
             sent_at: Instant::now(),
             offset_syncs: None,
+            rules: Default::default(),
             refresh: false,
             is_stalled: false,
             history: History::default(),

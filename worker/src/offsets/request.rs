@@ -11,6 +11,7 @@ use common::config::RouteConfig;
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::Reason;
+use common::record_rules::RuleHistory;
 use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
@@ -35,6 +36,8 @@ pub struct Request {
     /// The offset syncs for the commit metadata; only the engine `batches` has them. For a claim, the committer sets
     /// them.
     pub offset_syncs: Option<OffsetSyncs>,
+    /// The record rules for the commit metadata. For a claim, the committer sets them.
+    pub rules: RuleHistory,
     /// Whether to read the settings of both topics and the available source offsets now.
     pub refresh: bool,
     /// Whether the target has not acknowledged records for some time. The committer then looks for the cause.

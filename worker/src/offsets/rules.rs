@@ -147,11 +147,7 @@ mod tests {
     }
 
     fn committed(next: i64, by: Identity) -> CommittedOffset {
-        CommittedOffset {
-            position: Position::at(NextOffset(next)),
-            offset_syncs: None,
-            committed_by: CommittedBy::Us(by),
-        }
+        CommittedOffset::new(Position::at(NextOffset(next)), CommittedBy::Us(by))
     }
 
     const EARLIEST: StartPosition = StartPosition::Earliest;
@@ -261,7 +257,7 @@ mod tests {
         let own = identity(2, 5);
         let acked_offset = Position::at(NextOffset(40));
         let position = Position::at(NextOffset(60));
-        let operator_offset = CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::OtherTool };
+        let operator_offset = CommittedOffset::new(position, CommittedBy::OtherTool);
         let kept = |committed: Option<CommittedOffset>| {
             position_awaiting_operator(&own, committed.as_ref(), acked_offset).next_offset.0
         };

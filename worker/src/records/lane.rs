@@ -478,6 +478,7 @@ impl<C: Clients> Lane for RecordLane<C> {
 
     fn delays(&self, index: PartitionIndex, _: Now) -> Delays {
         Delays {
+            schema: None,
             // In a busy lane, the records of other partitions can be the only cause of the delay.
             source: self.partitions[index].source_stall_cause().map(|cause| Stall { since: self.busy_at, cause }),
             target: None,

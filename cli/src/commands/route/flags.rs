@@ -127,7 +127,9 @@ fn removal_flag(option: &RouteOption) -> Option<Arg> {
 
 fn add_help(option: &RouteOption) -> String {
     let default = to_text(option.default_value());
-    if option.kind == Kind::Patterns {
+    if option.kind == Kind::Patterns && option.value_name.is_some() {
+        format!("{}. Repeatable", option.help)
+    } else if option.kind == Kind::Patterns {
         format!("{}: a regular expression that must match the whole name. Repeatable", option.help)
     } else if option.flag_without_value.is_some() || default.is_empty() {
         option.help.to_owned()

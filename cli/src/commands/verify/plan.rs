@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{RouteName, TopicName};
+use common::route_options::RouteOptions;
 use controller::topology::Relation;
-use kafka::batch::Provenance;
+use kafka::transform::Provenance;
 use proto::v1::{
     Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
     ListTopicsRequest, Route, Topic,
@@ -35,7 +36,9 @@ pub struct Plan {
     /// Source topics whose target topics also have the copies of a removed route.
     pub formerly_shared: BTreeSet<String>,
     pub provenance: Option<Provenance>,
-    pub keeps_offsets: bool,
+    pub options: RouteOptions,
+    /// Whether only the records since the last switch can be compared, because only one direction has a filter.
+    pub starts_at_switch: bool,
     pub is_reverse: bool,
 }
 
@@ -87,7 +90,8 @@ impl Plan {
                 target: target.name.clone(),
                 left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
             });
-        let keeps_offsets = route.options.as_ref().is_some_and(|options| options.identical_offsets());
+        let all_routes = client::routes(fleet).await?;
+        let starts_at_switch = all_routes.iter().any(|other| is_filtered_pair(&route, other));
         let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
         let GetTopologyReply { mut neighbours, formerly_shared_topics, .. } = topology(fleet, &name).await?;
         neighbours.retain(|neighbour| Relation::parse(&neighbour.relation) == Some(Relation::WritesTarget));
@@ -109,15 +113,22 @@ impl Plan {
             group: route.group,
             partitions,
             complete,
-            partial_copies: partial_copies(fleet, &route.source).await?,
+            partial_copies: partial_copies(fleet, &all_routes, &route.source).await?,
             left_out,
             other_sources,
             formerly_shared: formerly_shared_topics.into_iter().collect(),
             provenance,
-            keeps_offsets,
+            options: route.options.unwrap_or_default().into(),
+            starts_at_switch,
             is_reverse: !route.way_back_of.is_empty(),
         })
     }
+}
+
+/// Whether one route is the reverse of the other, and at least one has a filter.
+fn is_filtered_pair(one: &Route, other: &Route) -> bool {
+    let has_filter = |route: &Route| !route.spec().options.record_filter().is_empty();
+    (one.way_back_of == other.name || other.way_back_of == one.name) && (has_filter(one) || has_filter(other))
 }
 
 fn starts_first(route: &Route, topic: &Topic) -> bool {
@@ -125,10 +136,9 @@ fn starts_first(route: &Route, topic: &Topic) -> bool {
 }
 
 /// The topics of a cluster that a route has not copied from their first record on.
-async fn partial_copies(fleet: &Fleet, cluster: &str) -> Result<BTreeSet<String>, Failure> {
-    let reply = fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?;
+async fn partial_copies(fleet: &Fleet, routes: &[Route], cluster: &str) -> Result<BTreeSet<String>, Failure> {
     let mut partial = BTreeSet::new();
-    for route in reply.routes.iter().filter(|route| route.target == cluster) {
+    for route in routes.iter().filter(|route| route.target == cluster) {
         let topics = match client::topics(fleet, &route.name).await {
             Err(failure) if failure.exit == Exit::NotFound => continue,
             topics => topics?,

@@ -11,22 +11,25 @@ use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offset_syncs::is_computed;
 use common::offsets::StartPosition;
 use common::reason::Side;
+use common::record_rules::RuleHistory;
 use controller::compare::deleted::{Counter, Deleted};
 use controller::compare::keys::{ComparedKeys, KeyComparison};
 use controller::compare::{CopiedPartition, Log, list_offset, readable_offsets};
 use controller::leader::topics::configs::is_compacted;
-use kafka::batch::{Batch, ProvenanceHeader};
+use kafka::batch::Batch;
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::batches::Fetched;
 use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
+use kafka::transform::{IdComparison, Transform, rules_of};
 use proto::v1::Assignment;
 
 use super::compare::{Bounds, Compared, Feed, MayLack, compare, compare_by_offset, compare_shared};
 use super::plan::Plan;
 use super::progress::VerifyProgress;
 use super::report::Report;
+use super::schemas::ExpectedIds;
 use crate::commands::batch_reader::{Span, Throttled};
 use crate::output;
 use crate::output::failure::Failure;
@@ -46,6 +49,7 @@ pub struct Verifier<'a> {
     committed: BTreeMap<TopicPartition, CommittedOffset>,
     throttled: RefCell<Throttled>,
     progress: RefCell<VerifyProgress>,
+    expected_ids: ExpectedIds,
     /// The sources of other routes that were needed so far; `None` for one that cannot be read.
     other_clusters: BTreeMap<ClusterName, Option<OtherCluster>>,
 }
@@ -76,7 +80,11 @@ impl<'a> Verifier<'a> {
         let source = admin(&plan.source)?;
         let target = admin(&plan.target)?;
         let throttled = Throttled::new(&plan.source, &plan.target, rate).map_err(Failure::failed)?;
-        let offsets = source.group_offsets(&plan.group).unwrap_or_default().into_iter();
+        let offsets = match source.group_offsets(&plan.group) {
+            // Only the committed offsets show which rules the records had.
+            Err(error) if plan.options.record_rule_flag().is_some() => return Err(on(&plan.source, error)),
+            offsets => offsets.unwrap_or_default().into_iter(),
+        };
         let committed = offsets
             .map(|(partition, it)| (partition, CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)));
         let start = since_ms.map_or(OffsetQuery::Earliest, OffsetQuery::Time);
@@ -89,6 +97,7 @@ impl<'a> Verifier<'a> {
             progress: RefCell::new(VerifyProgress::start(&*source, &plan.partitions, start)),
             source,
             target,
+            expected_ids: ExpectedIds::default(),
             other_clusters: BTreeMap::new(),
         })
     }
@@ -117,6 +126,7 @@ impl<'a> Verifier<'a> {
                 continue;
             }
             let lag = self.verify(&partition, kind == TopicKind::Compacted, &mut report).map_err(failed)?;
+            self.expected_ids.finish_partition().map_err(failed)?;
             self.progress.get_mut().finish();
             if !is_position_known && lag > 0 {
                 let why =
@@ -143,16 +153,18 @@ impl<'a> Verifier<'a> {
         let reported = assignment.next_offset.or(assignment.stored_offset);
         let copied_until = reported.or(committed.map(|committed| committed.position.next_offset.0));
         let copies_all = self.plan.complete.contains(&id.topic) && !self.plan.is_reverse;
+        let provenance =
+            self.plan.provenance.as_ref().map(|provenance| provenance.for_topic(&source.topic, &target.topic));
+        let history = match committed.filter(|committed| committed.owner().is_some()) {
+            Some(committed) => committed.rules.clone(),
+            None => RuleHistory::constant(rules_of(&self.plan.options, &source.topic).map_err(Failure::failed)?),
+        };
         let partition = CopiedPartition {
             start: if copies_all { StartPosition::Earliest } else { StartPosition::Latest },
             copied_until: copied_until.unwrap_or(0),
             offset_syncs: committed.and_then(|committed| committed.offset_syncs),
             originals: None,
-            provenance: self
-                .plan
-                .provenance
-                .as_ref()
-                .map(|provenance| provenance.for_topic(&source.topic, &target.topic)),
+            transform: Transform::new(provenance, &history).map_err(Failure::failed)?,
             is_shared: self.plan.other_sources.contains_key(&id.topic) || self.plan.formerly_shared.contains(&id.topic),
             source,
             target,
@@ -204,7 +216,8 @@ impl<'a> Verifier<'a> {
         } else if !is_compacted {
             report.skipped += self.align_starts(partition, &mut extent)?;
         }
-        let compares_records = !is_compacted || self.plan.keeps_offsets;
+        report.skipped += self.skip_unknown_rules(partition, &mut extent);
+        let compares_records = !is_compacted || self.plan.options.keeps_offsets();
         let mut uncopied_from = None;
         if compares_records {
             let compared = self.compare_records(partition, &extent, is_compacted)?;
@@ -222,9 +235,26 @@ impl<'a> Verifier<'a> {
         Ok(uncopied_from.map_or(0, |from| u64::try_from(extent.source.end - from).unwrap_or(0)))
     }
 
+    /// Starts both sides at an offset sync if it is unknown which of the earlier records were meant to be copied. Returns
+    /// how many offsets of the source that skips.
+    fn skip_unknown_rules(&self, partition: &CopiedPartition, extent: &mut Extent) -> u64 {
+        let known_from = self.committed.get(&partition.source).map_or(0, |committed| committed.rules.known_from());
+        let Some(syncs) = partition.offset_syncs.filter(|_| known_from > 0 || self.plan.starts_at_switch) else {
+            return 0;
+        };
+        let sync = syncs.entries().iter().copied().rfind(|sync| sync.source >= known_from).unwrap_or(syncs.newest());
+        if extent.source.start <= sync.source && extent.target.start <= sync.target {
+            extent.may_lack = MayLack::default();
+        }
+        let before = extent.source.start;
+        extent.source.start = before.max(sync.source);
+        extent.target.start = extent.target.start.max(sync.target);
+        extent.source.start.abs_diff(before)
+    }
+
     /// Whether records of other routes can lie between the copies. With identical offsets, those are a difference.
     fn is_interleaved(&self, partition: &CopiedPartition) -> bool {
-        partition.is_shared && !self.plan.keeps_offsets
+        partition.is_shared && !self.plan.options.keeps_offsets()
     }
 
     /// All of the target, and the source from `--since` on.
@@ -304,15 +334,17 @@ impl<'a> Verifier<'a> {
             copied_until: partition.copied_until,
             starts: (extent.source.start, extent.target.start),
             may_lack: extent.may_lack,
-            keeps_offsets: self.plan.keeps_offsets,
+            keeps_offsets: self.plan.options.keeps_offsets(),
         };
         let mut throttled = self.throttled.borrow_mut();
         let mut progress = self.progress.borrow_mut();
+        let target_ids = |schema| self.expected_ids.get(self.plan, partition, schema);
         let mut sides = Sides {
             throttled: &mut throttled,
             source: extent.span(Side::Source, partition),
             target: extent.span(Side::Target, partition),
-            marker: partition.provenance.clone(),
+            transform: &partition.transform,
+            schema_ids: IdComparison::Expect(&target_ids),
             progress: &mut progress,
         };
         if is_compacted {
@@ -351,10 +383,12 @@ impl<'a> Verifier<'a> {
         let target = Log { offsets: extent.target.clone(), fetch: &|at| self.fetch(Side::Target, partition, at) };
         // A route that began later has not written the target's earlier records.
         let source_start = extent.source.start.max(i64::from(is_partial || self.plan.partial_copies.contains(topic)));
+        let target_ids = |schema| self.expected_ids.get(self.plan, partition, schema);
         let comparison = KeyComparison {
             partition,
             source: &source,
             target: &target,
+            schema_ids: IdComparison::Expect(&target_ids),
             other_sources: &other_sources,
             is_foreign: &is_foreign,
             source_alone_until: if is_partial || extent.may_lack.target { i64::MAX } else { 0 },
@@ -398,8 +432,8 @@ struct Sides<'a> {
     throttled: &'a mut Throttled,
     source: Span,
     target: Span,
-    /// Set if both sides also have records that the route does not copy.
-    marker: Option<ProvenanceHeader>,
+    transform: &'a Transform,
+    schema_ids: IdComparison<'a>,
     progress: &'a mut VerifyProgress,
 }
 
@@ -407,14 +441,12 @@ impl Feed for Sides<'_> {
     fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
         let span = if side == Side::Source { &mut self.source } else { &mut self.target };
         loop {
-            let batch = span.next(self.throttled)?;
-            if let (Side::Source, Some(batch)) = (side, &batch) {
+            let Some(batch) = span.next(self.throttled)? else { return Ok(None) };
+            if side == Side::Source {
                 self.progress.show(batch.header.base_offset, self.throttled.bytes());
             }
-            let (Some(batch), Some(marker)) = (&batch, &self.marker) else { return Ok(batch) };
-            if let Some(copies) =
-                marker.copies_in(side, batch).map_err(|error| Error::new(ErrorKind::Corrupt, error))?
-            {
+            let copies = self.transform.copies_in(side, &batch, self.schema_ids);
+            if let Some(copies) = copies.map_err(|error| Error::new(ErrorKind::Corrupt, error))? {
                 return Ok(Some(copies));
             }
         }

@@ -210,8 +210,7 @@ impl Described<'_> {
     /// Also true if the target has a limit on its size, or as many offsets as its retention must keep.
     fn points_to_retention(&self) -> bool {
         let Candidate { partition, offsets, retention, starts_expired } = self.candidate;
-        let has_only_copies = !partition.is_shared && partition.provenance.is_none();
-        let kept = if has_only_copies { offsets.end - offsets.start } else { 0 };
+        let kept = if partition.has_only_copies() { offsets.end - offsets.start } else { 0 };
         *starts_expired || retention.bytes < i64::MAX || kept >= partition.copied_until - self.retained_from
     }
 

@@ -25,6 +25,7 @@ mod problems;
 mod problems_test;
 mod quotas;
 mod rebalance;
+mod record_options;
 mod route_check;
 mod route_conflicts;
 mod route_plan;

@@ -11,7 +11,7 @@ use common::{command, shell};
 use kafka::engines::Wanted;
 use proto::{Malformed, v1};
 
-use super::engines;
+use super::{engines, record_options};
 use crate::api::base::errors::ApiError;
 use crate::api::base::parse;
 
@@ -160,6 +160,13 @@ pub fn dropped_pattern_notes(from: &RouteSettings, to: &RouteSettings) -> Vec<St
         ("--exclude", &from.filter.exclude, &to.filter.exclude),
         ("--groups", &old_groups.include, &new_groups.include),
         ("--exclude-groups", &old_groups.exclude, &new_groups.exclude),
+        ("--keep-header", &from.options.keep_header, &to.options.keep_header),
+        ("--drop-header", &from.options.drop_header, &to.options.drop_header),
+        ("--keep-key", &from.options.keep_key, &to.options.keep_key),
+        ("--drop-key", &from.options.drop_key, &to.options.drop_key),
+        ("--subjects", &from.options.subjects, &to.options.subjects),
+        ("--schemaless-topics", &from.options.schemaless_topics, &to.options.schemaless_topics),
+        ("--ignore-schema-id", &from.options.ignore_schema_id, &to.options.ignore_schema_id),
     ] {
         let dropped_patterns = old_patterns.iter().filter(|pattern| !new_patterns.contains(pattern));
         let names = listed(dropped_patterns.map(|pattern| format!("'{pattern}'")));
@@ -197,7 +204,11 @@ fn rename(template: String) -> Option<String> {
 /// Sets the options that a request contains.
 fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
     let has_on_delete = asked.on_delete.is_some();
+    let has_schemas = asked.schemas.is_some();
     let given = GivenOptions::from(asked);
+    if has_schemas && given.schemas.is_none() {
+        return Err(ApiError::Invalid("--schemas: must be none, check, copy or translate".into()));
+    }
     if has_on_delete && given.on_delete.is_none() {
         return Err(ApiError::Invalid("--on-delete: must be stop, keep or delete".into()));
     }
@@ -206,17 +217,16 @@ fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteS
         to.options.rewind_groups = false;
         to.options.mm2_checkpoints = false;
     }
+    if let Some(schemas) = given.schemas {
+        record_options::set_schemas(&mut to.options, schemas);
+    }
     to.options = to.options.with(given);
     Ok(to)
 }
 
 /// Refuses settings that contradict each other.
 fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
-    for (_, value) in settings.options.values() {
-        if let Value::Patterns(include) = value {
-            parse::matcher(&NameFilter { include, exclude: Vec::new() })?;
-        }
-    }
+    record_options::check(&settings.options)?;
     let matcher = parse::matcher(&settings.filter)?;
     if let Some(template) = &settings.rename {
         matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;

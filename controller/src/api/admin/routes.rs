@@ -18,7 +18,8 @@ use super::problems::RouteErrors;
 use super::route_conflicts::{self, Topics};
 use super::same_cluster::{self, Comparison};
 use super::{
-    failover_loss, groups, lookup, marker_check, path_change, route_recover, route_settings, route_start, stranded,
+    failover_loss, groups, lookup, marker_check, path_change, record_options, route_recover, route_settings,
+    route_start, stranded,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
@@ -103,6 +104,7 @@ pub async fn check_new(
     notes.extend(more);
     check_workers(api, route, &settings).await?;
     notes.extend(route_conflicts::check_route(api, route, &settings, topics).await?);
+    notes.extend(record_options::filter_notes(&settings.options));
     if !is_served {
         notes.push(unserved(&settings.pool));
     }
@@ -158,6 +160,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         let to = route_settings::updated(&route, &from, asked)?;
         let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
         let mut notes = route_settings::dropped_pattern_notes(&from, &to);
+        notes.extend(record_options::update_notes(&from.options, &to.options));
         if has_start && known.surveyed {
             notes.push(
                 "--start has no effect now: it applies to partitions that existed when the route was added".into(),

@@ -128,7 +128,7 @@ enum Decision {
 /// Decides what a claim must do about a stored offset. Pure.
 fn decide(stored: Option<GroupOffset>, claimant: &Claimant, claim: &Claim) -> Decision {
     let Some(stored) = stored else { return Decision::Nothing };
-    let CommittedOffset { position, offset_syncs, committed_by } =
+    let CommittedOffset { position, offset_syncs, rules, committed_by } =
         CommittedOffset::parse(stored.next_offset, stored.leader_epoch, &stored.metadata);
     match committed_by {
         CommittedBy::Us(found) if claimant.is_of_route(&found) => {
@@ -141,7 +141,7 @@ fn decide(stored: Option<GroupOffset>, claimant: &Claimant, claim: &Claim) -> De
             let claimed = Identity { owner, route_incarnation: incarnation, ..found };
             // The trail may be older than the position. A worker that continues it looks at the target first.
             Decision::Store(
-                CommittedOffset { position, offset_syncs, committed_by: CommittedBy::Us(claimed) }.into(),
+                CommittedOffset { position, offset_syncs, rules, committed_by: CommittedBy::Us(claimed) }.into(),
                 position,
             )
         }

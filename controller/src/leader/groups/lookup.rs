@@ -101,15 +101,15 @@ impl Lookup {
         let mut without_offset_syncs = BTreeSet::new();
         for (partition, offset) in &committed {
             let Some(&(source, target)) = ends.get(partition) else { continue };
-            let offset_syncs =
-                CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).offset_syncs;
+            let CommittedOffset { offset_syncs, rules, .. } =
+                CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
             if offset_syncs.is_none() {
                 without_offset_syncs.insert(partition);
             }
             // A route with `--engine records` commits no offset syncs. A substitute at the end of both logs makes the
             // translator compare records for all earlier offsets.
             let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, OffsetSync { source, sequence: 0, target }));
-            progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs });
+            progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
         }
         let mut translator = Translator::default();
         translator.update(&progress);
@@ -169,7 +169,9 @@ impl Lookup {
             let mut offset_syncs = self.reached[&request.source].offset_syncs?;
             offset_syncs.rewind_to(sync);
             offset_syncs.advance_to(sync);
-            Some((request.source.clone(), CopyProgress { next_offset: checkpoint.next_offset.0, offset_syncs }))
+            // No source record is read, so the rules do not matter.
+            let rules = Default::default();
+            Some((request.source.clone(), CopyProgress { next_offset: checkpoint.next_offset.0, offset_syncs, rules }))
         };
         let mut translator = Translator::default();
         translator.update(&requests.iter().filter_map(confirmed_progress).collect());

@@ -7,6 +7,7 @@
 //! is *gapless*, and each target offset in it can be computed.
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
+use common::record_rules::RuleHistory;
 
 /// How many offset syncs are kept for a partition.
 const SYNCS_MAX: usize = 256;
@@ -18,6 +19,8 @@ pub struct OffsetMap {
     pub producer: i64,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.
     pub hides_sequences: bool,
+    /// Which records were copied. Only a search needs that.
+    pub rules: RuleHistory,
     /// The source offset up to which everything is copied.
     committed_offset: i64,
     syncs: Vec<OffsetSync>,

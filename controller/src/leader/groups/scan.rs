@@ -16,6 +16,8 @@ use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::{BatchClient, Fetched};
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
+use kafka::transform::{IdComparison, Transform};
+use tokio_util::bytes::BytesMut;
 
 /// How many bytes one count or comparison may fetch. A longer count continues in a later call.
 const BYTES_MAX: u64 = 64 << 20;
@@ -34,6 +36,8 @@ pub(super) struct Scanner {
     target_cache: Option<CachedResponse>,
     /// The source batches that the route does not copy. Their records have no sequences, so a count skips them.
     pub filters: Filters,
+    /// The transform step of the partition that is searched. Dropped records have no sequences either.
+    pub transform: Transform,
 }
 
 struct CachedResponse {
@@ -57,7 +61,7 @@ pub(super) enum Match {
 /// The result of a count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct RecordCount {
-    /// The number of records that a `read_committed` consumer receives.
+    /// The number of records that a `read_committed` consumer receives, and that the filter keeps.
     pub records: u64,
     /// The offset at which the count ended. It is before the requested end if a limit on bytes or time was reached.
     pub until: i64,
@@ -67,7 +71,13 @@ pub(super) struct RecordCount {
 
 impl Scanner {
     pub fn new(client: Box<dyn BatchClient>, timeout: Duration) -> Self {
-        Self { reader: Reader::new(client, timeout), source_cache: None, target_cache: None, filters: Filters::new() }
+        Self {
+            reader: Reader::new(client, timeout),
+            source_cache: None,
+            target_cache: None,
+            filters: Filters::new(),
+            transform: Transform::default(),
+        }
     }
 
     /// Drops the cached responses, because the logs can change before the next search.
@@ -101,7 +111,7 @@ impl Scanner {
                 let is_filtered = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
                 count.skip_gap(header.base_offset);
                 if is_visible && !is_filtered {
-                    count.add_records(&batch, to).map_err(corrupt_batch_error)?;
+                    count.add_records(&batch, to, &self.transform).map_err(corrupt_batch_error)?;
                 }
                 count.until = header.next_offset();
             }
@@ -223,8 +233,8 @@ impl Scanner {
         Ok(false)
     }
 
-    /// Calls `visit` with each record that consumers receive, until `visit` returns `false`. The result is `false` only
-    /// if `BYTES_MAX` has ended the scan.
+    /// Calls `visit` with the comparable form of each copied record, until `visit` returns `false`. The result is
+    /// `false` only if `BYTES_MAX` has ended the scan.
     fn each_record(
         &mut self,
         side: Side,
@@ -233,6 +243,7 @@ impl Scanner {
         mut visit: impl FnMut(&RawRecord<'_>) -> bool,
     ) -> Result<bool, Error> {
         let mut cursor = BatchCursor::new(offsets.clone());
+        let mut buffer = BytesMut::new();
         while !cursor.is_at_end() {
             if self.reader.bytes >= BYTES_MAX {
                 return Ok(false);
@@ -249,7 +260,8 @@ impl Scanner {
                     if !unvisited_offsets.contains(&record.offset) {
                         continue;
                     }
-                    let wants_more = visit(&record);
+                    let record = self.transform.comparable(side, &record, IdComparison::Ignore, &mut buffer);
+                    let wants_more = record.map_err(corrupt_batch_error)?.is_none_or(|record| visit(&record));
                     if !wants_more {
                         return Ok(true);
                     }
@@ -292,16 +304,17 @@ impl RecordCount {
         }
     }
 
-    /// Adds the records of a batch that have offsets in `self.until..end`. Only a batch with gaps is decompressed.
-    fn add_records(&mut self, batch: &Batch, end: i64) -> Result<(), Damaged> {
+    /// Adds the records of a batch that have offsets in `self.until..end`. It is decompressed only for gaps or a filter.
+    fn add_records(&mut self, batch: &Batch, end: i64, transform: &Transform) -> Result<(), Damaged> {
         let offsets = self.until..batch.header.next_offset().min(end);
-        if batch.header.is_gapless() {
+        if batch.header.is_gapless() && !transform.has_filter() {
             self.records += u64::try_from(offsets.end - offsets.start).unwrap_or(0);
             return Ok(());
         }
-        self.has_gaps = true;
+        self.has_gaps |= !batch.header.is_gapless();
         for record in batch.records()?.iter() {
-            if offsets.contains(&record?.offset) {
+            let record = record?;
+            if offsets.contains(&record.offset) && transform.keeps(&record)? {
                 self.records += 1;
             }
         }

@@ -187,8 +187,9 @@ impl Syncer {
     fn update_progress(&mut self, route_offsets: &GroupOffsets) {
         let mut progress = BTreeMap::new();
         for (partition, offset) in route_offsets {
-            if let Some(offset_syncs) = parse_metadata(offset).offset_syncs {
-                progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs });
+            if let CommittedOffset { offset_syncs: Some(offset_syncs), rules, .. } = parse_metadata(offset) {
+                progress
+                    .insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
             }
         }
         self.translator.update(&progress);

@@ -14,12 +14,14 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
+use common::record_rules::RuleHistory;
 use kafka::batch::ProducerSequence;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
+use kafka::transform::Transform;
 
 use super::offset_map::{Mapping, OffsetMap};
-use super::scan::{Filters, Match, Scanner};
+use super::scan::{Filters, Match, RecordCount, Scanner};
 use crate::leader::topics::configs::is_compacted;
 
 /// After this time, a round starts no further search for a new offset.
@@ -46,6 +48,7 @@ pub(super) struct CopyProgress {
     /// All records before this source offset are copied.
     pub next_offset: i64,
     pub offset_syncs: OffsetSyncs,
+    pub rules: RuleHistory,
 }
 
 /// An offset to translate.
@@ -117,12 +120,13 @@ impl Translator {
     pub fn update(&mut self, progress: &BTreeMap<TopicPartition, CopyProgress>) {
         self.offset_maps.retain(|partition, _| progress.contains_key(partition));
         let mut valid_partitions = BTreeSet::new();
-        for (partition, CopyProgress { next_offset, offset_syncs }) in progress {
+        for (partition, CopyProgress { next_offset, offset_syncs, rules }) in progress {
             let offset_map = self.offset_maps.entry(partition.clone()).or_default();
             let results_stay_valid = offset_map.update(*next_offset, offset_syncs);
-            if results_stay_valid {
+            if results_stay_valid && offset_map.rules == *rules {
                 valid_partitions.insert(partition);
             }
+            offset_map.rules = rules.clone();
         }
         self.results.retain(|key, _| valid_partitions.contains(&key.partition));
     }
@@ -212,7 +216,8 @@ impl Translator {
         for request in requests.iter().take_while(|_| Instant::now() < deadline) {
             let (Mapping::Between(_, after), Ok(None)) = (self.locate(request), self.get(request)) else { continue };
             let from = self.lower_bound(request).unwrap_or(request.target_start);
-            match search.compare_between(request, from, after) {
+            let rules = &self.offset_maps[&request.source].rules;
+            match search.use_rules(rules).and_then(|()| search.compare_between(request, from, after)) {
                 Ok(translation) => {
                     self.results.insert(request.key(), SearchResult::compared(translation));
                 }
@@ -238,15 +243,7 @@ impl Translator {
             if self.failures.get(&request.source).is_some_and(|failure| failure.failed_at.elapsed() < RETRY_BACKOFF) {
                 continue;
             }
-            let found = match self.locate(request) {
-                Mapping::Between(before, after) => {
-                    let offset_map = self.offset_maps.get_mut(&request.source).expect("`locate` has used this map");
-                    search.count(request, offset_map, before, after, deadline)
-                }
-                Mapping::Before(first) => search.compare_before(request, first).map(SearchResult::compared).map(Some),
-                Mapping::At(_) | Mapping::Unknown => Ok(None),
-            };
-            match found {
+            match self.search_one(request, search, deadline) {
                 Ok(result) => {
                     self.failures.remove(&request.source);
                     if let Some(result) = result {
@@ -260,6 +257,26 @@ impl Translator {
             }
         }
         None
+    }
+
+    fn search_one(
+        &mut self,
+        request: &TranslationRequest,
+        search: &mut Search<'_>,
+        deadline: Instant,
+    ) -> Result<Option<SearchResult>, Error> {
+        let mapping = self.locate(request);
+        let Some(offset_map) = self.offset_maps.get_mut(&request.source) else { return Ok(None) };
+        search.use_rules(&offset_map.rules)?;
+        let compared = match mapping {
+            Mapping::Between(before, after) if before.source >= offset_map.rules.known_from() => {
+                return search.count(request, offset_map, before, after, deadline);
+            }
+            Mapping::Between(before, after) => search.compare_between(request, before.target, after)?,
+            Mapping::Before(first) => search.compare_before(request, first)?,
+            Mapping::At(_) | Mapping::Unknown => return Ok(None),
+        };
+        Ok(Some(SearchResult::compared(compared)))
     }
 
     fn record_failure(&mut self, request: &TranslationRequest, error: Error) {
@@ -283,6 +300,12 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Prepares the search of a partition. Each record with unknown rules may have a copy, so no result is too late.
+    fn use_rules(&mut self, rules: &RuleHistory) -> Result<(), Error> {
+        self.scanner.transform = Transform::new(None, &rules.without_earlier_rules())?;
+        Ok(())
+    }
+
     /// Counts the source records from `before` to the requested offset, and finds the resulting sequence at the target.
     /// Returns `None` for a partial count, which adds an offset sync at which the next call continues.
     fn count(
@@ -294,7 +317,14 @@ impl Search<'_> {
         deadline: Instant,
     ) -> Result<Option<SearchResult>, Error> {
         let TranslationRequest { source, source_offset, target, .. } = request;
-        let count = self.scanner.count(source, before.source..*source_offset, Some(deadline))?;
+        let mut count = RecordCount { records: 0, until: before.source, has_gaps: false };
+        if before.sequence < after.sequence {
+            count = self.scanner.count(source, before.source..*source_offset, Some(deadline))?;
+        }
+        if before.sequence + count.records == after.sequence {
+            // No further record was copied. A filter can have dropped millions, and they need not be read.
+            count.until = *source_offset;
+        }
         if count.has_gaps || offset_map.hides_sequences {
             // Either the source has lost records since they were copied, or the target does not return sequences. So
             // the count gives only a lower bound for a comparison.

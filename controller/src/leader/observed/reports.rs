@@ -228,6 +228,7 @@ impl CompactProgress {
             // Not kept here: few partitions have them.
             copied_again: None,
             repeated: 0,
+            dropped: None,
             foreign: None,
             lost: None,
             offsets_event: None,

@@ -8,6 +8,7 @@ use std::ops::{ControlFlow, Range};
 use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
 use kafka::batch::{Batch, Damaged};
 use kafka::error::Error;
+use kafka::transform::Transform;
 
 use crate::compare::Log;
 use crate::state::Cursor;
@@ -59,13 +60,19 @@ pub(super) fn expire(cursor: &mut Cursor, log_start_offset: i64) -> Option<Range
 }
 
 /// Counts on, up to the offset `end` or until it has read enough.
-pub(super) fn count(cursor: &mut Cursor, log: &Log<'_>, end: i64, reverse: Option<&OffsetSyncs>) -> Result<(), Error> {
+pub(super) fn count(
+    cursor: &mut Cursor,
+    log: &Log<'_>,
+    end: i64,
+    reverse: Option<&OffsetSyncs>,
+    transform: &Transform,
+) -> Result<(), Error> {
     let end = end.min(log.offsets.end);
     let mut bytes = 0;
     while cursor.scanned < end && bytes < BYTES_MAX {
         let flow = log.each_batch(cursor.scanned..end, |batch, is_visible| {
             bytes += batch.size();
-            count_batch(cursor, batch, is_visible)?;
+            count_batch(cursor, batch, is_visible, transform)?;
             if let Some(reverse) = reverse {
                 follow(cursor, reverse);
             }
@@ -81,7 +88,7 @@ pub(super) fn count(cursor: &mut Cursor, log: &Log<'_>, end: i64, reverse: Optio
     Ok(())
 }
 
-fn count_batch(cursor: &mut Cursor, batch: &Batch, is_visible: bool) -> Result<(), Damaged> {
+fn count_batch(cursor: &mut Cursor, batch: &Batch, is_visible: bool, transform: &Transform) -> Result<(), Damaged> {
     let header = batch.header;
     if header.base_offset > cursor.scanned {
         cursor.reverse_sequence = None;
@@ -96,7 +103,7 @@ fn count_batch(cursor: &mut Cursor, batch: &Batch, is_visible: bool) -> Result<(
         let next = i64::from(header.base_sequence) + i64::from(header.last_offset_delta) + 1;
         cursor.reverse_sequence = u64::try_from(next).ok();
     } else if is_visible && header.records > 0 && !cursor.reverse_producers.contains(&header.producer) {
-        cursor.records += records_from(batch, cursor.scanned)?;
+        cursor.records += records_from(batch, cursor.scanned, transform)?;
         cursor.until = header.next_offset();
         cursor.oldest_ms = Some(cursor.oldest_ms.unwrap_or(i64::MAX).min(header.max_timestamp));
     }
@@ -104,13 +111,14 @@ fn count_batch(cursor: &mut Cursor, batch: &Batch, is_visible: bool) -> Result<(
     Ok(())
 }
 
-fn records_from(batch: &Batch, offset: i64) -> Result<u64, Damaged> {
-    if batch.header.base_offset >= offset {
+/// Records that the filter drops were never meant for the target, so they are not stranded.
+fn records_from(batch: &Batch, offset: i64, transform: &Transform) -> Result<u64, Damaged> {
+    if batch.header.base_offset >= offset && !transform.has_filter() {
         return Ok(batch.header.records.unsigned_abs().into());
     }
     let mut records = 0;
     batch.each_record(|record| {
-        records += u64::from(record.offset >= offset);
+        records += u64::from(record.offset >= offset && transform.keeps(&record)?);
         Ok::<(), Damaged>(())
     })?;
     Ok(records)

@@ -11,9 +11,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::ops::ControlFlow;
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
-use kafka::batch::{Batch, Damaged, ProducerSequence, ProvenanceHeader, RawRecord};
+use common::reason::Side;
+use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord};
 use kafka::error::Error;
-use tokio_util::bytes::BytesMut;
+use kafka::transform::Transform;
 
 use crate::compare::Log;
 
@@ -26,8 +27,7 @@ const COPIES_MAX: u64 = 1_000_000;
 pub(super) struct Locator<'a> {
     pub source: &'a Log<'a>,
     pub target: &'a Log<'a>,
-    /// Set if the copies have a provenance header.
-    pub marker: Option<ProvenanceHeader>,
+    pub transform: &'a Transform,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -103,9 +103,12 @@ impl Locator<'_> {
         }
         let Some(originals) = self.source.batch_at(mark.source - 1)? else { return Ok(true) };
         let without_time = header.has_append_time();
-        let copy = fingerprint_at(&copies, mark.target - 1, |record| Ok(Some(record.fingerprint(without_time))));
-        let original =
-            fingerprint_at(&originals, mark.source - 1, |record| self.fingerprint_of_copy(record, without_time));
+        let copy = fingerprint_at(&copies, mark.target - 1, |record| {
+            self.transform.fingerprint(Side::Target, record, without_time)
+        });
+        let original = fingerprint_at(&originals, mark.source - 1, |record| {
+            self.transform.fingerprint(Side::Source, record, without_time)
+        });
         Ok(copy.zip(original).is_none_or(|(copy, original)| copy == original))
     }
 
@@ -125,7 +128,7 @@ impl Locator<'_> {
             let sequence =
                 u64::try_from(i64::from(header.base_sequence) + i64::from(header.last_offset_delta) + 1).unwrap_or(0);
             if is_visible && header.producer == next.producer && sequence > next.sequence {
-                copies.add(batch, mark.target, sequence - next.sequence)?;
+                copies.add(batch, self.transform, mark.target, sequence - next.sequence)?;
                 copies.behind_others += if has_others { sequence - next.sequence } else { 0 };
                 next.sequence = sequence;
             } else {
@@ -155,7 +158,9 @@ impl Locator<'_> {
                     if is_done || record.offset < mark.source {
                         return Ok(());
                     }
-                    let Some(fingerprint) = self.fingerprint_of_copy(&record, copies.has_append_time)? else {
+                    let Some(fingerprint) =
+                        self.transform.fingerprint(Side::Source, &record, copies.has_append_time)?
+                    else {
                         hidden += 1;
                         return Ok(());
                     };
@@ -175,22 +180,16 @@ impl Locator<'_> {
         })?;
         Ok(Located { offset, is_exact: are_all_left || passed == copies.written, late_copies: 0 })
     }
-
-    /// `None` if the route leaves this source record out.
-    fn fingerprint_of_copy(&self, record: &RawRecord<'_>, without_time: bool) -> Result<Option<u64>, Damaged> {
-        let Some(marker) = &self.marker else { return Ok(Some(record.fingerprint(without_time))) };
-        Ok(marker.add_to(record, &mut BytesMut::new())?.map(|copy| copy.fingerprint(without_time)))
-    }
 }
 
 impl Copies {
-    fn add(&mut self, batch: &Batch, from_offset: i64, written: u64) -> Result<(), Damaged> {
+    fn add(&mut self, batch: &Batch, transform: &Transform, from_offset: i64, written: u64) -> Result<(), Damaged> {
         self.written += written;
         self.has_append_time = batch.header.has_append_time();
         batch.each_record(|record| {
             if record.offset >= from_offset {
                 self.left += 1;
-                self.fingerprints.insert(record.fingerprint(self.has_append_time));
+                self.fingerprints.extend(transform.fingerprint(Side::Target, &record, self.has_append_time)?);
             }
             Ok(())
         })

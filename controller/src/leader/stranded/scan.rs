@@ -11,11 +11,12 @@ use common::ids::{Revision, RouteName, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::plural::counted;
 use common::reason::Side;
-use kafka::batch::{ProducerSequence, Provenance};
+use kafka::batch::ProducerSequence;
 use kafka::client::admin::OffsetQuery;
 use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
+use kafka::transform::Transform;
 
 use super::count;
 use super::locate::{Located, Locator};
@@ -193,7 +194,11 @@ impl<'a> PartitionScan<'a> {
         let is_filled =
             cursor.scanned == 0 && reverse.is_some_and(|offset_syncs| is_filled_to(&offset_syncs, log.offsets.start));
         self.lost.extend(count::expire(cursor, log.offsets.start).filter(|_| !is_filled));
-        count::count(cursor, &log, end, reverse.as_ref())?;
+        if cursor.scanned < end {
+            // A recovery copies by the current options of the route.
+            let transform = Transform::of(&scan.view.config, &partition.topic, &self.topic.target, None);
+            count::count(cursor, &log, end, reverse.as_ref(), &transform.map_err(Error::from)?)?;
+        }
         if cursor.scanned >= end {
             Ok(())
         } else if cursor.scanned >= log.offsets.end {
@@ -252,13 +257,13 @@ impl<'a> PartitionScan<'a> {
                 .request(|| Ok(scan.target.starts(&copy)?.remove(0)?.0..scan.target.ends(&copy)?.remove(0)?.0))?,
             fetch: &|offset| scan.fetch(Side::Target, &copy[0], offset),
         };
-        let marker =
-            Provenance::of(&scan.view.config).map(|it| it.for_topic(&self.partition.topic, &self.topic.target));
+        let history = committed.filter(|offset| offset.owner().is_some()).map(|offset| &offset.rules);
+        let transform = Transform::of(&scan.view.config, &self.partition.topic, &self.topic.target, history)?;
         let at_switch = known
             .offset_syncs
             .zip(known.sequence)
             .map(|(offset_syncs, sequence)| ProducerSequence { producer: offset_syncs.producer, sequence });
-        let mut located = Locator { source, target: &target, marker }.locate(offset_syncs, at_switch)?;
+        let mut located = Locator { source, target: &target, transform: &transform }.locate(offset_syncs, at_switch)?;
         // Nothing was written after a clean release.
         located.is_exact |= known.is_clean && committed.is_some() && located.offset >= offset_syncs.newest().source;
         Ok(located)

@@ -44,7 +44,7 @@ impl Partition {
     fn count(&self, cursor: &mut Cursor, reverse: &OffsetSyncs) {
         let log = Log { offsets: 0..self.end, fetch: &|offset| self.fetch(offset) };
         count::follow(cursor, reverse);
-        count::count(cursor, &log, self.end, Some(reverse)).unwrap();
+        count::count(cursor, &log, self.end, Some(reverse), &Default::default()).unwrap();
     }
 }
 
@@ -85,7 +85,7 @@ fn the_copied_position_is_exact_or_earlier() {
         let locator = Locator {
             source: &Log { offsets: 0..source.end, fetch: &|offset| source.fetch(offset) },
             target: &Log { offsets: 0..target.end, fetch: &|offset| target.fetch(offset) },
-            marker: None,
+            transform: &Default::default(),
         };
         let at_switch = at_switch.map(|sequence| ProducerSequence { producer: OURS, sequence });
         assert_eq!(

@@ -14,6 +14,7 @@ use kafka::batch::Damaged;
 use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
+use kafka::transform::IdComparison;
 use tokio_util::sync::CancellationToken;
 
 use super::window::{Request, Response};
@@ -87,6 +88,7 @@ impl Reads<'_> {
             partition,
             source,
             target: &target,
+            schema_ids: IdComparison::Ignore,
             other_sources: &other_sources,
             is_foreign: &|producer, offset| self.is_foreign(job, producer, offset),
             source_alone_until: 0,

@@ -80,13 +80,15 @@ pub(super) fn store(
         let is_own = |stored: &CommittedOffset| {
             stored.owner().is_some() && identity.mismatch(&stored.committed_by, view.incarnation).is_none()
         };
-        let (position, offset_syncs) = match (stored, start) {
-            (Some(stored), _) => is_own(&stored).then_some((stored.position, stored.offset_syncs))?,
-            (None, StartPosition::Offset(offset)) => (Position::at(offset), None),
-            (None, StartPosition::Earliest) => (Position::at(earliest.get(&place)?.clone().ok()?), None),
-            (None, StartPosition::Latest | StartPosition::Time(_)) => return None,
+        let committed_by = CommittedBy::Us(identity.clone());
+        let at = |offset| CommittedOffset::new(Position::at(offset), committed_by.clone());
+        let announcement = match (stored, start) {
+            (Some(stored), _) if is_own(&stored) => CommittedOffset { committed_by, ..stored },
+            (None, StartPosition::Offset(offset)) => at(offset),
+            (None, StartPosition::Earliest) => at(earliest.get(&place)?.clone().ok()?),
+            (Some(_), _) | (None, StartPosition::Latest | StartPosition::Time(_)) => return None,
         };
-        Some((place, CommittedOffset { position, offset_syncs, committed_by: CommittedBy::Us(identity) }.into()))
+        Some((place, announcement.into()))
     };
     let announced: Vec<(TopicPartition, GroupOffset)> = new.into_iter().zip(stored).filter_map(announce).collect();
     if !announced.is_empty() {

@@ -59,8 +59,7 @@ impl Scene {
             owner: Owner { epoch: Epoch(1), session },
         };
         let position = Position::at(NextOffset(next_offset));
-        let metadata =
-            CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::Us(identity) }.metadata();
+        let metadata = CommittedOffset::new(position, CommittedBy::Us(identity)).metadata();
         let offset = GroupOffset { next_offset: position.next_offset, leader_epoch: None, metadata };
         self.target.set_group_offset(GROUP, "t", 0, offset);
     }

@@ -147,7 +147,7 @@ mod tests {
             for (partition, committed_by) in (0..).zip(committers) {
                 fleet.source.append_text("new", partition, "key", "value", 1);
                 let position = common::offsets::Position::at(NextOffset(1));
-                let committed = CommittedOffset { position, offset_syncs: None, committed_by };
+                let committed = CommittedOffset::new(position, committed_by);
                 fleet.source.set_group_offset(GROUP, "new", partition, committed.into());
             }
 

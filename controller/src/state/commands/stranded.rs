@@ -10,6 +10,7 @@ use common::config::{Engine, RouteSettings};
 use common::ids::{Revision, RouteName, RoutePartition, TopicId, TopicName};
 use common::offsets::StartPosition;
 use common::plural::counted;
+use common::route_options::{RouteOptions, Schemas};
 
 use crate::state::rows::{AssignmentState, PartitionRow, State, UnassignedReason};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
@@ -149,6 +150,7 @@ impl State {
         let running = self.routes.get(&handover.reverse).filter(|_| route.switched).unwrap_or(route);
         settings.pool = running.settings.pool.clone();
         settings.engine = route.settings.engine;
+        settings.options = recovery_options(&route.settings.options, *active != route.settings.source);
         for topic in sources.values() {
             let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
             if stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
@@ -207,6 +209,24 @@ impl State {
     pub(super) fn cancel_recovery(&mut self, stamp: &Stamp, route: &RouteName) -> Result<(), Rejection> {
         let Some(recovery) = self.recovery_of(route).map(|(name, _)| name.clone()) else { return Ok(()) };
         self.remove_route(stamp, &recovery, false).map(drop)
+    }
+}
+
+/// A recovery has the filter of its route. It translates schema ids even for `--schemas copy`, because the target may
+/// have given the id of a stranded schema to another one since the switch.
+fn recovery_options(route: &RouteOptions, changes_cluster: bool) -> RouteOptions {
+    let options = RouteOptions::default().with_record_filter(route.record_filter());
+    if !changes_cluster || matches!(route.schemas, Schemas::None | Schemas::Check) {
+        return options;
+    }
+    RouteOptions {
+        schemas: Schemas::Translate,
+        schema_context: route.schema_context.clone(),
+        translate_keys: route.translate_keys,
+        subjects: route.subjects.clone(),
+        schemaless_topics: route.schemaless_topics.clone(),
+        ignore_schema_id: route.ignore_schema_id.clone(),
+        ..options
     }
 }
 

@@ -19,8 +19,10 @@ pub const FAILOVER: u8 = 12;
 /// Switches accept further risks, routes can keep their target's settings, and the table keeps what the leader has
 /// found out about topics. The leader uses it only after `EnableFormat`.
 pub const TOPOLOGIES: u8 = 13;
+/// Routes have record filters or options for schemas.
+pub const RECORD_RULES: u8 = 14;
 /// The newest format that this release reads and writes.
-pub const NEWEST: u8 = TOPOLOGIES;
+pub const NEWEST: u8 = RECORD_RULES;
 
 const _: () = {
     let mut index = 0;

@@ -5,7 +5,7 @@ use common::ids::RoutePartition;
 use common::member::Role;
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::StartPosition;
-use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions};
+use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions, Schemas};
 use proto::store as m;
 
 use super::message::{Stored, choices, enumerations, messages, required};
@@ -35,6 +35,7 @@ messages! {
 enumerations! {
     Engine { Records, Batches }
     OnDelete { Stop, Keep, Delete }
+    Schemas { None, Check, Copy, Translate }
     Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned }
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
@@ -77,6 +78,17 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             offsets,
             rate_limit,
             follow_settings,
+            keep_header,
+            drop_header,
+            keep_key,
+            drop_key,
+            drop_tombstones,
+            schemas,
+            schema_context,
+            translate_keys,
+            subjects,
+            schemaless_topics,
+            ignore_schema_id,
         } = options.clone();
         Some(m::Settings {
             source: source.store(),
@@ -103,6 +115,17 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             identical_offsets: offsets == Offsets::Identical,
             rate_limit: rate_limit.map_or(0, Rate::bytes),
             leave_settings: !follow_settings,
+            keep_header,
+            drop_header,
+            keep_key,
+            drop_key,
+            drop_tombstones,
+            schemas: schemas.store(),
+            schema_context,
+            translate_keys,
+            subjects,
+            schemaless_topics,
+            ignore_schema_id,
         })
     }
 
@@ -135,6 +158,17 @@ impl Stored<Option<m::Settings>> for RouteSettings {
                 offsets: message.identical_offsets.then_some(Offsets::Identical),
                 rate_limit: Some(Rate::new(message.rate_limit)),
                 follow_settings: Some(!message.leave_settings),
+                keep_header: Some(message.keep_header),
+                drop_header: Some(message.drop_header),
+                keep_key: Some(message.keep_key),
+                drop_key: Some(message.drop_key),
+                drop_tombstones: Some(message.drop_tombstones),
+                schemas: Some(Stored::load(message.schemas)?),
+                schema_context: Some(message.schema_context),
+                translate_keys: Some(message.translate_keys),
+                subjects: Some(message.subjects),
+                schemaless_topics: Some(message.schemaless_topics),
+                ignore_schema_id: Some(message.ignore_schema_id),
             }),
         })
     }

@@ -1,7 +1,7 @@
 //! Rebuilds the batches of the source that cannot be forwarded unchanged. It does no I/O.
 //!
 //! A batch is rebuilt if copying resumes within it, if compaction has left gaps, if the source uses `LogAppendTime`, if
-//! the target rejects its size or its codec, or if records get a provenance header, which prevents replication loops.
+//! the target rejects its size or its codec, or if the transform step changes or drops one of its records.
 
 use kafka::batch::{Builder, Damaged, Header, RawRecord};
 

@@ -1,0 +1,31 @@
+//! Finds out which id a schema has at the target, before a record with that schema is copied.
+
+use common::ids::TopicName;
+
+use crate::error::Error;
+use crate::transform::{SchemaId, SchemaUse};
+
+/// A client of the schema registries of one route. Its calls block.
+pub trait SchemaResolver: Send {
+    /// Returns the id that the copy of a record gets, after the target's registry has confirmed its schema. Registers
+    /// the schema there if that is necessary. All callers get the same id.
+    ///
+    /// A known id is confirmed again from time to time, and stays valid while a registry is unreachable.
+    ///
+    /// # Errors
+    /// Why the record cannot be copied now, with the remedy.
+    fn resolve(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<SchemaId, Error>;
+
+    /// Like `resolve`, but it writes nothing. Returns `None` if a registry responds that it lacks the schema.
+    ///
+    /// # Errors
+    /// If the result is unknown.
+    fn find(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Option<SchemaId>, Error>;
+}
+
+/// The names of a topic in both clusters.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct TopicPair {
+    pub source: TopicName,
+    pub target: TopicName,
+}

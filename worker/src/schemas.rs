@@ -1,0 +1,145 @@
+//! Calls the schema registries for a *lane* (a copy thread), in another thread. So a slow registry delays only the
+//! partitions that wait for a schema.
+//!
+//! The queues need no limit, because each partition has at most one lookup in flight.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use common::config::RouteConfig;
+use common::ids::{Revision, RouteName};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
+use kafka::client::Clients;
+use kafka::client::batches::RequestId;
+use kafka::client::schemas::{SchemaResolver, TopicPair};
+use kafka::error::Error;
+use kafka::transform::{SchemaId, SchemaUse};
+
+use crate::host::{Turn, Work, receive};
+use crate::offsets::request::Assignment;
+
+/// How long the thread waits for a lookup before it closes unused clients.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The end of the queues that a lane has.
+pub struct SchemaQueue {
+    lookups: Sender<Lookup>,
+    responses: Receiver<LookupResponse>,
+    in_flight: usize,
+    /// Most lanes never need the thread, so the first lookup starts it.
+    start_thread: Option<Box<dyn FnOnce() + Send>>,
+}
+
+struct Lookup {
+    id: RequestId,
+    /// Nothing is written to a registry for a partition that was released.
+    assignment: Weak<Assignment>,
+    schemas: Vec<SchemaUse>,
+}
+
+#[derive(Debug)]
+pub struct LookupResponse {
+    pub id: RequestId,
+    pub resolutions: Vec<Resolution>,
+}
+
+#[derive(Debug)]
+pub struct Resolution {
+    pub schema: SchemaUse,
+    pub target_id: Result<SchemaId, Error>,
+}
+
+/// The loop that serves a `SchemaQueue`. It ends when the queue is dropped.
+pub struct SchemaThread<C> {
+    clients: Arc<C>,
+    lookups: Receiver<Lookup>,
+    responses: Sender<LookupResponse>,
+    /// By the name and the incarnation of the route.
+    resolvers: BTreeMap<(RouteName, Revision), RouteResolver>,
+}
+
+struct RouteResolver {
+    resolver: Box<dyn SchemaResolver>,
+    /// The configurations of its running partitions.
+    routes: Vec<Weak<RouteConfig>>,
+}
+
+impl SchemaQueue {
+    pub fn new<C: Clients>(clients: Arc<C>, start: impl FnOnce(SchemaThread<C>) + Send + 'static) -> Self {
+        let (lookups, lookup_receiver) = unbounded();
+        let (response_sender, responses) = unbounded();
+        let thread =
+            SchemaThread { clients, lookups: lookup_receiver, responses: response_sender, resolvers: BTreeMap::new() };
+        Self { lookups, responses, in_flight: 0, start_thread: Some(Box::new(move || start(thread))) }
+    }
+
+    pub fn send(&mut self, id: RequestId, assignment: &Arc<Assignment>, schemas: Vec<SchemaUse>) {
+        if let Some(start_thread) = self.start_thread.take() {
+            start_thread();
+        }
+        self.in_flight += 1;
+        if self.lookups.send(Lookup { id, assignment: Arc::downgrade(assignment), schemas }).is_err() {
+            tracing::error!("cannot look up a schema, because the thread for that has ended");
+        }
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.in_flight == 0
+    }
+
+    pub fn next_response(&mut self) -> Option<LookupResponse> {
+        let response = self.responses.try_recv().ok()?;
+        self.in_flight -= 1;
+        Some(response)
+    }
+}
+
+impl<C: Clients> SchemaThread<C> {
+    fn serve(&mut self, Lookup { id, assignment, schemas }: Lookup) -> LookupResponse {
+        let mut resolutions = Vec::new();
+        for schema in schemas {
+            let Some(assignment) = assignment.upgrade() else { break };
+            resolutions.push(Resolution { schema, target_id: self.resolve(&assignment, schema) });
+        }
+        LookupResponse { id, resolutions }
+    }
+
+    fn resolve(&mut self, Assignment { route, grant }: &Assignment, schema: SchemaUse) -> Result<SchemaId, Error> {
+        let key = (route.name.clone(), route.incarnation);
+        if !self.resolvers.contains_key(&key) {
+            let resolver = self.clients.schema_resolver(&route.source, &route.target, &route.options)?;
+            self.resolvers.insert(key.clone(), RouteResolver { resolver, routes: Vec::new() });
+        }
+        let RouteResolver { resolver, routes } = self.resolvers.get_mut(&key).expect("just inserted");
+        if !routes.iter().any(|known| known.as_ptr() == Arc::as_ptr(route)) {
+            routes.push(Arc::downgrade(route));
+        }
+        resolver
+            .resolve(&TopicPair { source: grant.partition.topic.clone(), target: grant.target_topic.clone() }, schema)
+    }
+
+    fn close_unused_resolvers(&mut self) {
+        for resolver in self.resolvers.values_mut() {
+            resolver.routes.retain(|route| route.strong_count() > 0);
+        }
+        self.resolvers.retain(|_, resolver| !resolver.routes.is_empty());
+    }
+}
+
+impl<C: Clients> Work for SchemaThread<C> {
+    fn turn(&mut self, timeout: Duration) -> Turn {
+        match receive(&self.lookups, timeout) {
+            Ok(lookup) => {
+                let response = self.serve(lookup);
+                if self.responses.send(response).is_err() {
+                    return Turn::End;
+                }
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return Turn::End,
+        }
+        self.close_unused_resolvers();
+        Turn::Next(IDLE_TIMEOUT)
+    }
+}
