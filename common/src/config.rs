@@ -92,6 +92,8 @@ pub struct RouteSettings {
     pub options: RouteOptions,
     /// The route in the opposite direction whose work this one has taken over in a switch.
     pub way_back_of: Option<RouteName>,
+    /// Whether an update has replaced or removed a record filter. The target still lacks the records that it dropped.
+    pub had_record_filter: bool,
 }
 
 /// The place of the name in `RouteSettings::rename`.
@@ -119,12 +121,18 @@ impl RouteSettings {
             rename: None,
             options: RouteOptions::default(),
             way_back_of: None,
+            had_record_filter: false,
         }
     }
 
     /// Whether records get a header with the clusters that they came through.
     pub fn has_provenance(&self) -> bool {
         self.options.provenance == Provenance::Header
+    }
+
+    /// Whether the route has, or once had, a record filter.
+    pub fn may_have_dropped_records(&self) -> bool {
+        self.had_record_filter || !self.options.record_filter().is_empty()
     }
 
     /// Whether target topics get later changes of the settings of their source topics.

@@ -89,6 +89,11 @@ impl RuleHistory {
         Self::default().changed_at(0, rules)
     }
 
+    /// The history of a partition whose rules before this offset are unknown.
+    pub fn starting_at(from: i64, rules: RecordRules) -> Self {
+        Self([Period { from, rules }].into())
+    }
+
     /// Returns the history in which `rules` apply from this offset on. If it gets too long, it loses its oldest periods.
     pub fn changed_at(&self, from: i64, rules: RecordRules) -> Self {
         let mut periods = if self.is_empty() { vec![Period::default()] } else { self.0.to_vec() };
@@ -110,7 +115,8 @@ impl RuleHistory {
         &self.0
     }
 
-    /// The first source offset whose rules are known. It is above 0 only after many changes.
+    /// The first source offset whose rules are known. It is above 0 after many changes, or if somebody else has set the
+    /// offset.
     pub fn known_from(&self) -> i64 {
         self.0.first().map_or(0, |period| period.from)
     }
@@ -121,9 +127,14 @@ impl RuleHistory {
         Self(earlier.into_iter().chain(self.0.iter().cloned()).collect())
     }
 
-    /// Whether these are the rules for future records.
-    pub fn ends_with(&self, rules: &RecordRules) -> bool {
-        self.0.last().map_or_else(|| is_default(rules), |last| last.rules == *rules)
+    /// Returns the history in which all records from this offset on are copied.
+    pub fn without_filter_from(&self, offset: i64) -> Self {
+        self.changed_at(offset, RecordRules { filter: RecordFilter::default(), ..self.current() })
+    }
+
+    /// The rules for future records.
+    pub fn current(&self) -> RecordRules {
+        self.0.last().map(|last| last.rules.clone()).unwrap_or_default()
     }
 
     pub fn to_text(&self) -> String {

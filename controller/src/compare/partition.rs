@@ -97,7 +97,7 @@ impl<'a> RouteCopies<'a> {
         let id = RoutePartition { route: route.clone(), topic: source.topic.clone(), partition: source.partition };
         let slot = self.state.slots().get(&id)?;
         let checkpoint = slot.checkpoint.as_deref()?;
-        let has_filter = !self.state.routes().get(route)?.settings.options.record_filter().is_empty();
+        let has_filter = self.state.routes().get(route)?.settings.may_have_dropped_records();
         let start = match slot.start {
             // No offset is known to be copied.
             _ if has_filter => checkpoint.copied_until().0,

@@ -131,9 +131,14 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
 }
 
 fn filter(observed: &Observation) -> Option<Check> {
-    let filter = Some(&observed.filter).filter(|filter| !filter.is_empty())?;
+    let cause = match (observed.filter.is_empty(), observed.had_filter) {
+        (true, false) => return None,
+        (true, true) => "an earlier filter".to_owned(),
+        (false, false) => observed.filter.to_string(),
+        (false, true) => format!("{} or an earlier filter", observed.filter),
+    };
     let detail = format!(
-        "the target lacks the records that {filter} has dropped, and groups continue after them; a new reverse route \
+        "the target lacks the records that {cause} has dropped, and groups continue after them; a new reverse route \
          has no filter"
     );
     Some(Check::new("filter", Verdict::Warning, detail))

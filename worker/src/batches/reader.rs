@@ -190,7 +190,11 @@ impl Reader {
             if record.offset < start_offset {
                 return Ok(());
             }
-            let outcome = if is_inactive { Outcome::Unchanged } else { transformer.apply(&record, &mut buffer)? };
+            let outcome = if is_inactive {
+                Outcome::Unchanged
+            } else {
+                transformer.apply(&record, self.skip.is_some(), &mut buffer)?
+            };
             is_whole &= matches!(outcome, Outcome::Unchanged | Outcome::Unresolved(_));
             let record = match outcome {
                 Outcome::Unchanged => record,

@@ -255,6 +255,11 @@ impl Recovery {
             OffsetSyncs::comparing(self.offset_syncs.restart_at(offsets.start, offsets.end).producer, offsets);
     }
 
+    /// Makes the next search start at earlier offset syncs.
+    pub(super) fn restore(&mut self, offset_syncs: OffsetSyncs) {
+        self.offset_syncs = offset_syncs;
+    }
+
     pub(super) fn take_recopy_reason(&mut self) -> Option<String> {
         self.recopy_reason.take()
     }

@@ -107,6 +107,31 @@ fn records_that_the_target_loses_are_copied_again_by_their_own_filters() {
     assert_eq!(copies(&world), [0, 2, 3, 4, 5, 7, 8]);
 }
 
+#[test]
+fn a_change_does_not_repeat_a_batch_forever_at_a_target_that_alters_records() {
+    let mut world = BatchWorld::new(1);
+    world.target.set_config("t", "message.timestamp.type", "LogAppendTime");
+    append(&world, 2);
+    world.start(1);
+    finish(&mut world);
+    world.target.alter_batches("t", 0);
+    append(&world, 3);
+    restart_dropping(&mut world, "3");
+    finish(&mut world);
+    assert!(world.target.end("t", 0).0 <= 12, "{}", world.target.end("t", 0));
+}
+
+#[test]
+fn the_rules_before_an_offset_of_another_tool_are_unknown() {
+    let mut world = BatchWorld::new(1);
+    append(&world, 6);
+    world.source.set_group_offset(GROUP, "t", 0, CommittedOffset::parse(NextOffset(3), None, "").into());
+    restart_dropping(&mut world, "4");
+    finish(&mut world);
+    assert_eq!(copies(&world), [3, 5]);
+    assert_eq!(history(&world).known_from(), 3);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 

@@ -1,9 +1,9 @@
 //! Applies the transform step to the records of one partition, and keeps the state that this needs. It does no I/O.
 
 use bytes::BytesMut;
-use common::record_rules::{RecordRules, RuleHistory};
+use common::record_rules::{IdMode, RecordRules, RuleHistory};
 use kafka::batch::{Damaged, RawRecord};
-use kafka::transform::{InvalidRule, Outcome, Transform, rules_of};
+use kafka::transform::{InvalidRule, Outcome, SchemaUse, Transform, rules_of};
 
 use super::schema_ids::SchemaIds;
 use crate::offsets::request::Assignment;
@@ -31,7 +31,7 @@ impl Transformer {
         let topic = &grant.partition.topic;
         let rules = rules_of(&route.options, topic)?;
         self.transform = Transform::of(route, topic, &grant.target_topic, Some(history))?;
-        self.pending_rules = (!history.ends_with(&rules)).then(|| Box::new(rules));
+        self.pending_rules = (history.current() != rules).then(|| Box::new(rules));
         self.counted_until = self.counted_until.max(acked_offset);
         Ok(())
     }
@@ -45,13 +45,19 @@ impl Transformer {
         self.transform.has_provenance() || self.transform.has_filter()
     }
 
-    /// Transforms the next record. An unresolved schema blocks the partition until it is resolved.
+    /// Transforms the next record. An unresolved schema blocks the partition until it is resolved. `is_copied` is
+    /// true if the target has the record already, so that only a translated id is needed.
     pub(super) fn apply<'a>(
         &mut self,
         record: &RawRecord<'_>,
+        is_copied: bool,
         buffer: &'a mut BytesMut,
     ) -> Result<Outcome<'a>, Damaged> {
-        let outcome = self.transform.apply(record, &|schema| self.schema_ids.get(schema), buffer)?;
+        let target_ids = |schema: SchemaUse| match schema.mode {
+            IdMode::Keep if is_copied => Some(schema.id),
+            IdMode::Keep | IdMode::Translate => self.schema_ids.get(schema),
+        };
+        let outcome = self.transform.apply(record, &target_ids, buffer)?;
         match outcome {
             Outcome::Unresolved(schema) => self.schema_ids.wait_for(schema, record.offset),
             Outcome::Dropped if record.offset >= self.counted_until && self.pending_rules.is_none() => {

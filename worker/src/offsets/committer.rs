@@ -289,10 +289,15 @@ fn initial_rules(job: &Job) -> Result<RuleHistory, InvalidRule> {
     let previous = job.committed.as_ref().filter(|committed| {
         committed.epoch().0 > 0 && job.identity.mismatch(&committed.committed_by, route.offsets_since).is_none()
     });
+    // After an import, a reset, an expiry or a switch back, the target can have earlier records that the filter drops.
+    let has_unknown_past = job.committed.is_some() || job.request.assignment.grant.noted_offset.is_some();
     Ok(match previous {
         // The previous owner may have copied beyond its commit. The lane finds out how far, and changes the rules there.
         Some(previous) if previous.offset_syncs.is_some() && route.engine == Engine::Batches => previous.rules.clone(),
         Some(previous) => previous.rules.changed_at(position(job).next_offset.0, rules),
+        None if has_unknown_past && !rules.filter.is_empty() => {
+            RuleHistory::starting_at(position(job).next_offset.0, rules)
+        }
         None => RuleHistory::constant(rules),
     })
 }

@@ -39,6 +39,7 @@ pub struct Plan {
     pub options: RouteOptions,
     /// Whether only the records since the last switch can be compared, because only one direction has a filter.
     pub starts_at_switch: bool,
+    pub is_switched: bool,
     pub is_reverse: bool,
 }
 
@@ -120,14 +121,15 @@ impl Plan {
             provenance,
             options: route.options.unwrap_or_default().into(),
             starts_at_switch,
+            is_switched: route.switched,
             is_reverse: !route.way_back_of.is_empty(),
         })
     }
 }
 
-/// Whether one route is the reverse of the other, and at least one has a filter.
+/// Whether one route is the reverse of the other, and at least one has or had a filter.
 fn is_filtered_pair(one: &Route, other: &Route) -> bool {
-    let has_filter = |route: &Route| !route.spec().options.record_filter().is_empty();
+    let has_filter = |route: &Route| route.had_record_filter || !route.spec().options.record_filter().is_empty();
     (one.way_back_of == other.name || other.way_back_of == one.name) && (has_filter(one) || has_filter(other))
 }
 

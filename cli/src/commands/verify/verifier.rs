@@ -156,6 +156,10 @@ impl<'a> Verifier<'a> {
         let provenance =
             self.plan.provenance.as_ref().map(|provenance| provenance.for_topic(&source.topic, &target.topic));
         let history = match committed.filter(|committed| committed.owner().is_some()) {
+            // The later records are the copies of the reverse route, so the target has all of them.
+            Some(committed) if self.plan.is_switched => {
+                committed.rules.without_filter_from(committed.position.next_offset.0)
+            }
             Some(committed) => committed.rules.clone(),
             None => RuleHistory::constant(rules_of(&self.plan.options, &source.topic).map_err(Failure::failed)?),
         };

@@ -1,4 +1,5 @@
-//! Changes a route, and responds only when the workers follow the new paths of records with a provenance header.
+//! Changes a route, and responds only when the workers follow the new paths of records with a provenance header,
+//! and the new filter or schema options.
 //!
 //! Each worker learns of the change at another moment. A record that is produced in between takes both the old path
 //! and the new one, or neither. So producers may start again only after the response.
@@ -30,8 +31,9 @@ pub async fn propose(
     let deadline = Instant::now() + TIMEOUT;
     while uses_old_paths(&handle, Revision(reply.revision)) {
         if Instant::now() >= deadline {
-            let note = "some workers have not confirmed the change, so records that are produced now can arrive twice \
-                        or not at all; wait until all partitions are copying: `replisome assignment list`";
+            let note = "some workers have not confirmed the change, so records that are produced now can be copied by \
+                        the old settings, and with a provenance header twice or not at all; \
+                        wait until all partitions are copying: `replisome assignment list`";
             reply.notes.push(note.to_owned());
             break;
         }
@@ -44,7 +46,13 @@ pub async fn propose(
 fn uses_old_paths(handle: &LeaderHandle, changed: Revision) -> bool {
     let state = handle.state();
     for (name, route) in state.routes() {
-        let is_affected = route.settings.has_provenance() && (route.leaving || route.incarnation == changed);
+        let settings = &route.settings;
+        let has_rules = settings.had_record_filter || settings.options.record_rule_flag().is_some();
+        let is_affected = if route.leaving {
+            settings.has_provenance()
+        } else {
+            route.incarnation == changed && (settings.has_provenance() || has_rules)
+        };
         if !is_affected {
             continue;
         }

@@ -1,11 +1,13 @@
 //! Checks the options of a route that select or change records, and says what they mean for applications. Pure.
 
-use common::config::NameFilter;
+use common::config::{NameFilter, RouteSettings};
+use common::ids::RouteName;
 use common::route_options::{Provenance, RouteOptions, Schemas};
 use common::shell;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::parse;
+use crate::state::State;
 
 /// Refuses invalid values, and combinations that are not known to work.
 pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
@@ -48,6 +50,16 @@ pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
         Some((_, text)) => Err(ApiError::Invalid(text.to_owned())),
         None => Ok(()),
     }
+}
+
+/// Refuses a filter among routes that offer a record several paths. It takes only one, and could be dropped there
+/// although another one would copy it.
+pub fn check_paths(state: &State, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
+    let Some(filtered) = state.filter_among_several_paths(route, settings) else { return Ok(()) };
+    Err(ApiError::Conflict(format!(
+        "route {route}: with --provenance header, records could reach a cluster on several paths, and take only one of \
+         them; that does not work with the record filter of route {filtered}; remove the filter, or one of the paths"
+    )))
 }
 
 /// Changes `--schemas`, and ends the options that only the previous value had.

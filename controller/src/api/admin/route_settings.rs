@@ -146,7 +146,10 @@ pub fn updated(
     let known = to.groups.unwrap_or_default();
     to.groups = groups(patterns(asked.groups, known.include), patterns(asked.exclude_groups, known.exclude))?;
     to.rename = asked.rename.map_or(to.rename, rename);
-    checked(with_options(to, asked.options.unwrap_or_default())?)
+    to = with_options(to, asked.options.unwrap_or_default())?;
+    let old_filter = from.options.record_filter();
+    to.had_record_filter |= !old_filter.is_empty() && old_filter != to.options.record_filter();
+    checked(to)
 }
 
 /// Notes on the patterns that an update drops by replacing a list. An emptied list gets no note, because that takes an

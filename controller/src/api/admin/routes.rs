@@ -87,6 +87,7 @@ pub async fn check_new(
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
         let settings = route_settings::added(route, state.fleet(), asked)?;
+        record_options::check_paths(&state, route, &settings)?;
         let clusters = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
         // No note for the default pool: its workers often start after the first route is added.
         let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
@@ -158,6 +159,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         route_recover::check_not_recovery(&state, &route)?;
         let from = known.settings.clone();
         let to = route_settings::updated(&route, &from, asked)?;
+        record_options::check_paths(&state, &route, &to)?;
         let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
         let mut notes = route_settings::dropped_pattern_notes(&from, &to);
         notes.extend(record_options::update_notes(&from.options, &to.options));
@@ -415,6 +417,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         accept_foreign_offsets: settings.accept_foreign_offsets,
         removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
         options: Some(settings.options.into()),
+        had_record_filter: settings.had_record_filter,
         switched: route.switched,
         recovers: route.recovers.as_ref().map(|recovers| recovers.route.to_string()).unwrap_or_default(),
         switches: route.switches.iter().map(switch_row).collect(),

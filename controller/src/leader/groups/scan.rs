@@ -11,6 +11,7 @@ use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
 use common::offset_syncs::OffsetSync;
 use common::reason::Side;
+use common::record_rules::RuleHistory;
 use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord};
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::{BatchClient, Fetched};
@@ -37,7 +38,9 @@ pub(super) struct Scanner {
     /// The source batches that the route does not copy. Their records have no sequences, so a count skips them.
     pub filters: Filters,
     /// The transform step of the partition that is searched. Dropped records have no sequences either.
-    pub transform: Transform,
+    count_transform: Transform,
+    /// The same for comparisons. Each record with unknown rules may have a copy, so that no result is too late.
+    comparison_transform: Transform,
 }
 
 struct CachedResponse {
@@ -76,8 +79,20 @@ impl Scanner {
             source_cache: None,
             target_cache: None,
             filters: Filters::new(),
-            transform: Transform::default(),
+            count_transform: Transform::default(),
+            comparison_transform: Transform::default(),
         }
+    }
+
+    /// Sets the record rules of the partition that is searched next.
+    pub fn use_rules(&mut self, rules: &RuleHistory) -> Result<(), Error> {
+        self.count_transform = Transform::new(None, rules)?;
+        self.comparison_transform = Transform::new(None, &rules.without_earlier_rules())?;
+        Ok(())
+    }
+
+    pub fn has_record_filter(&self) -> bool {
+        self.count_transform.has_filter()
     }
 
     /// Drops the cached responses, because the logs can change before the next search.
@@ -111,7 +126,7 @@ impl Scanner {
                 let is_filtered = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
                 count.skip_gap(header.base_offset);
                 if is_visible && !is_filtered {
-                    count.add_records(&batch, to, &self.transform).map_err(corrupt_batch_error)?;
+                    count.add_records(&batch, to, &self.count_transform).map_err(corrupt_batch_error)?;
                 }
                 count.until = header.next_offset();
             }
@@ -192,8 +207,12 @@ impl Scanner {
                 source_offsets.start = record.offset + 1;
                 candidates.len() < CANDIDATES_MAX
             })?;
-            if source_fits_limit && candidates.is_empty() {
-                return Ok(Match::None);
+            if candidates.is_empty() {
+                return Ok(if source_fits_limit { Match::None } else { Match::Unknown });
+            }
+            if !source_fits_limit {
+                // With a filter, few candidates can use up the limit. The target gets its own for this last pass.
+                self.reader.bytes = 0;
             }
             let mut found = None;
             let target_fits_limit = self.each_record(Side::Target, target, target_offsets.clone(), |record| {
@@ -260,7 +279,7 @@ impl Scanner {
                     if !unvisited_offsets.contains(&record.offset) {
                         continue;
                     }
-                    let record = self.transform.comparable(side, &record, IdComparison::Ignore, &mut buffer);
+                    let record = self.comparison_transform.comparable(side, &record, IdComparison::Ignore, &mut buffer);
                     let wants_more = record.map_err(corrupt_batch_error)?.is_none_or(|record| visit(&record));
                     if !wants_more {
                         return Ok(true);

@@ -18,7 +18,6 @@ use common::record_rules::RuleHistory;
 use kafka::batch::ProducerSequence;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
-use kafka::transform::Transform;
 
 use super::offset_map::{Mapping, OffsetMap};
 use super::scan::{Filters, Match, RecordCount, Scanner};
@@ -217,7 +216,7 @@ impl Translator {
             let (Mapping::Between(_, after), Ok(None)) = (self.locate(request), self.get(request)) else { continue };
             let from = self.lower_bound(request).unwrap_or(request.target_start);
             let rules = &self.offset_maps[&request.source].rules;
-            match search.use_rules(rules).and_then(|()| search.compare_between(request, from, after)) {
+            match search.scanner.use_rules(rules).and_then(|()| search.compare_between(request, from, after)) {
                 Ok(translation) => {
                     self.results.insert(request.key(), SearchResult::compared(translation));
                 }
@@ -267,7 +266,7 @@ impl Translator {
     ) -> Result<Option<SearchResult>, Error> {
         let mapping = self.locate(request);
         let Some(offset_map) = self.offset_maps.get_mut(&request.source) else { return Ok(None) };
-        search.use_rules(&offset_map.rules)?;
+        search.scanner.use_rules(&offset_map.rules)?;
         let compared = match mapping {
             Mapping::Between(before, after) if before.source >= offset_map.rules.known_from() => {
                 return search.count(request, offset_map, before, after, deadline);
@@ -300,12 +299,6 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Prepares the search of a partition. Each record with unknown rules may have a copy, so no result is too late.
-    fn use_rules(&mut self, rules: &RuleHistory) -> Result<(), Error> {
-        self.scanner.transform = Transform::new(None, &rules.without_earlier_rules())?;
-        Ok(())
-    }
-
     /// Counts the source records from `before` to the requested offset, and finds the resulting sequence at the target.
     /// Returns `None` for a partial count, which adds an offset sync at which the next call continues.
     fn count(
@@ -376,8 +369,13 @@ impl Search<'_> {
             Match::Unknown => (request.source_offset, request.target_start),
         };
         let count = self.scanner.count(&request.source, unread..first.source, None)?;
-        // If the count is partial and no copy was found, each uncounted offset is taken to be a record.
-        let uncounted = if matches!(found, Match::At { .. }) { 0 } else { first.source.abs_diff(count.until) };
+        // If the count is partial and no copy was found, each uncounted offset is taken to be a record, unless a filter
+        // may have dropped it.
+        let uncounted = if matches!(found, Match::At { .. }) || self.scanner.has_record_filter() {
+            0
+        } else {
+            first.source.abs_diff(count.until)
+        };
         let mut missing = (count.records + uncounted).saturating_sub(first.target.abs_diff(offset));
         // Other records at the target, such as stranded ones, lower that difference, but replace no unread record.
         if let Match::At { source: matched, .. } = found

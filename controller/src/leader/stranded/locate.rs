@@ -106,10 +106,26 @@ impl Locator<'_> {
         let copy = fingerprint_at(&copies, mark.target - 1, |record| {
             self.transform.fingerprint(Side::Target, record, without_time)
         });
-        let original = fingerprint_at(&originals, mark.source - 1, |record| {
+        let original = fingerprint_at(&originals, self.last_kept_offset(&originals, mark.source), |record| {
             self.transform.fingerprint(Side::Source, record, without_time)
         });
         Ok(copy.zip(original).is_none_or(|(copy, original)| copy == original))
+    }
+
+    /// The offset of the last record of a batch before `end` that the filter keeps. Otherwise, the offset before `end`.
+    fn last_kept_offset(&self, batch: &Batch, end: i64) -> i64 {
+        let mut last = end - 1;
+        if self.transform.has_filter()
+            && batch.header.is_gapless()
+            && let Ok(records) = batch.records()
+        {
+            for record in records.iter().map_while(Result::ok).take_while(|record| record.offset < end) {
+                if self.transform.keeps(&record) == Ok(true) {
+                    last = record.offset;
+                }
+            }
+        }
+        last
     }
 
     fn copies_behind(&self, producer: i64, mark: OffsetSync) -> Result<Copies, Error> {

@@ -163,6 +163,7 @@ fn settings(settings: &RouteSettings) -> Value {
         options,
         commit_interval: _,
         way_back_of: _,
+        had_record_filter: _,
     } = settings;
     let mut audited = json!({
         "source": source.as_str(),

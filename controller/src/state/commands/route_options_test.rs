@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use common::config::RouteSettings;
 use common::offsets::StartPosition;
-use common::route_options::{EXTENDED_OPTIONS, GivenSpec, Kind, Rate, RouteOption, RouteOptions, Value};
+use common::route_options::{EXTENDED_OPTIONS, GivenSpec, Kind, Provenance, Rate, RouteOption, RouteOptions, Value};
 
 use crate::state::state_test::{done, fleet, route, settings};
-use crate::state::stored::{OLDEST, format_of};
+use crate::state::stored::{OLDEST, RECORD_RULES, format_of};
 use crate::state::{Command, RequestId, State};
 
 /// Adds a route on which these options do not have their defaults.
@@ -77,4 +77,30 @@ fn only_a_new_rate_limit_restarts_no_partition() {
         done(&mut state, Command::UpdateRoute { route: route.clone(), from, to, unmatched: Default::default() });
         assert_eq!(state.routes()[&route].incarnation == before, option.name == "rate_limit", "{}", option.name);
     }
+}
+
+#[test]
+fn a_removed_filter_is_remembered() {
+    let mut state = fleet();
+    let Command::AddRoute { route, settings } = add_route(&[]) else { unreachable!() };
+    let settings = RouteSettings { had_record_filter: true, ..settings };
+    done(&mut state, Command::AddRoute { route: route.clone(), settings });
+    let bytes = state.to_bytes();
+    assert_eq!(bytes[0], RECORD_RULES);
+    assert!(State::from_bytes(&bytes).unwrap().routes()[&route].settings.may_have_dropped_records());
+}
+
+#[test]
+fn a_filter_is_found_only_where_records_have_several_paths() {
+    let between = |source: &str, target: &str, drop_tombstones| RouteSettings {
+        source: source.parse().unwrap(),
+        target: target.parse().unwrap(),
+        options: RouteOptions { provenance: Provenance::Header, drop_tombstones, ..RouteOptions::default() },
+        ..settings()
+    };
+    let mut state = fleet();
+    state.routes.add(route(1), between("a", "b", true), state.revision());
+    state.routes.add(route(2), between("b", "c", false), state.revision());
+    assert_eq!(state.filter_among_several_paths(&route(3), &between("b", "a", true)), None);
+    assert_eq!(state.filter_among_several_paths(&route(3), &between("a", "c", false)), Some(&route(1)));
 }

@@ -35,6 +35,21 @@ impl State {
         Some(left_out(&others.chain([hop(settings)]).collect(), hop(settings)))
     }
 
+    /// A route with a record filter, if records would have several paths after a route has got these settings.
+    pub fn filter_among_several_paths<'a>(
+        &'a self,
+        name: &'a RouteName,
+        settings: &'a RouteSettings,
+    ) -> Option<&'a RouteName> {
+        let others = self.routes.iter().filter(|(other, route)| *other != name && !route.leaving);
+        let all = others.map(|(other, route)| (other, &route.settings)).chain([(name, settings)]);
+        let alike =
+            Vec::from_iter(all.filter(|(_, other)| other.has_provenance() && has_same_patterns(other, settings)));
+        let (filtered, _) = alike.iter().find(|(_, other)| !other.options.record_filter().is_empty())?;
+        let hops = BTreeSet::from_iter(alike.iter().map(|(_, other)| hop(other)));
+        hops.iter().any(|hop| !left_out(&hops, *hop).is_empty()).then_some(*filtered)
+    }
+
     pub(in crate::state) fn left_out_by_route(&self) -> LeftOut {
         let staying = self.routes.iter().filter(|(_, route)| !route.leaving);
         staying.filter_map(|(name, _)| Some((name.clone(), self.left_out(name)?))).collect()

@@ -26,7 +26,9 @@ use super::types::command::{Command, Envelope};
 use super::types::event::EventKind;
 use super::types::switch::{Risk, SwitchPlan};
 
-pub use super::types::format::{FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, SWITCHES, TOKENS, TOPOLOGIES, Unreadable};
+pub use super::types::format::{
+    FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, RECORD_RULES, SWITCHES, TOKENS, TOPOLOGIES, Unreadable,
+};
 
 /// The size of a stored item, for the size limit of log entries.
 pub use frozen::Item;
@@ -87,8 +89,9 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
 
 /// `format_7::is_expressible` tells whether the other settings need format 8.
 fn format_of_settings(settings: &RouteSettings) -> u8 {
-    let RouteSettings { groups, rename, way_back_of, options, .. } = settings;
+    let RouteSettings { groups, rename, way_back_of, had_record_filter, options, .. } = settings;
     let least = if groups.is_some() || rename.is_some() || way_back_of.is_some() { GROUPS } else { OLDEST };
+    let least = if *had_record_filter { RECORD_RULES } else { least };
     options.changed().map(|(option, _)| option.format).fold(least, u8::max)
 }
 

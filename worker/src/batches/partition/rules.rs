@@ -14,7 +14,6 @@ use common::record_rules::RuleHistory;
 use tracing::Level;
 
 use super::{Context, Partition, Request, Stage};
-use crate::batches::recovery::Recovery;
 use crate::clock::Now;
 
 /// The state of a partition just before its rules changed.
@@ -44,6 +43,15 @@ impl Partition {
 
     /// Applies new rules from the acked offset on, as soon as it is known that the target has no later record.
     pub(super) fn apply_pending_rules(&mut self, cx: &mut Context<'_>) {
+        let Some(rules) = &self.transformer.pending_rules else { return };
+        if self.schema_hold().is_some() && rules.schemas != self.claim.rules().current().schemas {
+            // The old rules need a schema that is not available, and the operator has changed them for that reason.
+            self.transformer.schema_ids.stop_waiting();
+            let resume = self
+                .recovery
+                .copy_again("the last copies cannot be compared without their schema", &mut self.claim.report);
+            self.resume(resume, cx.now);
+        }
         if !matches!(&self.stage, Stage::Copying(reader) if !reader.is_skipping()) {
             return;
         }
@@ -61,7 +69,7 @@ impl Partition {
     pub(super) fn on_mismatch(&mut self, cause: &str, cx: &mut Context<'_>) {
         if let Some(before) = self.before_rule_change.take() {
             // They can be late batches of the previous owner, with the old rules. The change then moves behind them.
-            self.recovery = Recovery::new(before.offset_syncs);
+            self.recovery.restore(before.offset_syncs);
             self.acked_offset = before.acked_offset;
             self.commit_rules(before.history, cx);
         } else {

@@ -67,6 +67,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             rename,
             options,
             way_back_of,
+            had_record_filter,
         } = self;
         let RouteOptions {
             provenance,
@@ -105,6 +106,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             groups: groups.store(),
             rename: rename.store(),
             way_back_of: way_back_of.store(),
+            had_record_filter: *had_record_filter,
             provenance: provenance == Provenance::Header,
             on_delete: on_delete.store(),
             on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
@@ -148,6 +150,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             groups: Stored::load(message.groups)?,
             rename: message.rename,
             way_back_of: Stored::load(message.way_back_of)?,
+            had_record_filter: message.had_record_filter,
             options: RouteOptions::default().with(GivenOptions {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
