@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common::config::{ClientProperties, Engine};
+use common::config::{ClientProperties, ClusterConfig, Engine};
 use common::route_options::EngineChoice;
 
 use crate::error::{Error, ErrorKind};
@@ -84,6 +84,9 @@ pub fn choose(
     obstacles: &[String],
 ) -> Result<EngineDecision, EngineConflict> {
     let reason = match wanted {
+        Wanted::Only(Engine::Records) if batches_flag.is_some() => {
+            "--engine records was given; leave it out".to_owned()
+        }
         Wanted::Only(Engine::Records) => "it was chosen".to_owned(),
         _ if obstacles.is_empty() => {
             return Ok(EngineDecision { engine: Engine::Batches, reason: "both clusters support it".to_owned() });
@@ -95,6 +98,20 @@ pub fn choose(
         Some(flag) => Err(EngineConflict::FlagNeedsBatches { flag: flag.to_owned(), reason }),
         None => Ok(EngineDecision { engine: Engine::Records, reason }),
     }
+}
+
+/// Refuses the engine `records` for a cluster with Kerberos. librdkafka would need Cyrus SASL and `kinit` for it.
+pub fn check_records(cluster: &ClusterConfig) -> Result<(), Error> {
+    if !properties::uses_kerberos(&cluster.properties) {
+        return Ok(());
+    }
+    let text = "the engine records does not support Kerberos (sasl.mechanism=GSSAPI): use --engine batches";
+    Err(Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name)))
+}
+
+/// What these clusters need whole batches for, as the `batches_flag` of `choose`.
+pub fn needs_batches(clusters: [&ClusterConfig; 2]) -> Option<&'static str> {
+    clusters.iter().any(|cluster| properties::uses_kerberos(&cluster.properties)).then_some("sasl.mechanism=GSSAPI")
 }
 
 /// Turns the result of `ClusterAdmin::check_batches` into an obstacle that starts with `cluster`.

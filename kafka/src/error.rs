@@ -9,6 +9,9 @@ pub const ADVERTISED_REMEDY: &str =
 /// The advice that is appended to the error if no broker of a cluster can be reached.
 pub const BOOTSTRAP_REMEDY: &str = "; check that the brokers run, and bootstrap.servers";
 
+/// The advice that is appended to the error if the KDC of Kerberos cannot be reached.
+pub const KDC_REMEDY: &str = "; check that the KDC runs, and its address in krb5.conf";
+
 /// A failed request.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{text}")]

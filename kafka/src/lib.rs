@@ -11,7 +11,7 @@
 //!   budget.rs      the size of a Fetch request for whole batches
 //!   check/         tries what a cluster can do, on a scratch topic
 //!   properties/    client properties: which are allowed, and how Java's names translate
-//!   auth/          certificates, key stores and OAuth tokens
+//!   auth/          certificates, key stores, OAuth tokens and Kerberos tickets
 //!   settings.rs    the settings that all real clients share
 //!   code.rs        error codes, and the kinds of error.rs that they have
 //! ```

@@ -6,6 +6,7 @@ use std::io;
 use common::config::ClusterConfig;
 use common::file::{self, VALUE_MIB_MAX};
 
+use crate::auth::kerberos;
 use crate::auth::tls::{self, LocalCertificates};
 use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
@@ -56,8 +57,11 @@ impl Settings {
                 format!("cluster {}: property {key}={path}: {why}", cluster.name),
             ));
         }
+        let config_error = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
+        if let Some(kerberos) = kerberos::Config::read(&settings.values) {
+            kerberos.check().map_err(config_error)?;
+        }
         if uses_tls {
-            let config_error = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
             let (config, local_certificates) = tls::load(&client_tls(cluster)?).map_err(config_error)?;
             settings.values.extend(config);
             settings.local_certificates = Some(local_certificates);

@@ -84,6 +84,7 @@ const GRPC_PLACES: &[&str] = &[
 ];
 const UNSAFE_PLACES: &[&str] = &[
     "kafka/src/librdkafka/ffi/",
+    "kafka/src/auth/kerberos/gssapi.rs",
     "kafka/src/auth/tls/pkcs12.rs",
     "tests/src/child.rs",
     "tests/src/network/tun.rs",

@@ -126,7 +126,9 @@ async fn choose_engine(
             obstacles.extend(obstacle);
         }
     }
-    engines::choose(wanted, config.settings.needs_batches(), &obstacles).map_err(|conflict| match conflict {
+    let batches_flag =
+        config.settings.needs_batches().or_else(|| engines::needs_batches([&config.source, &config.target]));
+    engines::choose(wanted, batches_flag, &obstacles).map_err(|conflict| match conflict {
         EngineConflict::BatchesRequested { .. } => {
             Failure::failed(format!("--engine batches: {conflict}; use --engine records"))
         }

@@ -1,4 +1,5 @@
-//! What a client needs to verify a broker and to authenticate: certificates, key stores and tokens.
+//! What a client needs to verify a broker and to authenticate: certificates, key stores, tokens and tickets.
 
+pub mod kerberos;
 pub mod oauth;
 pub mod tls;

@@ -14,6 +14,7 @@ use super::ffi::Client;
 use crate::auth::oauth::{self, Provider};
 use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
+use crate::engines;
 use crate::error::{Error, ErrorKind};
 use crate::properties::Role;
 use crate::settings::{CRL_LOCATION, Settings};
@@ -85,6 +86,7 @@ pub(super) fn producer_settings(cluster: &ClusterConfig, bounds: SinkBounds) -> 
 }
 
 pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaType) -> Result<Client, Error> {
+    engines::check_records(cluster)?;
     let Settings { values, local_certificates } = settings;
     let config_error =
         |reason: String| Error::new(ErrorKind::Config, format_args!("cluster {}: {reason}", cluster.name));

@@ -5,7 +5,7 @@
 //!                                   |  reference.rs: references to files and variables; written.rs: stray characters
 //!                                   v
 //!                          table.rs, kind.rs: the allowed properties and their translation
-//!                          security.rs, sasl.rs, oauth.rs, tls.rs: properties that depend on each other
+//!                          security.rs, sasl.rs, oauth.rs, kerberos.rs, tls.rs: properties that depend on each other
 //!                                   |  pairs.rs: combinations that librdkafka rejects
 //!                                   v
 //!                          librdkafka's names and values, and notes; or all errors at once
@@ -19,6 +19,7 @@ mod brokers;
 mod ciphers;
 mod jaas;
 mod java_file;
+pub(crate) mod kerberos;
 mod kind;
 mod msk;
 mod oauth;
@@ -162,6 +163,13 @@ pub fn may_be_shown(key: &str) -> bool {
 /// A reference that cannot be followed.
 pub fn value(properties: &ClientProperties, key: &str) -> Result<Option<String>, String> {
     Given { properties, follows: true }.value(key)
+}
+
+/// Whether clients authenticate with Kerberos. Follows references; `false` if they lead nowhere.
+pub fn uses_kerberos(properties: &ClientProperties) -> bool {
+    let given = Given { properties, follows: true };
+    security::protocol(&given).is_ok_and(|protocol| protocol.starts_with("sasl"))
+        && matches!(sasl::mechanism(&given), Ok(Some((_, kerberos::MODULE))))
 }
 
 /// Whether a value comes from a file or an environment variable.

@@ -335,7 +335,7 @@ fn an_impossible_login_is_refused_without_its_secret() {
     let misplaced = format!("{CANARY} required username=u password=p;");
     let cases: &[(Pairs<'_>, &str)] = &[
         (&[("sasl.jaas.config", &good)], "sasl.mechanism is missing"),
-        (&[("sasl.mechanism", "GSSAPI")], "GSSAPI is not supported"),
+        (&[("sasl.mechanism", "GSSAPI"), ("sasl.password", CANARY)], "GSSAPI takes no password"),
         (
             &[
                 ("sasl.mechanism", "AWS_MSK_IAM"),

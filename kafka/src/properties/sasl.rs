@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Given, Refusal, jaas, msk, oauth, reference, written};
+use super::{Given, Refusal, Translated, jaas, kerberos, msk, oauth, reference, written};
 
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
@@ -11,11 +11,8 @@ const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginMod
 pub(super) const HANDLERS: [&str; 3] =
     ["sasl.login.class", "sasl.login.callback.handler.class", "sasl.client.callback.handler.class"];
 
-const KERBEROS: &str =
-    "Kerberos is not in this build; add a SCRAM user on the brokers, or use a TLS client certificate";
-
 /// Adds mechanism, user name and password.
-pub(super) fn translate(given: &Given<'_>, config: &mut BTreeMap<String, String>, refusals: &mut Vec<Refusal>) {
+pub(super) fn translate(given: &Given<'_>, translated: &mut Translated, refusals: &mut Vec<Refusal>) {
     let (mechanism, module) = match mechanism(given) {
         Ok(Some(found)) => found,
         // The mechanism is a reference that was not followed, so the other properties cannot be checked.
@@ -23,6 +20,19 @@ pub(super) fn translate(given: &Given<'_>, config: &mut BTreeMap<String, String>
         // The other properties belong to this mechanism. One error is enough.
         Err(text) => return refusals.push(Refusal::new("sasl.mechanism", text)),
     };
+    if module == kerberos::MODULE {
+        let login = given.raw("sasl.jaas.config").map(|text| parse(given, text, module, &mechanism)).transpose();
+        translated.config.insert("sasl.mechanisms".to_owned(), mechanism);
+        match login {
+            // The login is a reference that was not followed.
+            Ok(Some(None)) => {}
+            Ok(login) => refusals.extend(kerberos::translate(given, login.flatten(), translated).err()),
+            Err(text) => refusals.push(Refusal::new("sasl.jaas.config", text)),
+        }
+        return;
+    }
+    kerberos::ignore(given, translated);
+    let config = &mut translated.config;
     if module == oauth::MODULE || module == msk::MODULE {
         let login = given.raw("sasl.jaas.config").map(|text| parse(given, text, module, &mechanism)).transpose();
         config.insert("sasl.mechanisms".to_owned(), "OAUTHBEARER".to_owned());
@@ -62,27 +72,28 @@ pub(super) fn translate(given: &Given<'_>, config: &mut BTreeMap<String, String>
 }
 
 /// The mechanism and its login module; `None` if it is a reference that was not followed.
-fn mechanism(given: &Given<'_>) -> Result<Option<(String, &'static str)>, String> {
+pub(super) fn mechanism(given: &Given<'_>) -> Result<Option<(String, &'static str)>, String> {
     let mechanism = match (given.value("sasl.mechanism")?, given.value("sasl.mechanisms")?) {
         (Some(java), Some(own)) if java != own => {
             return Err("properties sasl.mechanism and sasl.mechanisms differ: keep one of them".to_owned());
         }
         (Some(one), _) | (None, Some(one)) => one.to_uppercase(),
+        (None, None) if kerberos::is_implied(given)? => kerberos::MECHANISM.to_owned(),
         (None, None) => {
-            let default = "the default, GSSAPI (Kerberos), is not in this build";
-            return Err(format!("property sasl.mechanism is missing: {default}; set PLAIN or SCRAM-SHA-512"));
+            let default = "the default, GSSAPI, needs a Kerberos login";
+            return Err(format!("property sasl.mechanism is missing: {default}; set it, for example to SCRAM-SHA-512"));
         }
     };
     match mechanism.as_str() {
         "PLAIN" => Ok(Some((mechanism, PLAIN_MODULE))),
         "OAUTHBEARER" => Ok(Some((mechanism, oauth::MODULE))),
+        kerberos::MECHANISM => Ok(Some((mechanism, kerberos::MODULE))),
         msk::MECHANISM => Ok(Some((mechanism, msk::MODULE))),
         "SCRAM-SHA-256" | "SCRAM-SHA-512" => Ok(Some((mechanism, SCRAM_MODULE))),
         _ if reference::is_reference(&mechanism) => Ok(None),
         _ => {
-            let (name, instead) = if mechanism == "GSSAPI" { ("GSSAPI", KERBEROS) } else { ("it", "set one of them") };
-            let supported = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and AWS_MSK_IAM are";
-            Err(format!("property sasl.mechanism: {name} is not supported, {supported}: {instead}"))
+            let supported = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, GSSAPI, OAUTHBEARER and AWS_MSK_IAM are";
+            Err(format!("property sasl.mechanism: it is not supported, {supported}: set one of them"))
         }
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn translate(given: &Given<'_>, translated: &mut Translated, refusals
         out.note_unused("ssl.", "SSL or SASL_SSL");
     }
     if protocol.starts_with("sasl") {
-        sasl::translate(given, &mut out.translated.config, refusals);
+        sasl::translate(given, out.translated, refusals);
     } else {
         out.note_unused("sasl.", "SASL_SSL or SASL_PLAINTEXT");
     }
@@ -32,7 +32,7 @@ pub(super) fn translate(given: &Given<'_>, translated: &mut Translated, refusals
 }
 
 /// The protocol, in lower case.
-fn protocol(given: &Given<'_>) -> Result<String, String> {
+pub(super) fn protocol(given: &Given<'_>) -> Result<String, String> {
     let Some(protocol) = given.value("security.protocol")? else { return default_protocol(given) };
     let protocol = protocol.to_lowercase();
     if PROTOCOLS.contains(&protocol.as_str()) || reference::is_reference(&protocol) {

@@ -1,8 +1,8 @@
 //! The list of all known properties, with their roles and their translation. A name that ends with a dot stands for all
 //! names that begin with it.
 
-use super::Role;
 use super::kind::Kind;
+use super::{Role, kerberos};
 
 /// One line of the table.
 pub(super) struct Rule {
@@ -94,7 +94,8 @@ pub(super) fn is_ignored(key: &str) -> bool {
 
 /// Whether the value can be shown: the property is known, and its value contains no secret.
 pub(super) fn may_be_shown(key: &str) -> bool {
-    let is_private = is_password(key) || key.starts_with("sasl.") || key.ends_with(".pem") || key.contains("secret");
+    let is_login = key.starts_with("sasl.") && !kerberos::PROPERTIES.contains(&key);
+    let is_private = is_password(key) || is_login || key.ends_with(".pem") || key.contains("secret");
     !is_private
         && TABLE.iter().any(|rule| rule.name == key)
         && !matches!(key, "bootstrap.servers" | "metadata.broker.list" | "ssl.engine.id")
@@ -181,7 +182,9 @@ const OWN_SETTING: &str = "Replisome sets it itself";
 const KEEPS_PARTITION: &str = "each record keeps its partition number";
 const OTHER_PARTITIONER: &str = "each record keeps its partition number: remove it";
 const NO_TRANSACTIONS: &str = "records are not written in transactions: remove it";
-const KERBEROS: &str = "only Kerberos (GSSAPI) uses it";
+const OWN_RENEWAL: &str = "Kerberos tickets and OAuth tokens are replaced after four fifths of their lifetime";
+const NO_KINIT: &str = "a property must not load code or run a command: remove it; with sasl.kerberos.keytab and \
+    sasl.kerberos.principal, tickets are renewed without kinit";
 const TOKENS: &str = "only OAUTHBEARER uses it";
 const ZOOKEEPER: &str = "ZooKeeper is not used";
 const ZOOKEEPER_OFFSETS: &str = "ZooKeeper is not used: remove it and give the brokers in bootstrap.servers. Offsets that \
@@ -387,8 +390,13 @@ static TABLE: &[Rule] = &[
     rule("ssl.keymanager.algorithm", ALL, Ignore(&[], OPENSSL)),
     rule("ssl.trustmanager.algorithm", ALL, Ignore(&[], OPENSSL)),
     rule("security.providers", ALL, Ignore(&[], OPENSSL)),
-    rule("sasl.kerberos.", ALL, Ignore(&[], KERBEROS)),
-    rule("sasl.kerberos.kinit.cmd", ALL, Only(&["/usr/bin/kinit", "kinit"], RUNS_CODE)),
+    rule("sasl.kerberos.", ALL, Ignore(&[], OWN_RENEWAL)),
+    rule("sasl.kerberos.principal", ALL, Together),
+    rule("sasl.kerberos.keytab", ALL, Together),
+    rule("sasl.kerberos.service.name", ALL, Together),
+    rule("sasl.kerberos.domain.name", ALL, Together),
+    rule("kerberos.domain.name", ALL, Refuse("rename it to sasl.kerberos.domain.name")),
+    rule("sasl.kerberos.kinit.cmd", ALL, Only(&["/usr/bin/kinit", "kinit"], NO_KINIT)),
     rule("sasl.oauthbearer.", ALL, Ignore(&[], TOKENS)),
     rule("sasl.oauthbearer.token.endpoint.url", ALL, Together),
     rule("sasl.oauthbearer.client.id", ALL, Together),
@@ -402,7 +410,7 @@ static TABLE: &[Rule] = &[
     rule("enable.sasl.oauthbearer.unsecure.jwt", ALL, Ignore(&[], TOKENS)),
     rule("https.ca.location", ALL, Together),
     rule("https.ca.pem", ALL, Together),
-    rule("sasl.login.", ALL, Ignore(&[], "only Kerberos (GSSAPI) and OAUTHBEARER use it")),
+    rule("sasl.login.", ALL, Ignore(&[], OWN_RENEWAL)),
     rule("sasl.login.class", ALL, Together),
     rule("sasl.login.callback.handler.class", ALL, Together),
     rule("sasl.client.callback.handler.class", ALL, Together),

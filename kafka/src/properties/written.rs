@@ -17,7 +17,7 @@ pub(super) fn value<'a>(key: &str, text: &'a str) -> &'a str {
         _ if NAMES.contains(&key) => text.trim_matches(is_invisible),
         _ if is_literal(key) => text.trim_matches(is_blank),
         // A path or a login can contain spaces, semicolons and '#'.
-        "sasl.jaas.config" => unquoted(text),
+        "sasl.jaas.config" | "sasl.kerberos.keytab" => unquoted(text),
         _ if key.ends_with(".location") || key.ends_with(".pem") => unquoted(text),
         _ => plain(text),
     }

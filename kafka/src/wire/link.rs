@@ -155,26 +155,19 @@ impl Link {
     /// Authenticates or re-authenticates with SASL. No request may be in flight.
     pub(super) async fn authenticate(&mut self, settings: &Settings) -> Result<(), Error> {
         let Some(sasl) = &settings.sasl else { return Ok(()) };
-        let authentication_error = |reason: &str| {
-            let text = format_args!("the broker refuses SASL authentication ({}): {reason}", sasl.mechanism);
-            Error::new(ErrorKind::Authentication, text)
-        };
         match self.sasl_handshake(&sasl.mechanism, settings).await? {
             SaslHandshakeResult::Accepted => {}
             SaslHandshakeResult::Refused(mechanisms) => return Err(listener_errors::lacks_mechanism(&mechanisms)),
             SaslHandshakeResult::NoSasl => return Err(listener_errors::has_no_sasl(settings)),
         }
         let version = self.versions.of::<SaslAuthenticateRequest>()?;
-        let (mut exchange, message) = sasl.begin().await?;
+        let (mut exchange, message) = sasl.begin(&self.address.host).await?;
         let mut next = Some(message);
         while let Some(message) = next {
             let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
             let sent_at = Instant::now();
             let response = request_one(&mut *self.stream, request, version, settings).await?;
-            if response.error_code != 0 {
-                return Err(authentication_error(response.error_message.as_deref().unwrap_or("it gives no reason")));
-            }
-            next = exchange.on_server_message(&response.auth_bytes).map_err(|reason| authentication_error(&reason))?;
+            next = sasl.respond(&mut exchange, &response).await?;
             let lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0);
             self.reauthenticate_at = lifetime.and_then(|ms| {
                 sent_at.checked_add(Duration::from_millis(ms).mul_f64(REAUTHENTICATION_LIFETIME_FRACTION))

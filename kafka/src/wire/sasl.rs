@@ -1,9 +1,10 @@
-//! SASL: PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628), one message at a time.
+//! SASL: PLAIN (RFC 4616), SCRAM (RFC 5802), GSSAPI (RFC 4752) and OAUTHBEARER (RFC 7628), one message at a time.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use kafka_protocol::messages::SaslAuthenticateResponse;
 use openssl::base64::{decode_block, encode_block};
 use openssl::hash::{MessageDigest, hash};
 use openssl::memcmp;
@@ -11,6 +12,7 @@ use openssl::pkcs5::pbkdf2_hmac;
 use openssl::pkey::PKey;
 use openssl::sign::Signer;
 
+use crate::auth::kerberos;
 use crate::auth::oauth::Provider;
 use crate::error::{Error, ErrorKind};
 
@@ -20,12 +22,13 @@ const ITERATIONS_MAX: usize = 1_000_000;
 const ITERATIONS_MIN: usize = 4_096;
 const NONCE_BYTES: usize = 24;
 
-/// A user name and a password, or a provider of tokens. `Debug` shows no secret.
+/// A user name and a password, a provider of tokens, or a Kerberos login. `Debug` shows no secret.
 pub(super) struct SaslCredentials {
     pub mechanism: String,
     user: String,
     password: String,
     provider: Option<Arc<Provider>>,
+    kerberos: Option<Arc<kerberos::Login>>,
 }
 
 impl fmt::Debug for SaslCredentials {
@@ -45,6 +48,7 @@ pub(super) enum Exchange<'a> {
     /// The signature with which the server's final SCRAM message must prove that the server knows the password.
     ServerSignature(Vec<u8>),
     OAuthBearer,
+    Gssapi(kerberos::Exchange),
     Done,
 }
 
@@ -53,10 +57,11 @@ impl SaslCredentials {
         let text = |name: &str| values.get(name).cloned();
         let mechanism = text("sasl.mechanisms")?;
         let provider = Provider::of(values);
-        if provider.is_some() {
-            return Some(Self { mechanism, user: String::new(), password: String::new(), provider });
+        let kerberos = kerberos::Login::of(values);
+        if provider.is_some() || kerberos.is_some() {
+            return Some(Self { mechanism, user: String::new(), password: String::new(), provider, kerberos });
         }
-        Some(Self { mechanism, user: text("sasl.username")?, password: text("sasl.password")?, provider })
+        Some(Self { mechanism, user: text("sasl.username")?, password: text("sasl.password")?, provider, kerberos })
     }
 
     /// Gets an OAuth token, if the mechanism needs one. Callers must not add a timeout: the token provider has its own,
@@ -68,8 +73,13 @@ impl SaslCredentials {
         }
     }
 
-    /// Starts a SASL exchange, and returns its first message. Requests an OAuth token if the mechanism needs one.
-    pub(super) async fn begin(&self) -> Result<(Exchange<'_>, Vec<u8>), Error> {
+    /// Starts a SASL exchange with the broker on this host, and returns its first message. Requests an OAuth token or a
+    /// Kerberos ticket if the mechanism needs one.
+    pub(super) async fn begin(&self, host: &str) -> Result<(Exchange<'_>, Vec<u8>), Error> {
+        if let Some(login) = &self.kerberos {
+            let (exchange, message) = kerberos::Exchange::begin(login, host).await?;
+            return Ok((Exchange::Gssapi(exchange), message));
+        }
         let Some(provider) = &self.provider else {
             return self.begin_with_password().map_err(|reason| Error::new(ErrorKind::Authentication, reason));
         };
@@ -77,6 +87,29 @@ impl SaslCredentials {
         let extensions = provider.extensions().map(|(name, value)| format!("{name}={value}\x01"));
         let extensions: String = extensions.collect();
         Ok((Exchange::OAuthBearer, format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01").into_bytes()))
+    }
+
+    /// Handles a response of the broker. Returns the next message to send, or `None` when authentication is complete.
+    pub(super) async fn respond(
+        &self,
+        exchange: &mut Exchange<'_>,
+        response: &SaslAuthenticateResponse,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let refused = |reason: &str| {
+            let text = format_args!("the broker refuses SASL authentication ({}): {reason}", self.mechanism);
+            Error::new(ErrorKind::Authentication, text)
+        };
+        let refusal =
+            (response.error_code != 0).then(|| response.error_message.as_deref().unwrap_or("it gives no reason"));
+        match (exchange, refusal) {
+            (Exchange::Gssapi(exchange), None) => exchange.respond(response.auth_bytes.to_vec()).await,
+            (Exchange::Gssapi(exchange), Some(reason)) => {
+                let remedy = exchange.on_refused();
+                Err(refused(&format!("{reason}; {remedy}")))
+            }
+            (exchange, None) => exchange.on_server_message(&response.auth_bytes).map_err(|reason| refused(&reason)),
+            (_, Some(reason)) => Err(refused(reason)),
+        }
     }
 
     /// Starts a PLAIN or SCRAM exchange, and returns its first message.
@@ -99,10 +132,11 @@ impl SaslCredentials {
 }
 
 impl Exchange<'_> {
-    /// Handles a message of the server. Returns the next message to send, or `None` when authentication is complete.
+    /// The part of `SaslCredentials::respond` for the mechanisms that need no I/O.
     pub(super) fn on_server_message(&mut self, server_message: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match std::mem::replace(self, Self::Done) {
             Self::Plain | Self::Done => Ok(None),
+            Self::Gssapi(_) => unreachable!("GSSAPI needs I/O"),
             // A non-empty message is an error. The client acknowledges it with 0x01, and the server then fails the
             // exchange.
             Self::OAuthBearer => Ok((!server_message.is_empty()).then(|| vec![1])),
@@ -181,6 +215,7 @@ mod tests {
             user: "user".to_owned(),
             password: "pencil".to_owned(),
             provider: None,
+            kerberos: None,
         }
     }
 

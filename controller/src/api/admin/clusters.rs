@@ -57,6 +57,7 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
     to.properties.0.extend(asked.set);
     let wrong = |refusals| ApiError::Invalid(format!("cluster {name}: {refusals}"));
     let mut notes = properties::check_for_table(&to.properties).map_err(wrong)?;
+    super::engines::check_cluster(&to, &routes, &in_batches)?;
     if routes.is_empty() {
         notes.extend(unused);
     } else if !in_batches.is_empty() {

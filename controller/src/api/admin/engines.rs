@@ -9,7 +9,7 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
 use kafka::client::admin::ClusterAdmin;
-use kafka::engines::{EngineDecision, Wanted, choose, cluster_obstacle, obstacle};
+use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
@@ -78,6 +78,9 @@ pub async fn find(
     exact: Option<TargetTopics>,
 ) -> Result<(Engine, Vec<String>), ApiError> {
     if wanted == Wanted::Only(Engine::Records) {
+        for cluster in [source, target] {
+            check_records(cluster).map_err(|error| ApiError::Conflict(error.text))?;
+        }
         return Ok((Engine::Records, Vec::new()));
     }
     let Obstacles { known, unknown } = obstacles(api, source, target, TIMEOUT).await?;
@@ -92,8 +95,9 @@ pub async fn find(
             Err(error) => notes.push(read_unknown(target, &error)),
         }
     }
-    let EngineDecision { engine, reason } = choose(wanted, settings.needs_batches(), &known)
-        .map_err(|conflict| ApiError::Conflict(conflict.to_string()))?;
+    let batches_flag = settings.needs_batches().or_else(|| needs_batches([source, target]));
+    let EngineDecision { engine, reason } =
+        choose(wanted, batches_flag, &known).map_err(|conflict| ApiError::Conflict(conflict.to_string()))?;
     match engine {
         Engine::Records => notes.push(format!("records are copied one by one, and can arrive twice: {reason}")),
         Engine::Batches => notes.extend(unknown.iter().map(|unknown| {
@@ -101,6 +105,12 @@ pub async fn find(
         })),
     }
     Ok((engine, notes))
+}
+
+/// Refuses new properties of a cluster that would stop those of its routes that are not among `in_batches`.
+pub fn check_cluster(cluster: &ClusterConfig, routes: &[String], in_batches: &[String]) -> Result<(), ApiError> {
+    let Some(route) = routes.iter().find(|route| !in_batches.contains(route)) else { return Ok(()) };
+    check_records(cluster).map_err(|error| ApiError::Conflict(format!("{error} for route {route} first")))
 }
 
 /// Sets why a route has its engine, and the delivery that holds, by the current state of its clusters and of the fleet.

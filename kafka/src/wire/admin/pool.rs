@@ -24,7 +24,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind};
+use crate::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind, KDC_REMEDY};
 use crate::wire::link::{self, Link, unreachable};
 use crate::wire::listener_errors;
 use crate::wire::messages::{Versioned, Versions};
@@ -316,7 +316,7 @@ impl Pool {
             }
         };
         link.map_err(|error| match broker {
-            _ if error.kind != ErrorKind::Unreachable => error,
+            _ if error.kind != ErrorKind::Unreachable || error.text.contains(KDC_REMEDY) => error,
             Some(Broker { id, .. }) => unreachable(format_args!("broker {id} advertises {error}{ADVERTISED_REMEDY}")),
             None => unreachable(format_args!("{error}{BOOTSTRAP_REMEDY}")),
         })
