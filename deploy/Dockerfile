@@ -7,9 +7,9 @@ ARG BASE_IMAGE=debian:bookworm-slim
 ARG BUILDER_IMAGE=rust:1.95-bookworm
 
 FROM ${BASE_IMAGE} AS runtime
-# The certificate authorities that verify brokers with TLS.
-RUN test -e /etc/ssl/certs/ca-certificates.crt \
- || { apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*; }
+# The certificate authorities that verify brokers with TLS, and the library for Kerberos.
+RUN dpkg -s ca-certificates libgssapi-krb5-2 >/dev/null 2>&1 \
+ || { apt-get update && apt-get install -y --no-install-recommends ca-certificates libgssapi-krb5-2 && rm -rf /var/lib/apt/lists/*; }
 # A named volume that is mounted here for the first time takes over the owner.
 RUN groupadd --gid 7400 replisome \
  && useradd --uid 7400 --gid 7400 --no-create-home --home-dir /var/lib/replisome --shell /usr/sbin/nologin replisome \

@@ -52,7 +52,7 @@ if [ -z "${REPLISOME_BINARY:-}" ]; then
   REPLISOME_BINARY=$(cd "$root" && tools/target-directory.sh)/release/replisome
 fi
 
-base_image replisome-base:local ca-certificates
+base_image replisome-base:local ca-certificates,libgssapi-krb5-2
 base_image replisome-java:local default-jre-headless
 
 say "building replisome:latest"

@@ -5,7 +5,7 @@ Release: 1
 Summary: Copies topics between Kafka clusters
 License: Apache-2.0
 Requires(pre): /usr/sbin/groupadd, /usr/sbin/useradd
-Recommends: ca-certificates
+Recommends: ca-certificates, krb5-libs
 # rpm 4.19 and later require these for the files of the group.
 Provides: user(replisome), group(replisome)
 

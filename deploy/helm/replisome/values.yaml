@@ -82,6 +82,11 @@ pools: {}
 #     sasl.password: {secretKeyRef: {name: west, key: password}}
 clusters: {}
 
+kerberos:
+  # An existing ConfigMap with the key krb5.conf, for controllers and workers. A keytab is a property of its cluster:
+  #   sasl.kerberos.keytab: {secretKeyRef: {name: west, key: keytab}}
+  configMap: ""
+
 # Routes, with the keys of a file for `replisome apply`.
 #   west-east: {source: west, target: east, include: ["orders.*"]}
 routes: {}

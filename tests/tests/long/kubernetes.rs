@@ -46,13 +46,15 @@ fn the_api_server_accepts_each_variant_and_helm_refuses_mistakes() {
             (&format!("{cert_manager},tls.certManager.issuerRef.name=vault"), "name: vault"),
             (&format!("{route},apply.prune=true {secret}"), "location = \"/etc/replisome/secrets/a/ca.crt\""),
             ("--set pools.eu.totalMemoryMiB=960,pools.eu.nodeSelector.zone=eu", "memory: 1120Mi"),
+            ("--set kerberos.configMap=realms", "KRB5_CONFIG"),
+            (&secret.replace("ssl.ca.location", "sasl.kerberos.keytab"), "keytab = \"/etc/replisome/secrets/a/"),
             ("--set prometheusRule.enabled=true", "- alert: ReplisomeNoLeader"),
             ("--set serviceAccount.annotations.role=copier", "role: copier"),
             ("--set serviceAccount.name=own", "serviceAccountName: \"own\""),
             ("--set controller.minReadySeconds=45", "minReadySeconds: 45"),
             (route, "activeDeadlineSeconds: 270"),
             // What `--reuse-values` gives after an earlier release.
-            ("--set serviceAccount=null,prometheusRule=null", "unhealthyPodEvictionPolicy: AlwaysAllow"),
+            ("--set serviceAccount=null,prometheusRule=null,kerberos=null", "unhealthyPodEvictionPolicy: AlwaysAllow"),
         ] {
             cluster.ok(&format!("helm lint --strict CHART {flags}"));
             let rendered = cluster.ok(&format!("helm template x CHART {flags}"));

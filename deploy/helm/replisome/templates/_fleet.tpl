@@ -23,7 +23,7 @@ to the content. Properties can be nested, because `--set` splits names at their 
     {{- $path := printf "%s/%s" $value.secretKeyRef.name $value.secretKeyRef.key -}}
     {{- $_ := set $secrets $path $value.secretKeyRef -}}
     {{- $file := printf "/etc/replisome/secrets/%s" $path -}}
-    {{- $_ := set $properties $key (hasSuffix ".location" $name | ternary $file (printf "${file:%s}" $file)) -}}
+    {{- $_ := set $properties $key (regexMatch `\.(location|keytab)$` $name | ternary $file (printf "${file:%s}" $file)) -}}
   {{- else -}}
     {{- include "replisome.referToSecrets" (list $name $value $secrets) -}}
   {{- end -}}

@@ -90,6 +90,10 @@ volumes:
             items: [{key: {{ $ref.key | quote }}, path: {{ $path | quote }}}]
       {{- end }}
 {{- end }}
+{{- with (.root.Values.kerberos).configMap }}
+  - name: kerberos
+    configMap: {name: {{ quote . }}, items: [{key: krb5.conf, path: krb5.conf}]}
+{{- end }}
 {{- with .root.Values.extraVolumes }}
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -124,6 +128,9 @@ readinessProbe:
 - {name: REPLISOME_HTTP_INSECURE, value: "true"}
 - {name: REPLISOME_LOG_FORMAT, value: {{ .root.Values.logFormat }}}
 {{ include "replisome.tlsEnv" . }}
+{{- if (.root.Values.kerberos).configMap }}
+- {name: KRB5_CONFIG, value: /etc/replisome/kerberos/krb5.conf}
+{{- end }}
 {{- with .values.env }}
 {{ toYaml . }}
 {{- end }}
@@ -133,6 +140,9 @@ readinessProbe:
 {{ include "replisome.tlsMount" . }}
 {{- if (include "replisome.fleet" .root | fromJson).secrets }}
 - {name: kafka-secrets, mountPath: /etc/replisome/secrets, readOnly: true}
+{{- end }}
+{{- if (.root.Values.kerberos).configMap }}
+- {name: kerberos, mountPath: /etc/replisome/kerberos, readOnly: true}
 {{- end }}
 {{- with .root.Values.extraVolumeMounts }}
 {{ toYaml . }}
