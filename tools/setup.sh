@@ -12,7 +12,8 @@ Usage: tools/setup.sh build|check|test|chaos|test-faults|test-long|dist|test-dis
   chaos   installs the same as test, and iproute2 and util-linux
   check   installs what a build needs, ShellCheck, Pyflakes, Go, Python and buf
   test-faults
-          installs the same as chaos, and Chromium with its driver
+          installs the same as chaos, Chromium with its driver, and the KDC
+          of MIT Kerberos
   test-long
           installs the same as test-faults, Prometheus, Python and Go
   dist    installs what a build needs, and for the packages Perl, Python, jq,
@@ -99,6 +100,11 @@ package_of() {
     chromedriver:apk) echo chromium chromium-chromedriver ;;
     chromedriver:pacman) echo chromium ;;
     chromedriver:*) echo chromium chromedriver ;;
+    kdc:apt-get) echo krb5-kdc krb5-admin-server krb5-user ;;
+    kdc:dnf) echo krb5-server krb5-workstation ;;
+    kdc:apk) echo krb5-server krb5 ;;
+    kdc:pacman) echo krb5 ;;
+    kdc:zypper) echo krb5-server krb5-client ;;
     shellcheck:dnf | shellcheck:zypper) echo ShellCheck ;;
     ip:dnf) echo iproute ;;
     ip:*) echo iproute2 ;;
@@ -128,6 +134,7 @@ has_rust() {
 }
 # Since 1.21, Go downloads the version that go.mod names.
 has_go() { has go && [ -n "$(go env GOTOOLCHAIN)" ]; }
+has_kdc() { for tool in krb5kdc kadmin.local kinit; do PATH=$PATH:/usr/sbin:/sbin has "$tool" || return 1; done; }
 has_java() {
   has java && has keytool || return 1
   local major
@@ -148,6 +155,7 @@ missing_tools() {
   case $purpose in check | dist | test-long) python3 -c 'import ensurepip, venv' 2>/dev/null || echo python ;; esac
   case $purpose in check | test-long) has_go || echo go ;; esac
   case $purpose in test-faults | test-long) has chromedriver || echo chromedriver ;; esac
+  case $purpose in test-faults | test-long) has_kdc || echo kdc ;; esac
   case $purpose in
     chaos | test-faults | test-long) for tool in ip nsenter; do PATH=$PATH:/usr/sbin:/sbin has "$tool" || echo "$tool"; done ;;
   esac

@@ -36,3 +36,25 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     }
     return result;
 }
+
+/* Kerberos reads the clock with these. They are optional, because librdkafka can take deadlines for the kernel from them. */
+#ifdef SHIFT_ALL
+#include <sys/time.h>
+
+int gettimeofday(struct timeval *restrict result, void *restrict zone) {
+    (void)zone;
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    TIMESPEC_TO_TIMEVAL(result, &now);
+    return 0;
+}
+
+time_t time(time_t *result) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (result != NULL) {
+        *result = now.tv_sec;
+    }
+    return now.tv_sec;
+}
+#endif

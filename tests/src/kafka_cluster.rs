@@ -59,6 +59,8 @@ pub struct Options<'a> {
     pub advertised: Option<(&'a str, Ipv4Addr)>,
     /// A directory with Java classes that the properties refer to, such as a policy.
     pub classes: Option<&'a Path>,
+    /// More flags for the JVM, such as system properties.
+    pub java_flags: &'a [&'a str],
     /// Whether the JVM is set up for speed, and not for a quick start. In a timed run it always is.
     pub is_benchmarked: bool,
 }
@@ -96,6 +98,7 @@ pub struct KafkaCluster {
     scratch: Scratch,
     jars: Jars,
     classes: Option<PathBuf>,
+    java_flags: Vec<String>,
     is_benchmarked: bool,
     broker: Mutex<Option<Child>>,
     /// Killed when dropped.
@@ -213,6 +216,7 @@ impl KafkaCluster {
             scratch,
             jars,
             classes: options.classes.map(Path::to_owned),
+            java_flags: options.java_flags.iter().map(ToString::to_string).collect(),
             is_benchmarked: options.is_benchmarked,
             broker: Mutex::new(None),
             _zookeeper: zookeeper,
@@ -286,7 +290,7 @@ impl KafkaCluster {
 
     fn spawn_with(&self, flags: &[String]) {
         let mut java = self.jars.java(512);
-        java.args(flags);
+        java.args(flags).args(&self.java_flags);
         if let Some(classes) = &self.classes {
             // Java uses the last class path.
             java.arg("-cp").arg(format!("{}/*:{}", self.jars.directory().display(), classes.display()));

@@ -28,6 +28,7 @@ pub mod jars;
 pub mod java;
 pub mod kafka_cluster;
 pub mod kafka_tools;
+pub mod kdc;
 pub mod load;
 pub mod manual;
 pub mod mirror;

@@ -128,6 +128,15 @@ impl Fleet {
         self.environment.push((key.to_owned(), value.to_owned()));
     }
 
+    /// Gives all nodes and admin commands this krb5.conf. Call this before any node starts.
+    #[must_use]
+    pub fn with_kerberos(mut self, krb5_conf: &str) -> Self {
+        for node in self.controllers.iter_mut().chain(&mut self.workers) {
+            node.set_environment("KRB5_CONFIG", krb5_conf);
+        }
+        self.with_environment("KRB5_CONFIG", krb5_conf)
+    }
+
     /// The addresses of all controllers.
     pub fn addresses(&self) -> Vec<String> {
         self.controllers.iter().map(|node| node.address().to_owned()).collect()

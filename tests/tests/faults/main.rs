@@ -22,6 +22,7 @@ mod kafka_admin;
 mod kafka_clients;
 mod kafka_logins;
 mod kafka_permissions;
+mod kerberos;
 mod lost_source;
 mod mirror_command;
 mod mirror_crashes;

@@ -9,6 +9,7 @@ mod grpc_manual;
 mod identical_offsets;
 mod kafka_connect;
 mod kafka_streams;
+mod kerberos;
 mod kubernetes;
 mod many_groups;
 mod many_routes;
