@@ -93,5 +93,5 @@ impl<'a> Keys<'a> {
 /// Whether a client property is needed to connect. All others have usable defaults.
 fn connects(name: &str) -> bool {
     name == "bootstrap.servers"
-        || ["security.", "sasl.", "ssl.", "config.providers"].iter().any(|start| name.starts_with(start))
+        || ["security.", "sasl.", "ssl.", "kerberos.", "config.providers"].iter().any(|start| name.starts_with(start))
 }

@@ -17,7 +17,7 @@ use common::lag::{Basis, Lag};
 use common::plural::listed_up_to;
 use common::reason::{Reason, Side};
 use common::states::Severity;
-use kafka::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind};
+use kafka::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind, KDC_REMEDY};
 use proto::v1::{Problem, Route};
 
 use super::problems::{RouteErrors, Stall};
@@ -68,7 +68,7 @@ impl<'a> Outages<'a> {
     ) -> Self {
         let mut outages = BTreeMap::new();
         for (cluster, reachability) in clusters {
-            let Some(error) = reachability.error().filter(|error| error.kind == ErrorKind::Unreachable) else {
+            let Some(error) = reachability.error().filter(|error| is_outage(error)) else {
                 continue;
             };
             let cluster = cluster.as_str();
@@ -198,6 +198,11 @@ impl Outage<'_> {
         let route = self.routes.iter().find(|known| known.name == route.as_str())?;
         Some(if route.source == self.cluster { Side::Source } else { Side::Target })
     }
+}
+
+/// A ticket is requested only after a broker has responded, so a KDC that is down is no reason for a failover.
+fn is_outage(error: &Error) -> bool {
+    error.kind == ErrorKind::Unreachable && !error.text.contains(KDC_REMEDY)
 }
 
 /// `route a`, or `routes a, b`.

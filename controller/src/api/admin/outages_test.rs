@@ -87,6 +87,13 @@ fn a_refused_login_one_lost_broker_and_an_unused_cluster_are_no_outage() {
 }
 
 #[test]
+fn a_kdc_that_is_down_is_no_reason_for_a_failover() {
+    let error = Error::new(ErrorKind::Unreachable, format_args!("no KDC responds{KDC_REMEDY}"));
+    let clusters = [("west".parse().unwrap(), Reachability::NoBroker(error))].into();
+    assert_eq!(Outages::new(&clusters, &[route("a", "west", "east")], &copying(&[])).problems(), []);
+}
+
+#[test]
 fn only_what_follows_from_an_outage_disappears() {
     let clusters = unreachable(&["west"]);
     let routes = [route("a", "west", "east"), route("b", "west", "east"), route("c", "north", "east")];
