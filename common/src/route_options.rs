@@ -315,7 +315,8 @@ route_options! {
     }
     schema_context: String = String::new(), {
         format: 14,
-        help: "With copy or check: the context of the target's registry that has the schemas, such as .west",
+        help: "With copy or check: the context of the target's registry that has the schemas, such as .west. \
+               SOURCE:TARGET also names the source's; a single dot is the default context",
         heading: Heading::Schemas,
         label: Some("Schema context"),
         value_name: Some("CONTEXT"),

@@ -111,6 +111,10 @@ common::families! {
     TOPIC_LOST_RECORDS = gauge("replisome_topic_lost_records");
     /// Records that switches have left at the source of the route; NaN if none is counted, but there may be some
     ROUTE_STRANDED_RECORDS = gauge("replisome_route_stranded_records");
+    /// Subjects that a route with --schemas covers; NaN if a registry does not tell
+    ROUTE_SCHEMA_SUBJECTS = gauge("replisome_route_schema_subjects");
+    /// Schema versions that are missing or different at the target; NaN if none is known, but there may be some
+    ROUTE_SCHEMAS_MISSING = gauge("replisome_route_schemas_missing");
     /// 1 for the current state of the worker
     WORKER_STATE = gauge("replisome_worker_state");
     /// Partitions that are assigned to the worker

@@ -6,15 +6,18 @@ use std::sync::Arc;
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
 use common::file::{self, VALUE_MIB_MAX};
+use common::route_options::RouteOptions;
 
 use crate::client::Clients;
 use crate::client::admin::ClusterAdmin;
 use crate::client::offsets::OffsetStore;
+use crate::client::schemas::{RegistryTransport, SchemaResolver};
 use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
 use crate::error::Error;
 use crate::librdkafka::{LibrdkafkaSink, LibrdkafkaSource};
 use crate::properties::{Role, client_config, has_references, named_files};
+use crate::registry::{HttpTransport, Registries, Registry, Resolver};
 use crate::settings::Settings;
 use crate::wire::WireBatchClient;
 use crate::wire::admin::WireAdmin;
@@ -56,6 +59,21 @@ impl Clients for KafkaClients {
 
     fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
         Ok(Box::new(admin(cluster)?.into_offset_store()))
+    }
+
+    fn registry_transport(&self, cluster: &ClusterConfig) -> Result<Box<dyn RegistryTransport>, Error> {
+        Ok(Box::new(HttpTransport::new(cluster.properties.clone())))
+    }
+
+    fn schema_resolver(
+        &self,
+        source: &ClusterConfig,
+        target: &ClusterConfig,
+        options: &RouteOptions,
+    ) -> Result<Box<dyn SchemaResolver>, Error> {
+        let source = Registry::new(source.name.clone(), self.registry_transport(source)?);
+        let target = Registry::new(target.name.clone(), self.registry_transport(target)?);
+        Ok(Box::new(Resolver::new(Registries::new(source, target, options)?)))
     }
 
     fn secrets(&self, cluster: &ClusterConfig) -> Option<u64> {

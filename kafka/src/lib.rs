@@ -8,6 +8,7 @@
 //!   fake/          clients for a cluster in memory, for tests
 //!   batch/         the format of record batches
 //!   transform/     filters, schema ids and the provenance header of single records
+//!   registry/      replicates schemas between schema registries
 //!   budget.rs      the size of a Fetch request for whole batches
 //!   check/         tries what a cluster can do, on a scratch topic
 //!   properties/    client properties: which are allowed, and how Java's names translate
@@ -37,8 +38,10 @@ pub mod fake;
 mod keepalive;
 #[cfg(feature = "librdkafka")]
 pub mod librdkafka;
+mod percent;
 pub mod properties;
 pub mod record;
+pub mod registry;
 pub mod same_cluster;
 #[cfg(feature = "librdkafka")]
 mod settings;

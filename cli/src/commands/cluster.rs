@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use common::config::ClientProperties;
 use common::ids::ClusterName;
-use kafka::properties::shown_bootstrap;
+use kafka::properties::{registry, shown_bootstrap};
 use proto::v1::{
     AddClusterRequest, ChangeReply, Cluster, ClusterStatus, ListClustersRequest, RemoveClusterRequest, Route,
     UpdateClusterRequest,
@@ -61,6 +61,9 @@ enum Verb {
         /// Client property to remove, with the name that `cluster describe` shows. Repeatable
         #[arg(long, value_name = "KEY")]
         unset: Vec<String>,
+        /// Remove the address of the schema registry
+        #[arg(long, conflicts_with = "schema_registry")]
+        no_schema_registry: bool,
     },
     /// List all clusters and check the connection to each
     #[command(visible_alias = "ls")]
@@ -88,7 +91,10 @@ impl ClusterCommand {
                 let (properties, notes) = properties.read()?;
                 self.fleet.run(async |fleet| add(fleet, &name, properties, notes).await)
             }
-            Verb::Update { name, properties, unset } => {
+            Verb::Update { name, properties, mut unset, no_schema_registry } => {
+                if no_schema_registry {
+                    unset.push(registry::URL.to_owned());
+                }
                 let (set, notes) = properties.read_changes()?;
                 let request = UpdateClusterRequest {
                     context: None,
@@ -111,6 +117,7 @@ impl ClusterCommand {
 pub struct ClusterRow {
     name: String,
     bootstrap: String,
+    schema_registry: Option<String>,
     reachable: bool,
     kafka_id: Option<String>,
     error: Option<String>,
@@ -125,6 +132,7 @@ impl From<ClusterStatus> for ClusterRow {
         Self {
             name,
             bootstrap: shown_bootstrap(&properties),
+            schema_registry: registry::shown_url(&properties),
             reachable: status.reachable,
             kafka_id: units::given(status.kafka_id),
             error: units::given(status.error),
@@ -202,6 +210,7 @@ async fn describe(fleet: Fleet, name: &ClusterName) -> Result<(), Failure> {
             ("Reachable", yes_or_no(row.reachable)),
             ("Error", row.error.clone().unwrap_or_default()),
             ("Kafka's id", row.kafka_id.clone().unwrap_or_default()),
+            ("Schema registry", row.schema_registry.clone().unwrap_or_default()),
             ("Routes", units::names(&row.routes)),
         ];
         let names = std::iter::once("Properties").chain(std::iter::repeat(""));

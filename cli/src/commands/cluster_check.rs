@@ -7,7 +7,7 @@ use std::time::Duration;
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, SCRATCH_TOPIC, TopicName};
-use controller::api::check_cluster;
+use controller::api::{REGISTRY_FINDING, check_cluster};
 use jiff::SignedDuration;
 use kafka::check::conclusions::AT_LEAST_ONCE;
 use kafka::check::findings::{Outcome, Probe};
@@ -181,6 +181,9 @@ impl Report {
         let features = || self.features.iter().map(|FeatureRow(row)| row);
         if features().any(|row| row.name == AT_LEAST_ONCE.name && row.is(Outcome::No)) {
             return Some(Failure::failed("the cluster refuses records, so routes cannot copy to it"));
+        }
+        if self.findings.iter().any(|row| row.name == REGISTRY_FINDING && row.is(Outcome::No)) {
+            return Some(Failure::failed("the schema registry cannot be used, so routes cannot have --schemas"));
         }
         let unknown = Vec::from_iter(features().filter(|row| row.is(Outcome::Unknown)).map(|row| row.name.as_str()));
         let text = format!("it is not known whether these hold: {}", unknown.join(", "));

@@ -11,7 +11,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::admin::status::{self, Kind, Survey};
-use super::admin::{clusters, groups, stranded, tokens};
+use super::admin::{clusters, groups, schemas, stranded, tokens};
 use super::base::reachability::{Answers, Reachability};
 use super::base::view::{Condition, Sum};
 use super::base::{Api, Leadership};
@@ -33,6 +33,7 @@ pub struct Metrics {
     lags: BTreeMap<(RouteName, TopicName), Lag>,
     waiting: BTreeSet<(RouteName, TopicName, &'static str)>,
     incidents: BTreeMap<incidents::Subject, u64>,
+    schemas: Vec<schemas::Gauges>,
     stranded: Vec<(RouteName, f64)>,
     groups: Vec<(RouteName, SyncResult)>,
     reachable: BTreeMap<ClusterName, bool>,
@@ -80,6 +81,7 @@ impl Metrics {
             lags,
             waiting: waiting.collect(),
             incidents: handle.incidents(&state),
+            schemas: schemas::gauges(&state, handle.schemas()),
             stranded: stranded::gauges(&state, handle.stranded()),
             groups: groups.collect(),
             reachable: state.clusters().keys().filter_map(reachable).collect(),
@@ -126,6 +128,10 @@ impl Metrics {
         }
         for (route, topic, reason) in &self.waiting {
             scrape.add(TOPIC_WAITING, &[("route", route), ("topic", topic), ("reason", reason)], 1);
+        }
+        for schemas::Gauges { route, subjects, missing } in &self.schemas {
+            scrape.add(ROUTE_SCHEMA_SUBJECTS, &[("route", route)], *subjects);
+            scrape.add(ROUTE_SCHEMAS_MISSING, &[("route", route)], *missing);
         }
         for (route, records) in &self.stranded {
             scrape.add(ROUTE_STRANDED_RECORDS, &[("route", route)], *records);

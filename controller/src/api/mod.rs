@@ -44,7 +44,7 @@ use proto::v1::fleet_server::FleetServer;
 use proto::{MESSAGE_BYTES_MAX, v1};
 
 pub(crate) use admin::switch::advance_detached;
-pub use admin::{check_cluster, check_new_route, check_recovery_template};
+pub use admin::{REGISTRY_FINDING, check_cluster, check_new_route, check_recovery_template};
 pub use base::Api;
 pub use base::current_leader::{CurrentLeader, Leadership};
 

@@ -22,6 +22,7 @@ use super::observed::incidents::Subject;
 use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
+use super::schemas;
 use super::stranded;
 use super::tombstones;
 use super::topics;
@@ -48,6 +49,7 @@ pub struct LeaderHandle {
     pub(super) claim_errors: Arc<RouteErrors>,
     pub(super) groups: Arc<groups::Results>,
     pub(super) lags: Arc<Lags>,
+    pub(super) schemas: Arc<schemas::Results>,
     pub(super) stranded: Arc<stranded::Reports>,
     pub(super) tombstones: Arc<tombstones::Findings>,
     work: TableWork,
@@ -58,6 +60,7 @@ impl LeaderHandle {
         let (observations, topics, claim_errors, groups, lags) = Default::default();
         Self {
             work: context.table_work(),
+            schemas: Arc::default(),
             stranded: Arc::default(),
             tombstones: Arc::default(),
             context,
@@ -243,6 +246,11 @@ impl LeaderHandle {
     /// The last scans for stranded records.
     pub fn stranded(&self) -> &stranded::Reports {
         &self.stranded
+    }
+
+    /// The last pass over the schemas of each route.
+    pub fn schemas(&self) -> &schemas::Results {
+        &self.schemas
     }
 
     /// The topics whose tombstones were not copied in time.

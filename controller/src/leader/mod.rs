@@ -13,6 +13,7 @@
 //!  groups       keeps the offsets of consumer groups at the target
 //!  lag          reads the lag of partitions that no worker reports
 //!  retire       deletes the offsets of removed routes
+//!  schemas      replicates or compares the subjects of schema registries
 //!  stranded     counts the records that switches have left behind
 //!  tombstones   finds keys whose tombstones a source has removed before they were copied
 //! ```
@@ -40,6 +41,7 @@ pub mod observed;
 #[cfg(test)]
 mod operators_test;
 mod retire;
+pub mod schemas;
 mod sessions;
 pub mod stranded;
 pub mod tombstones;
@@ -88,7 +90,7 @@ impl Leader {
             info!(revision = %outcome.revision, "leadership begins");
         }
         context.registry.align(context.log.read().sessions().keys(), Instant::now() + config.lease);
-        let (handle, kafka) = (LeaderHandle::new(context.clone()), KafkaThreads::new(clusters));
+        let (handle, kafka) = (LeaderHandle::new(context.clone()), KafkaThreads::new(clusters.clone()));
         let mut tasks = Tasks::default();
         tasks.spawn(sessions::serve::accept(context.clone(), handle.observations.clone(), net));
         tasks.spawn(sessions::leases::watch(context.clone()));
@@ -109,6 +111,7 @@ impl Leader {
             findings: handle.tombstones.clone(),
         };
         tasks.spawn(tombstones::run(context.clone(), kafka.pools(), inputs));
+        tasks.spawn(schemas::run(context.clone(), clusters, handle.schemas.clone()));
         tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
         tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));
         tasks.spawn(traffic::run(context.clone(), handle.observations.clone()));

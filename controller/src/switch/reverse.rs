@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::record_rules::RecordFilter;
-use common::route_options::RouteOptions;
+use common::route_options::{RouteOptions, Schemas};
+use kafka::registry::Contexts;
+use kafka::transform::is_schemaless;
 use proto::v1;
 
 use super::observation::Listing;
@@ -22,6 +24,7 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
         RouteOptions { on_delete: RouteOptions::default().on_delete, ..route.options.unwrap_or_default().into() };
     // With the filter, a switch back would lose records that were produced meanwhile.
     let options = options.with_record_filter(RecordFilter::default());
+    let options = with_reversed_schemas(options, &listing.topics);
     let mut request = v1::AddRouteRequest {
         name: plan.back.to_string(),
         way_back_of: route.name,
@@ -44,6 +47,21 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
         request.exclude = exclude.into_iter().collect();
     }
     request
+}
+
+/// The options for schemas name contexts, ids and topics of the source.
+fn with_reversed_schemas(mut options: RouteOptions, topics: &[v1::Topic]) -> RouteOptions {
+    options.schema_context = Contexts::reversed(&options.schema_context);
+    if options.schemas == Schemas::Translate {
+        options.ignore_schema_id.clear();
+    }
+    if !options.schemaless_topics.is_empty() {
+        let is_exempt = |name: &str| name.parse().is_ok_and(|name| is_schemaless(&options, &name).unwrap_or_default());
+        let renamed = topics.iter().filter(|topic| is_exempt(&topic.topic) && !is_exempt(&topic.target_topic));
+        let patterns = Vec::from_iter(renamed.map(|topic| regex::escape(&topic.target_topic)));
+        options.schemaless_topics.extend(patterns);
+    }
+    options
 }
 
 /// The note on a reverse route that is added for a whole route.

@@ -19,10 +19,10 @@ use common::route_options::RouteOptions;
 use crate::client::admin::ClusterAdmin;
 use crate::client::batches::BatchClient;
 use crate::client::offsets::{GroupStore, OffsetStore};
-use crate::client::schemas::SchemaResolver;
+use crate::client::schemas::{RegistryTransport, SchemaResolver};
 use crate::client::sink::{Sink, SinkBounds};
 use crate::client::source::{Source, SourceBounds};
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 pub use crate::record;
 
 /// Creates clients. Creation validates the properties and connects in the background, so an unreachable cluster causes
@@ -56,6 +56,11 @@ pub trait Clients: Blocking + 'static {
         Ok(GroupStore::new(self.offset_store(cluster)?, group))
     }
 
+    /// The connection to the schema registry of a cluster.
+    fn registry_transport(&self, cluster: &ClusterConfig) -> Result<Box<dyn RegistryTransport>, Error> {
+        Err(schemas::no_registry(&cluster.name))
+    }
+
     /// A client of the schema registries of both clusters, for a route with these options.
     fn schema_resolver(
         &self,
@@ -63,7 +68,7 @@ pub trait Clients: Blocking + 'static {
         _target: &ClusterConfig,
         _options: &RouteOptions,
     ) -> Result<Box<dyn SchemaResolver>, Error> {
-        Err(Error::new(ErrorKind::Unsupported, format_args!("cluster {} has no schema registry", source.name)))
+        Err(schemas::no_registry(&source.name))
     }
 
     /// A fingerprint of the secrets, certificates and keys that the cluster's properties refer to. `None` if there are

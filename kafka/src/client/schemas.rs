@@ -1,8 +1,10 @@
 //! Finds out which id a schema has at the target, before a record with that schema is copied.
 
-use common::ids::TopicName;
+use bytes::Bytes;
+use common::command;
+use common::ids::{ClusterName, TopicName};
 
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::transform::{SchemaId, SchemaUse};
 
 /// A client of the schema registries of one route. Its calls block.
@@ -28,4 +30,24 @@ pub trait SchemaResolver: Send {
 pub struct TopicPair {
     pub source: TopicName,
     pub target: TopicName,
+}
+
+/// Sends HTTP requests to one schema registry. Its calls block.
+pub trait RegistryTransport: Send + Sync {
+    /// It may send the request more than once.
+    ///
+    /// # Errors
+    /// If there is no response.
+    fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error>;
+}
+
+pub struct Response {
+    pub status: u16,
+    pub body: Bytes,
+}
+
+/// The error for a cluster without a schema registry.
+pub fn no_registry(cluster: &ClusterName) -> Error {
+    let update = command!("replisome cluster update {} --schema-registry URL", cluster);
+    Error::new(ErrorKind::Config, format_args!("cluster {cluster} has no schema registry; set one: {update}"))
 }

@@ -27,6 +27,7 @@ mod pairs;
 #[cfg(test)]
 mod properties_test;
 mod reference;
+pub mod registry;
 mod sasl;
 mod security;
 mod suggestion;
@@ -129,6 +130,9 @@ pub fn check_for_table(properties: &ClientProperties) -> Result<Vec<String>, Ref
         if BROKERS.contains(&key) && !reference::is_reference(value) {
             return brokers::check_ports(written::value(key, value)).err().and_then(|why| wrong(format!(": {why}")));
         }
+        if key == registry::URL && holds_secret(key, value) {
+            return registry::check_urls(value).err().and_then(|why| wrong(format!(": {why}")));
+        }
         holds_secret(key, value).then(|| wrong(" holds a secret: give it as ${file:PATH} or ${env:NAME}".to_owned()))?
     })
 }
@@ -143,12 +147,16 @@ pub fn holds_secret(key: &str, value: &str) -> bool {
                 secrets.all(|(_, secret)| reference::is_reference(secret))
             })
         }
+        registry::URL => registry::has_credentials(value),
         _ => table::is_password(key) && !reference::is_reference(value),
     }
 }
 
-/// Whether the property has no effect and may contain a secret. Then it is not stored.
-pub fn is_needless_secret(key: &str) -> bool {
+/// Whether Kafka clients do not need the property, and it may contain a secret. Then it is not stored.
+pub fn is_needless_secret(key: &str, value: &str) -> bool {
+    if registry::is_property(key) {
+        return holds_secret(key, value);
+    }
     table::is_ignored(key) && table::is_password(key)
 }
 
@@ -177,12 +185,12 @@ pub fn has_references(properties: &ClientProperties) -> bool {
     properties.0.values().any(|value| reference::is_reference(value))
 }
 
-/// The files with certificates and keys that the properties name. Follows references.
+/// The files with certificates and keys that the properties name for Kafka clients. Follows references.
 ///
 /// # Errors
 /// A reference that cannot be followed.
 pub fn named_files(properties: &ClientProperties) -> Result<Vec<String>, String> {
-    let keys = properties.0.keys().filter(|key| key.ends_with(".location"));
+    let keys = properties.0.keys().filter(|key| key.ends_with(".location") && !registry::is_property(key));
     keys.filter_map(|key| value(properties, key).transpose()).collect()
 }
 
@@ -339,6 +347,8 @@ impl Given<'_> {
         let ignored = |why| if rule.is_for(role) { Outcome::Ignored(why) } else { Outcome::Silent };
         match rule.action {
             Action::Refuse(why) => refused(why),
+            // Properties are checked without their references for a fleet, whose routes can use the registry.
+            Action::Ignore(..) if !self.follows && registry::is_property(key) => Ok(Outcome::Silent),
             Action::Together => Ok(Outcome::Silent),
             Action::Ignore(agreeing, why) => {
                 Ok(if agreeing.contains(&written::value(key, raw)) { Outcome::Silent } else { ignored(why) })

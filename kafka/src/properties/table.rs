@@ -84,7 +84,8 @@ pub(super) fn codec(key: &str) -> Option<&str> {
 /// Whether the whole value is a secret.
 pub(super) fn is_password(key: &str) -> bool {
     let ends = ["password", "secret", "passphrase", "token", "user.info", "private.key.pem"];
-    ends.iter().any(|end| key.ends_with(end)) || ["ssl.key.pem", "ssl.keystore.key"].contains(&key)
+    ends.iter().any(|end| key.ends_with(end))
+        || ["ssl.key.pem", "ssl.keystore.key"].contains(&key.trim_start_matches("schema.registry."))
 }
 
 /// Whether the property has no effect, whatever its value.

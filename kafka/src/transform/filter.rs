@@ -124,7 +124,7 @@ pub(super) fn parse_all<T>(
 }
 
 /// Compiles a pattern that must match all bytes of its input. Keys need not be text, so `.` matches any byte.
-pub(super) fn whole_match(pattern: &str) -> Result<Regex, String> {
+pub(crate) fn whole_match(pattern: &str) -> Result<Regex, String> {
     let compile = |pattern: &str| {
         RegexBuilder::new(pattern).unicode(false).dot_matches_new_line(true).size_limit(REGEX_BYTES_MAX).build()
     };

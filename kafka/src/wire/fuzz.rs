@@ -78,6 +78,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     frame,
     scram,
     crate::auth::oauth::fuzz,
+    crate::registry::fuzz,
 ];
 
 fn decode<R: Versioned>(bytes: &[u8]) {

@@ -105,7 +105,7 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
         |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{}: {text}", path.display())));
     let mut wanted = FleetFile::parse(text, &clusters).map_err(in_file)?;
     for Properties(properties) in wanted.clusters.values_mut() {
-        properties.retain(|key, _| !is_needless_secret(key));
+        properties.retain(|key, value| !is_needless_secret(key, value));
     }
     let (steps, left) =
         plan(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;

@@ -72,5 +72,8 @@ fn help(risk: Risk) -> &'static str {
         Risk::SharedTarget => "Another route writes a target topic, and its records would be copied to the source",
         Risk::FedSource => "Another route writes a source topic, and its records would stay there",
         Risk::StaleKeys => "The target has keys that the source has deleted",
+        Risk::MissingSchemas => {
+            "The target's schema registry lacks schemas, has others under their ids, or does not tell"
+        }
     }
 }

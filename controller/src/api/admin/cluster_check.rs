@@ -6,9 +6,10 @@ use std::time::Duration;
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, SCRATCH_TOPIC, TopicName};
 use kafka::check::conclusions::{FEATURES, delivery};
-use kafka::check::findings::{Finding, Probe};
+use kafka::check::findings::{Finding, Outcome, Probe};
 use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
+use kafka::properties::registry;
 use proto::v1;
 
 use super::lookup;
@@ -18,6 +19,9 @@ use crate::leader::clusters::ClusterAccess;
 
 /// Longer than a check with all its timeouts.
 const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The name of the finding that only a cluster with a schema registry has.
+pub const REGISTRY_FINDING: &str = "schema-registry";
 
 pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::CheckClusterReply, ApiError> {
     let name: ClusterName = parse::name(&request.name)?;
@@ -55,12 +59,25 @@ pub fn check_cluster(
     Ok(v1::CheckClusterReply {
         error: String::new(),
         delivery: delivery(&findings).unwrap_or_default().to_owned(),
-        findings: Probe::ALL.iter().map(|probe| row(probe.name(), findings.get(*probe))).collect(),
+        findings: Probe::ALL
+            .iter()
+            .map(|probe| row(probe.name(), findings.get(*probe)))
+            .chain(registry_row(access, cluster))
+            .collect(),
         features: FEATURES.iter().map(|feature| row(feature.name, feature.conclude(&findings))).collect(),
         round_trip_ms: findings.round_trip.map(|time| time.as_micros() as f64 / 1_000.0),
         producer_expiry_ms: findings.producer_expiry.map(|time| time.as_millis() as u64),
         scratch_topic_left: findings.is_topic_left,
     })
+}
+
+fn registry_row(access: &dyn ClusterAccess, cluster: &ClusterConfig) -> Option<v1::ClusterFinding> {
+    registry::shown_url(&cluster.properties)?;
+    let finding = match access.registry(cluster).and_then(|registry| registry.describe()) {
+        Ok(detail) => Finding { outcome: Outcome::Yes, detail },
+        Err(error) => Finding { outcome: Outcome::No, detail: error.text },
+    };
+    Some(row(REGISTRY_FINDING, finding))
 }
 
 fn row(name: &str, Finding { outcome, detail }: Finding) -> v1::ClusterFinding {

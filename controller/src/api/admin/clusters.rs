@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use kafka::client::admin::ClusterAdmin;
 use kafka::engines::notes_on_unused;
 use kafka::error::{Error, ErrorKind};
-use kafka::properties;
+use kafka::properties::{self, registry};
 use proto::{Malformed, v1};
 
-use super::lookup;
+use super::{lookup, schemas};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
@@ -26,7 +26,7 @@ pub async fn add(api: &Api, asked: v1::AddClusterRequest) -> Result<v1::ChangeRe
     // Whoever does not lead says so at once: the leader will ask the cluster.
     api.leading().await?;
     notes.extend(notes_on_unused(|key| cluster.properties.0.contains_key(key)));
-    notes.extend(trouble(api, &cluster, "added").await);
+    notes.extend(notes_on_access(api, &cluster, "added").await);
     api.change(context, Command::AddCluster(cluster), notes).await
 }
 
@@ -56,18 +56,27 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
     let unused = notes_on_unused(|key| asked.set.contains_key(key));
     to.properties.0.extend(asked.set);
     let wrong = |refusals| ApiError::Invalid(format!("cluster {name}: {refusals}"));
-    let mut notes = properties::check_for_table(&to.properties).map_err(wrong)?;
+    // Earlier releases have stored the properties of registries unchecked.
+    let mut checked = to.properties.clone();
+    checked.0.retain(|key, value| !registry::is_property(key) || from.properties.0.get(key) != Some(value));
+    let mut notes = properties::check_for_table(&checked).map_err(wrong)?;
     super::engines::check_cluster(&to, &routes, &in_batches)?;
+    schemas::check_cluster_update(&api.leading().await?.handle.state(), &to)?;
     if routes.is_empty() {
         notes.extend(unused);
     } else if !in_batches.is_empty() {
         notes.extend(unused.iter().map(|note| format!("no effect on these routes: {}; {note}", in_batches.join(", "))));
     }
-    notes.extend(trouble(api, &to, "updated").await);
+    notes.extend(notes_on_access(api, &to, "updated").await);
     if from != to && !routes.is_empty() {
         notes.push(format!("the partitions of these routes restart at their committed offsets: {}", routes.join(", ")));
     }
     api.change(context, Command::UpdateCluster { from, to }, notes).await
+}
+
+async fn notes_on_access(api: &Api, cluster: &ClusterConfig, done: &str) -> Vec<String> {
+    let (of_brokers, of_registry) = tokio::join!(trouble(api, cluster, done), schemas::note_on_registry(api, cluster));
+    of_brokers.into_iter().chain(of_registry).collect()
 }
 
 /// Why this controller cannot use a cluster, as a note.

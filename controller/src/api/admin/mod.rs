@@ -30,11 +30,13 @@ mod route_check;
 mod route_conflicts;
 mod route_plan;
 mod route_positions;
+mod route_preview;
 mod route_recover;
 mod route_settings;
 mod route_start;
 mod routes;
 mod same_cluster;
+pub(super) mod schemas;
 mod settings_check;
 pub(super) mod status;
 pub(super) mod stranded;
@@ -51,7 +53,7 @@ use tonic::{Request, Response, Status};
 
 use crate::api::base::Api;
 
-pub use cluster_check::check_cluster;
+pub use cluster_check::{REGISTRY_FINDING, check_cluster};
 pub use route_recover::check_recovery_template;
 pub use route_settings::check_new_route;
 

@@ -13,7 +13,7 @@ use kafka::error::Error;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
 use super::check_result::{failed, passed, unknown};
-use super::{deleted_records, lookup, marker_check, settings_check, stranded, tombstones};
+use super::{deleted_records, lookup, marker_check, schemas, settings_check, stranded, tombstones};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, parse};
@@ -51,7 +51,7 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     let name = route.clone();
     let RouteView { settings, clusters, topics, source_ids, target_ids } =
         api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
-    let (source, target, deleted, tombstones, access, markers, of_topics, stranded) = tokio::join!(
+    let (source, target, deleted, tombstones, access, markers, of_topics, of_schemas, stranded) = tokio::join!(
         identity(api, &route, "source", clusters.0.clone(), source_ids),
         identity(api, &route, "target", clusters.1.clone(), target_ids),
         deleted_records::check(api, &route, &moving, clusters.clone()),
@@ -59,6 +59,7 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
         Access::of_both(api, &settings, clusters),
         marker_check::check(api, &route, &moving),
         settings_check::check(api, &route, &moving),
+        schemas::check(api, &route, &moving),
         stranded::check(api, &route)
     );
     // The check of a cluster names the cause, and stops the switch. The target alone can show that it has deleted copies.
@@ -68,7 +69,7 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     let deleted = deleted?.into_iter().filter(|check| has_target || is_known(check));
     let of_contents = deleted.chain(tombstones?.filter(|check| has_both || is_known(check)));
     let checks = [source, target].into_iter().chain(compare(&settings, &topics, &access)).chain(stranded?);
-    let checks = checks.chain(markers?).chain(of_topics?);
+    let checks = checks.chain(markers?).chain(of_topics?).chain(of_schemas?);
     Ok(v1::CheckRouteReply { checks: checks.chain(of_contents).chain(of_routes).collect() })
 }
 

@@ -5,15 +5,16 @@ use proto::v1::{self, CheckOutcome, RouteCheck};
 
 use super::marker_check::Markers;
 use super::route_check::{Access, compare};
-use super::routes;
+use super::route_preview::preview;
+use super::{routes, schemas};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, parse};
 use crate::leader::now_ms;
 use crate::leader::topics::old_records;
-use crate::leader::topics::preview::{Change, Preview};
+use crate::leader::topics::preview::Change;
 use crate::leader::topics::view::RouteView;
-use crate::state::{Command, Envelope, State};
+use crate::state::Command;
 
 pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
     let asked = asked.route.unwrap_or_default();
@@ -32,6 +33,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let settings = preview.view.settings.clone();
     let view = preview.view.clone();
+    let registries = schemas::setup_of(&view)?;
     let markers = Markers::of(api, preview.view.clone());
     let responses = tokio::try_join!(
         api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
@@ -42,7 +44,12 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes);
     }
-    changes.extend(speed_advice(api, view, topics.keys().cloned().collect()).await);
+    let (advice, of_schemas) = tokio::join!(
+        speed_advice(api, view, topics.keys().cloned().collect()),
+        schemas::plan(api, registries, &topics)
+    );
+    changes.extend(advice);
+    changes.extend(of_schemas);
     let row = |Change { topics, action, detail }| {
         let (topic, target_topic) = topics.map(|(topic, target)| (topic.into(), target.into())).unwrap_or_default();
         v1::TopicChange { topic, target_topic, action: action.to_owned(), detail }
@@ -77,14 +84,6 @@ fn rows(check: RouteCheck) -> Vec<v1::TopicChange> {
     };
     let row = |detail| v1::TopicChange { action: action.to_owned(), detail, ..v1::TopicChange::default() };
     details.into_iter().map(row).collect()
-}
-
-fn preview(before: &State, route: &RouteName, command: Command) -> Result<Preview, ApiError> {
-    let mut after = before.clone();
-    let envelope = Envelope { request: None, actor: "plan".into(), address: None, time_ms: now_ms(), command };
-    after.apply(before.revision().next(), envelope).map_err(|rejection| ApiError::Conflict(rejection.to_string()))?;
-    Preview::of(before, &after, route)
-        .ok_or_else(|| ApiError::Conflict(format!("route {route} was switched or is being removed")))
 }
 
 fn as_new(asked: v1::UpdateRouteRequest) -> v1::AddRouteRequest {

@@ -228,8 +228,9 @@ fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteS
 }
 
 /// Refuses settings that contradict each other.
-fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
+pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
     record_options::check(&settings.options)?;
+    kafka::registry::check_options(&settings.options).map_err(ApiError::Invalid)?;
     let matcher = parse::matcher(&settings.filter)?;
     if let Some(template) = &settings.rename {
         matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;

@@ -19,7 +19,7 @@ use super::route_conflicts::{self, Topics};
 use super::same_cluster::{self, Comparison};
 use super::{
     failover_loss, groups, lookup, marker_check, path_change, record_options, route_recover, route_settings,
-    route_start, stranded,
+    route_start, schemas, stranded,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
@@ -53,6 +53,7 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
         return api.change(context, Command::AddRoute { route, settings }, notes).await;
     }
     let (settings, mut notes) = check_new(api, &route, asked).await?;
+    notes.extend(schemas::admit(api, &Command::AddRoute { route: route.clone(), settings: settings.clone() }).await?);
     let (source, exists) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
@@ -132,7 +133,8 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
-    let (command, notes) = check_update(api, asked).await?;
+    let (command, mut notes) = check_update(api, asked).await?;
+    notes.extend(schemas::admit(api, &command).await?);
     let mut reply = path_change::propose(api, context, command.clone(), notes).await?;
     if let Command::UpdateRoute { route, from, to, .. } = command
         && to.options.keeps_offsets()
@@ -283,6 +285,7 @@ pub async fn remove(api: &Api, asked: v1::RemoveRouteRequest) -> Result<v1::Chan
     let route: RouteName = parse::name(&asked.name)?;
     let mut notes = stranded::check_removal(api, &route).await?;
     notes.extend(groups::note_on_removal(api, route.clone(), None).await?);
+    notes.extend(schemas::note_on_removal(&api.leading().await?.handle.state(), &route));
     let command = Command::RemoveRoute { route, keep_offsets: asked.keep_offsets };
     path_change::propose(api, parse::asked(asked.context)?, command, notes).await
 }

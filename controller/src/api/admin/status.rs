@@ -136,6 +136,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Topics, stranded::problems(&state, leading.handle.stranded())),
         (Kind::Topics, offsets.problems()),
         (Kind::Routes, super::engines::problems(&routes)),
+        (Kind::Routes, super::schemas::problems(&state, leading.handle.schemas())),
         (Kind::Quotas, quotas.problems(&state)),
         (Kind::Quotas, of_rate_limits(&routes, &leading.handle.rate_limited())),
         (Kind::Topics, Vec::from_iter(problems::of_timestamps(&state, &notes))),

@@ -33,13 +33,21 @@ pub struct Probes {
     threads: Threads,
     /// For `ask_both`, whose requests can read records for seconds. They must not delay the short ones.
     reading_threads: Threads,
+    /// For `ask_registry`. A registry that hangs must not delay requests to brokers.
+    registry_threads: Threads,
     /// A cluster that is waited for only briefly.
     lost: Option<ClusterName>,
 }
 
 impl Probes {
     pub fn new(clusters: Arc<dyn ClusterAccess>) -> Self {
-        Self { clusters, threads: Arc::default(), reading_threads: Arc::default(), lost: None }
+        Self {
+            clusters,
+            threads: Arc::default(),
+            reading_threads: Arc::default(),
+            registry_threads: Arc::default(),
+            lost: None,
+        }
     }
 
     /// The same probes for an operator who has declared a cluster lost.
@@ -72,6 +80,28 @@ impl Probes {
         let clusters = self.clusters.clone();
         let probes = Self { threads: self.reading_threads.clone(), ..self.clone() };
         probes.ask(source, max_wait, move |source| question(source, &*clusters.admin(&target)?)).await
+    }
+
+    /// Sends requests to the schema registry of a cluster.
+    pub async fn ask_registry<T: Send + 'static>(
+        &self,
+        cluster: &ClusterName,
+        question: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let threads = Self { threads: self.registry_threads.clone(), ..self.clone() }.threads_of(cluster);
+        let access = self.access();
+        let response = async {
+            let permit = threads.acquire_owned().await.expect("it is never closed");
+            call(&*self.clusters, move || (question(&*access), permit)).await
+        };
+        match timeout(TIMEOUT, response).await {
+            Ok(Ok((result, _permit))) => result,
+            Ok(Err(panicked)) => Err(Error::new(ErrorKind::Other, panicked)),
+            Err(_) => Err(Error::new(
+                ErrorKind::Unreachable,
+                format_args!("a schema registry has not responded within {TIMEOUT:?}"),
+            )),
+        }
     }
 
     /// Sends a request to one cluster.

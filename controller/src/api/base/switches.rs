@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::leader::last_copy::Searches;
+use crate::leader::schemas::LastPass;
 use crate::state::State;
 use crate::switch::Machine;
 
@@ -31,6 +32,8 @@ pub struct SwitchWork {
     pub machine: Machine,
     /// The searches of the target that the last step has not finished.
     pub searches: Searches,
+    /// Set once the last pass over the schemas has begun.
+    pub schemas: Option<LastPass>,
 }
 
 #[derive(Clone)]

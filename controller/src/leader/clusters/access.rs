@@ -8,8 +8,10 @@ use kafka::client::Clients;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
+use kafka::client::schemas::no_registry;
 use kafka::client::source::SourceBounds;
 use kafka::error::Error;
+use kafka::registry::Registry;
 
 /// Creates Kafka clients for the leader. Implemented for all `Clients`. Calls to these clients block.
 pub trait ClusterAccess: Blocking + 'static {
@@ -19,6 +21,11 @@ pub trait ClusterAccess: Blocking + 'static {
 
     /// Reads batches of both clusters.
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error>;
+
+    /// Sends no request.
+    fn registry(&self, cluster: &ClusterConfig) -> Result<Registry, Error> {
+        Err(no_registry(&cluster.name))
+    }
 
     /// Reads batches of a target whose source may be lost, together with the files that its properties name.
     fn target_reader(&self, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
@@ -36,6 +43,10 @@ impl<C: Clients> ClusterAccess for C {
 
     fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
         Clients::offset_store(self, cluster)
+    }
+
+    fn registry(&self, cluster: &ClusterConfig) -> Result<Registry, Error> {
+        Ok(Registry::new(cluster.name.clone(), self.registry_transport(cluster)?))
     }
 
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {

@@ -44,6 +44,11 @@ impl Preview {
         Some(Self { view, before: before.map(|(name, topic)| (name.clone(), topic.target.clone())).collect() })
     }
 
+    /// All topics of the route with their target names.
+    pub fn topics(&self, source: &dyn ClusterAdmin) -> Result<BTreeMap<TopicName, TopicName>, Error> {
+        Ok(Selected::of(&self.view, &source.topics()?)?.topics)
+    }
+
     /// The changes, by topic, and all topics of the route with their target names.
     pub fn changes(
         &self,

@@ -95,9 +95,13 @@ fn format_of_settings(settings: &RouteSettings) -> u8 {
     options.changed().map(|(option, _)| option.format).fold(least, u8::max)
 }
 
-/// Format 12 has the risks up to `StrandedRecords`.
+/// The first format that has all accepted risks.
 fn format_of_plan(plan: &SwitchPlan) -> u8 {
-    if plan.accepted.iter().all(|risk| *risk <= Risk::StrandedRecords) { FAILOVER } else { TOPOLOGIES }
+    match plan.accepted.last() {
+        Some(risk) if *risk > Risk::StaleKeys => RECORD_RULES,
+        Some(risk) if *risk > Risk::StrandedRecords => TOPOLOGIES,
+        _ => FAILOVER,
+    }
 }
 
 /// The same for the commands of a log entry.

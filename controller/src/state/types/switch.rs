@@ -35,6 +35,7 @@ common::named_enums! {
         SharedTarget = "shared-target",
         FedSource = "fed-source",
         StaleKeys = "stale-keys",
+        MissingSchemas = "missing-schemas",
     }
 }
 

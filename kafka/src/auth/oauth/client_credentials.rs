@@ -11,8 +11,9 @@ use hyper::{Request, StatusCode, Uri};
 use openssl::base64::encode_block;
 use serde::Deserialize;
 
-use super::{IssuedToken, http, percent_encode};
+use super::{IssuedToken, REQUEST_TIMEOUT, send};
 use crate::error::{Error, ErrorKind};
+use crate::percent::percent_encode;
 
 /// The lifetime of a token if the response has no `expires_in`.
 const LIFETIME_SECONDS_DEFAULT: u64 = 300;
@@ -111,7 +112,7 @@ impl ClientCredentials {
             .header(ACCEPT, "application/json")
             .body(Bytes::from(body))
             .map_err(|error| failed(&error))?;
-        let response = http::send(request, &self.tls().map_err(|why| failed(&why))?).await?;
+        let response = send(request, &self.tls().map_err(|why| failed(&why))?, REQUEST_TIMEOUT).await?;
         parse_response(response.status(), response.body())
     }
 }

@@ -9,7 +9,6 @@
 //! Owns: how long a token is used, and the pause after a failure. Never shows a secret or a token.
 
 mod client_credentials;
-mod http;
 mod msk;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,8 +16,12 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use hyper::body::Bytes;
+use hyper::{Request, Response};
 use tokio::sync::{Mutex, Notify};
 
+use super::http::{HttpClient, Limits};
+use super::tls::Connector;
 use crate::error::{Error, ErrorKind};
 use client_credentials::ClientCredentials;
 #[cfg(feature = "fuzz")]
@@ -27,6 +30,8 @@ use msk::Msk;
 
 /// The time limit for a new token.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum size of a response.
+const RESPONSE_BYTES_MAX: usize = 256 << 10;
 /// After a failure, no token is requested for this time, however many connections need one.
 const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 /// The maximum number of cached providers. All clients of a cluster share one.
@@ -179,11 +184,12 @@ impl Provider {
     }
 }
 
-/// Encodes a text for a form or a query.
-fn percent_encode(text: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+/// Sends one request. Tokens are requested rarely and from any runtime, so no connection is kept.
+async fn send(
+    request: Request<Bytes>,
+    trust: &BTreeMap<String, String>,
+    timeout: Duration,
+) -> Result<Response<Bytes>, Error> {
+    let tls = (request.uri().scheme_str() == Some("https")).then(|| Connector::new(trust)).transpose()?;
+    HttpClient::new(tls, Limits { timeout, response_bytes_max: RESPONSE_BYTES_MAX }).send(request).await
 }

@@ -20,8 +20,9 @@ use reqsign_core::time::Timestamp;
 use reqsign_core::{Context, HttpSend, OsEnv, ProvideCredential};
 use reqsign_file_read_tokio::TokioFileRead;
 
-use super::{IssuedToken, http, percent_encode};
+use super::{IssuedToken, send};
 use crate::error::{Error, ErrorKind};
+use crate::percent::percent_encode;
 
 /// How long a token is valid, like those of Amazon's own libraries.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(900);
@@ -161,12 +162,8 @@ struct Http;
 impl HttpSend for Http {
     async fn http_send(&self, request: Request<Bytes>) -> reqsign_core::Result<Response<Bytes>> {
         let host = request.uri().host().unwrap_or_default().to_owned();
-        match tokio::time::timeout(REQUEST_TIMEOUT, http::send(request, &BTreeMap::new())).await {
-            Ok(response) => {
-                response.map_err(|error| reqsign_core::Error::unexpected(format!("{host}: {}", error.text)))
-            }
-            Err(_) => Err(reqsign_core::Error::unexpected(format!("{host} does not respond"))),
-        }
+        let response = send(request, &BTreeMap::new(), REQUEST_TIMEOUT).await;
+        response.map_err(|error| reqsign_core::Error::unexpected(format!("{host}: {error}")))
     }
 }
 

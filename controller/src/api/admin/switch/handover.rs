@@ -6,7 +6,7 @@ use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::plural::listed;
-use common::route_options::Offsets;
+use common::route_options::{Offsets, RouteOptions, Schemas};
 use proto::{Malformed, v1};
 
 use crate::api::admin::{lookup, route_settings, route_start, routes};
@@ -149,6 +149,7 @@ fn add_needs(
         return Ok(vec![format!("route {back} copies no groups: update it with --engine batches and --groups")]);
     }
     let mut notes = add_groups(back, known, proposed)?;
+    notes.extend(add_schemas(back, known, proposed));
     if !is_paused {
         notes.extend(add_identical_offsets(back, known, proposed));
         route_settings::check_engine(back, known)?;
@@ -196,6 +197,29 @@ fn add_identical_offsets(
     }
     known.options.offsets = Offsets::Identical;
     Some(format!("route {back} gets --offsets identical"))
+}
+
+/// Gives a reverse route the options for schemas if the route has got them since the last switch. Otherwise records
+/// would return with ids that mean nothing there. Returns a note about the change.
+fn add_schemas(back: &RouteName, known: &mut RouteSettings, proposed: &v1::AddRouteRequest) -> Option<String> {
+    let needed: RouteOptions = proposed.options.clone()?.into();
+    let flag = match (known.options.schemas, needed.schemas) {
+        (Schemas::None | Schemas::Check, Schemas::Copy) => "--schemas copy",
+        (Schemas::None | Schemas::Check | Schemas::Copy, Schemas::Translate) => "--schemas translate",
+        _ => return None,
+    };
+    let mut changed = known.clone();
+    changed.options.schemas = needed.schemas;
+    changed.options.schema_context = needed.schema_context;
+    changed.options.translate_keys = needed.translate_keys;
+    changed.options.subjects = needed.subjects;
+    changed.options.schemaless_topics = needed.schemaless_topics;
+    // A contradiction must not prevent a failover.
+    match route_settings::check_engine(back, &changed).and_then(|()| route_settings::checked(changed)) {
+        Ok(changed) => *known = changed,
+        Err(error) => return Some(format!("route {back} needs {flag}, but cannot get it: {error}")),
+    }
+    Some(format!("route {back} gets {flag}"))
 }
 
 /// The topics to switch with their target names: the named ones, or all.

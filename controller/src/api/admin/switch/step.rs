@@ -10,7 +10,7 @@ use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::Instant;
 
 use super::{cutover, handover};
-use crate::api::admin::{assignments, groups, lookup, route_check, routes, topics};
+use crate::api::admin::{assignments, groups, lookup, route_check, routes, schemas, topics};
 use crate::api::base::errors::ApiError;
 use crate::api::base::switches::SwitchWork;
 use crate::api::base::{Api, Leadership};
@@ -87,6 +87,7 @@ impl Execution<'_> {
             Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),
             Step::Pause => {
                 self.work.searches.clear();
+                self.work.schemas = None;
                 self.change(SwitchChange::Pause).await?;
                 state = SwitchState::Paused;
             }
@@ -150,11 +151,16 @@ impl Execution<'_> {
         if topics.is_empty() && !plan.is_whole() {
             return Err(Rejection::RouteChanged(route.clone()).into());
         }
+        let schema_notes = match schemas::hand_over(self.api, handle, route, plan, &mut self.work.schemas).await {
+            Ok(notes) => notes,
+            Err(obstacle) => return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed)),
+        };
         let mut handover = handover::prepare(self.api, route, &topics, reverse::request(listing, plan)).await?;
         if !plan.accepted.contains(&Risk::SharedTarget) && handle.state().keeps_topology_state() {
             // A failover passes this check without the operator's consent.
             handover.start_paused(route_check::neighbours(self.api, route, &topics).await?.topics_with_shared_target());
         }
+        handover.notes.extend(schema_notes);
         handover.notes.extend(cutover::note_on_ends(&handle.state(), &self.switch));
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));

@@ -1,0 +1,194 @@
+//! Compares the registries of a route before it is added or changed. As with brokers, a registry that does not respond
+//! gives only a note: each later write has its own checks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use common::command;
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::{RouteName, TopicName};
+use common::route_options::Schemas;
+use kafka::client::schemas::{TopicPair, no_registry};
+use kafka::error::{Error, ErrorKind};
+use kafka::properties::registry;
+use kafka::registry::{Contexts, FindingKind, Pass, Registries, Report, Scope, check_import, try_import};
+
+use super::summary::summaries;
+use crate::api::admin::lookup;
+use crate::api::admin::route_preview::preview;
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::BRIEFLY;
+use crate::leader::schemas::Setup;
+use crate::leader::topics::preview::Change;
+use crate::leader::topics::view::RouteView;
+use crate::state::{Command, State};
+
+/// Leaves time to return a partial result within the timeout of a probe.
+const PASS_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many findings of one kind a plan lists.
+const ROWS_MAX: usize = 1_000;
+
+/// Refuses a new or changed route whose schemas cannot be handled as it says. Returns notes.
+pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError> {
+    let (route, settings) = match command {
+        Command::AddRoute { route, settings } => (route.clone(), settings),
+        Command::UpdateRoute { route, from, to, .. } if changes_subjects(from, to) => (route.clone(), to),
+        _ => return Ok(Vec::new()),
+    };
+    let mode = settings.options.schemas;
+    if mode == Schemas::None {
+        return Ok(Vec::new());
+    }
+    let handle = api.leading().await?.handle;
+    let source = lookup::cluster(&handle.state(), &settings.source)?;
+    let target = lookup::cluster(&handle.state(), &settings.target)?;
+    let setup = Setup { source: source.clone(), target, options: settings.options.clone() };
+    check_setup(&setup)?;
+    let command = command.clone();
+    let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await? else {
+        // The route is switched, or the table will reject the command.
+        return Ok(Vec::new());
+    };
+    let topics = api.probes.ask(source, BRIEFLY, move |admin| preview.topics(admin)).await;
+    let all_topics = BTreeSet::new();
+    let compared = compare(api, setup, topics.as_ref().unwrap_or(&BTreeMap::new()), move |registries, report| {
+        let has_conflicts = !report.findings(FindingKind::Conflict, &BTreeSet::new()).is_empty();
+        if mode == Schemas::Copy && !has_conflicts { try_import(registries, report) } else { Ok(()) }
+    })
+    .await;
+    let refused = |why: String| Err(ApiError::Conflict(format!("--schemas: {why}")));
+    if let Some(error) = compared.error.as_ref().filter(|error| error.kind == ErrorKind::Unsupported) {
+        return refused(error.to_string());
+    }
+    let mut notes = Vec::new();
+    for summary in summaries(&compared, mode, &all_topics) {
+        let text = format!("{}; {}", summary.line(), summary.remedy);
+        match summary.kind {
+            FindingKind::Conflict if mode == Schemas::Copy => return refused(text),
+            FindingKind::Pending => {}
+            _ => notes.push(text),
+        }
+    }
+    let doubt = compared.doubt(&all_topics).map(str::to_owned).or(topics.err().map(|error| error.text));
+    notes.extend(doubt.map(|why| format!("the schemas are not fully checked yet, so see `replisome status`: {why}")));
+    Ok(notes)
+}
+
+/// Any other update must be possible while the registries are in conflict.
+fn changes_subjects(from: &RouteSettings, to: &RouteSettings) -> bool {
+    from.options.schemas != to.options.schemas
+        || from.options.schema_context != to.options.schema_context
+        || from.options.subjects != to.options.subjects
+        || from.filter.include != to.filter.include
+        || from.rename != to.rename
+}
+
+/// `None` for a route without `--schemas`.
+pub fn setup_of(view: &RouteView) -> Result<Option<Setup>, ApiError> {
+    if view.settings.options.schemas == Schemas::None {
+        return Ok(None);
+    }
+    let setup =
+        Setup { source: view.source.clone(), target: view.target.clone(), options: view.settings.options.clone() };
+    check_setup(&setup)?;
+    Ok(Some(setup))
+}
+
+fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), ApiError> {
+    let refusal = |why: String| ApiError::Conflict(format!("--schemas: {why}"));
+    for ClusterConfig { name, properties } in [source, target] {
+        registry::shown_url(properties).ok_or_else(|| refusal(no_registry(name).text))?;
+        registry::check(properties).map_err(|why| refusal(format!("cluster {name}: {why}")))?;
+    }
+    let contexts = Contexts::parse(&options.schema_context).map_err(ApiError::Invalid)?;
+    let is_one = contexts.source == contexts.target && registry::is_shared(&source.properties, &target.properties);
+    if is_one && options.schemas == Schemas::Copy {
+        return Err(refusal(format!(
+            "clusters {} and {} have the same schema registry, so the ids are valid without a copy; for the subjects \
+             of renamed topics, use --schemas translate",
+            source.name, target.name
+        )));
+    }
+    Ok(())
+}
+
+/// The rows of a plan. Writes nothing.
+pub async fn plan(api: &Api, setup: Option<Setup>, topics: &BTreeMap<TopicName, TopicName>) -> Vec<Change> {
+    let Some(setup) = setup else { return Vec::new() };
+    let mode = setup.options.schemas;
+    let report = compare(api, setup, topics, |_, _| Ok(())).await;
+    let all_topics = BTreeSet::new();
+    let row = |action, detail| Change { topics: None, action, detail };
+    let mut rows = Vec::new();
+    for summary in summaries(&report, mode, &all_topics) {
+        let action = match summary.kind {
+            FindingKind::Pending => "schemas",
+            FindingKind::Missing => "lacks",
+            _ => "differs",
+        };
+        rows.push(row(action, format!("{}; {}", summary.headline, summary.remedy)));
+        rows.extend(summary.findings.into_iter().take(ROWS_MAX).map(|finding| row(action, finding.to_owned())));
+    }
+    match &report.error {
+        Some(error) if error.kind == ErrorKind::Unsupported => rows.push(row("lacks", error.to_string())),
+        _ => rows
+            .extend(report.doubt(&all_topics).map(|why| row("unknown", format!("the target may lack schemas: {why}")))),
+    }
+    rows
+}
+
+/// A pass that only reads, followed by `then`.
+async fn compare(
+    api: &Api,
+    setup: Setup,
+    topics: &BTreeMap<TopicName, TopicName>,
+    then: impl FnOnce(&Registries, &Report) -> Result<(), Error> + Send + 'static,
+) -> Report {
+    let pairs = topics.iter().map(|(source, target)| TopicPair { source: source.clone(), target: target.clone() });
+    let scope = Scope::read_only(pairs.collect());
+    let deadline = Instant::now() + PASS_TIMEOUT;
+    let target = setup.target.name.clone();
+    let response = api.probes.ask_registry(&target, move |access| {
+        let registries = &setup.registries(access)?;
+        if setup.options.schemas == Schemas::Copy {
+            check_import(registries)?;
+        }
+        let is_cancelled = &|| Instant::now() > deadline;
+        let report =
+            Pass { registries, scope: &scope, previous: &Report::default(), is_full: true, is_cancelled }.run();
+        then(registries, &report)?;
+        Ok(report)
+    });
+    response.await.unwrap_or_else(Report::failed)
+}
+
+/// Refuses to take a registry away from a route that needs it.
+pub fn check_cluster_update(state: &State, cluster: &ClusterConfig) -> Result<(), ApiError> {
+    let Err(why) = registry::check(&cluster.properties) else { return Ok(()) };
+    let mut users = state.routes().iter().filter(|(_, route)| route.uses(&cluster.name) && !route.leaving);
+    let Some((route, _)) = users.find(|(_, route)| route.settings.options.schemas != Schemas::None) else {
+        return Ok(());
+    };
+    Err(ApiError::Conflict(format!(
+        "route {route} needs the schema registry of cluster {}: {why}; to do without it, first run {}",
+        cluster.name,
+        command!("replisome route update {} --schemas none", route)
+    )))
+}
+
+/// Why this controller cannot use the registry of a cluster.
+pub async fn note_on_registry(api: &Api, cluster: &ClusterConfig) -> Option<String> {
+    registry::shown_url(&cluster.properties)?;
+    let asked = cluster.clone();
+    let error =
+        api.probes.ask_registry(&cluster.name, move |access| access.registry(&asked)?.describe()).await.err()?;
+    Some(format!("routes with --schemas cannot use this cluster yet: {error}"))
+}
+
+pub fn note_on_removal(state: &State, route: &RouteName) -> Option<String> {
+    let route = state.routes().get(route).filter(|route| route.settings.options.schemas == Schemas::Copy)?;
+    let note =
+        format!("its schemas stay at cluster {}, where the leader ends their IMPORT mode", route.settings.target);
+    (!route.switched).then_some(note)
+}

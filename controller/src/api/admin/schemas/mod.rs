@@ -1,0 +1,17 @@
+//! What operators see of schemas. The leader's task in `leader/schemas` does the work.
+//!
+//! ```text
+//!   admission   refuses routes and cluster updates that cannot work; the rows of a plan
+//!   status      problems and metrics
+//!   switch      the checks of a switch, and its last pass
+//!   summary     the words that all three use for the findings of a pass
+//! ```
+
+mod admission;
+mod status;
+mod summary;
+mod switch;
+
+pub use admission::{admit, check_cluster_update, note_on_registry, note_on_removal, plan, setup_of};
+pub use status::{Gauges, gauges, problems};
+pub use switch::{check, hand_over};

@@ -1,0 +1,117 @@
+//! What a switch does about schemas while its topics are paused: a full pass, and then the end of the IMPORT mode.
+//!
+//! It can take longer than a step of the switch, so it runs on a thread of its own. A new leader begins it again.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::blocking::call;
+use common::ids::TopicName;
+use common::route_options::Schemas;
+use kafka::error::{Error, ErrorKind};
+use kafka::registry::{FindingKind, Pass, Report, Scope, make_writable};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::view::{Setup, View};
+use crate::leader::clusters::ClusterAccess;
+use crate::state::{Risk, SwitchPlan};
+
+/// How long a failover tries the source's registry, which may have survived its brokers.
+const FAILOVER_PASS_TIMEOUT: Duration = Duration::from_millis(500);
+/// After a switch was interrupted for this long, the source may have new schemas.
+const INTERRUPTION_MAX: Duration = Duration::from_secs(15);
+
+/// It is cancelled when it is dropped.
+pub struct LastPass {
+    plan: SwitchPlan,
+    polled_at: Instant,
+    result: watch::Receiver<Option<LastPassResult>>,
+    _task: AbortOnDropHandle<()>,
+}
+
+#[derive(Clone)]
+pub struct LastPassResult {
+    pub report: Arc<Report>,
+    /// The result of `make_writable`. `None` if the report stops the switch.
+    pub writable: Option<Result<Option<String>, Error>>,
+}
+
+impl LastPass {
+    pub fn start(access: Arc<dyn ClusterAccess>, view: View, plan: SwitchPlan, previous: Arc<Report>) -> Self {
+        let (sender, result) = watch::channel(None);
+        let task_plan = plan.clone();
+        let task = tokio::spawn(async move {
+            sender.send_replace(Some(run(&*access, view, &task_plan, previous).await));
+        });
+        Self { plan, polled_at: Instant::now(), result, _task: AbortOnDropHandle::new(task) }
+    }
+
+    /// Whether a step with this plan can use it. An operator may have added `--now` or `--accept`.
+    pub fn serves(&self, plan: &SwitchPlan) -> bool {
+        self.plan == *plan && self.polled_at.elapsed() < INTERRUPTION_MAX
+    }
+
+    /// `None` while it runs.
+    pub async fn result(&mut self, max_wait: Duration) -> Option<LastPassResult> {
+        self.polled_at = Instant::now();
+        timeout(max_wait, self.result.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
+    }
+}
+
+async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous: Arc<Report>) -> LastPassResult {
+    let mut topics = view.scope.unwrap_or_default().topics;
+    topics.retain(|pair| plan.covers(&pair.source));
+    let targets = topics.iter().map(|pair| pair.target.clone()).collect();
+    let scope = Scope { writable: topics.clone(), topics, writes_selected: true };
+    let passing = full_pass(access, &view.setup, scope, previous.clone());
+    let report = match &previous.error {
+        Some(error) if plan.now => Err(error.clone()),
+        None if plan.now => {
+            let late = Error::new(ErrorKind::Unreachable, "a failover does not wait for the source's schema registry");
+            timeout(FAILOVER_PASS_TIMEOUT, passing).await.unwrap_or(Err(late))
+        }
+        _ => passing.await,
+    };
+    let report = Arc::new(report.unwrap_or_else(Report::failed));
+    let lacking = [FindingKind::Conflict, FindingKind::Missing];
+    let is_clean = report.doubt(&plan.topics).is_none()
+        && lacking.iter().all(|kind| report.findings(*kind, &plan.topics).is_empty());
+    let mut writable = None;
+    if is_clean || plan.now || plan.accepted.contains(&Risk::MissingSchemas) {
+        writable = Some(end_import(access, &view.setup, targets).await);
+    }
+    LastPassResult { report, writable }
+}
+
+async fn full_pass(
+    access: &dyn ClusterAccess,
+    setup: &Setup,
+    scope: Scope,
+    previous: Arc<Report>,
+) -> Result<Report, Error> {
+    let registries = setup.registries(access)?;
+    let cancellation = CancellationToken::new();
+    let _cancel_with_future = cancellation.clone().drop_guard();
+    let running = call(access, move || {
+        let is_cancelled = &|| cancellation.is_cancelled();
+        Pass { registries: &registries, scope: &scope, previous: &previous, is_full: true, is_cancelled }.run()
+    });
+    running.await.map_err(|panicked| Error::new(ErrorKind::Other, panicked))
+}
+
+async fn end_import(
+    access: &dyn ClusterAccess,
+    setup: &Setup,
+    topics: BTreeSet<TopicName>,
+) -> Result<Option<String>, Error> {
+    if setup.options.schemas != Schemas::Copy {
+        return Ok(None);
+    }
+    let registries = setup.registries(access)?;
+    let ended = call(access, move || make_writable(&registries, &topics)).await;
+    ended.map_err(|panicked| Error::new(ErrorKind::Other, panicked))?
+}

@@ -1,0 +1,80 @@
+//! What the table says about the schemas of a route.
+
+use std::collections::BTreeSet;
+
+use common::config::ClusterConfig;
+use common::ids::{RouteName, TopicName};
+use common::route_options::{RouteOptions, Schemas};
+use kafka::client::schemas::TopicPair;
+use kafka::error::Error;
+use kafka::registry::{Registries, Scope};
+
+use crate::leader::clusters::ClusterAccess;
+use crate::state::{Route, State};
+
+#[derive(Clone, PartialEq, Eq)]
+pub struct View {
+    pub setup: Setup,
+    /// The topics that are not switched. Nothing is written for paused ones. `None` if the whole route is switched or
+    /// is being removed.
+    pub scope: Option<Scope>,
+    /// Whether the table has all topics that the source had at its first inspection.
+    pub is_surveyed: bool,
+    /// The target topics whose subjects may stay in IMPORT mode.
+    pub importing: BTreeSet<TopicName>,
+    /// Those whose subjects may have been in that mode, and now belong to applications.
+    pub handed_over: BTreeSet<TopicName>,
+}
+
+/// What the clients of a route's registries are made from.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Setup {
+    pub source: ClusterConfig,
+    pub target: ClusterConfig,
+    pub options: RouteOptions,
+}
+
+/// A recovery needs only the schemas of its records, which its workers replicate.
+pub fn has_schemas(route: &Route) -> bool {
+    route.settings.options.schemas != Schemas::None && route.recovers.is_none()
+}
+
+impl View {
+    pub fn of(state: &State, name: &RouteName) -> Option<Self> {
+        let route = state.routes().get(name).filter(|route| has_schemas(route))?;
+        let setup = Setup {
+            source: state.clusters().get(&route.settings.source)?.clone(),
+            target: state.clusters().get(&route.settings.target)?.clone(),
+            options: route.settings.options.clone(),
+        };
+        let has_ended = route.switched || route.leaving;
+        let mut scope = Scope { writes_selected: !route.paused, ..Scope::default() };
+        let mut importing = BTreeSet::new();
+        let mut handed_over = BTreeSet::new();
+        for (source, topic) in state.topics_of(name) {
+            if has_ended || topic.switched || topic.leaving {
+                handed_over.insert(topic.target.clone());
+                continue;
+            }
+            importing.insert(topic.target.clone());
+            let pair = TopicPair { source: source.clone(), target: topic.target.clone() };
+            // A topic without facts may wait because it must not be copied at all.
+            if !route.paused && !topic.paused && topic.facts.is_some() {
+                scope.writable.insert(pair.clone());
+            }
+            scope.topics.insert(pair);
+        }
+        if setup.options.schemas != Schemas::Copy {
+            importing.clear();
+            handed_over.clear();
+        }
+        Some(Self { setup, scope: (!has_ended).then_some(scope), is_surveyed: route.surveyed, importing, handed_over })
+    }
+}
+
+impl Setup {
+    /// Sends no request.
+    pub fn registries(&self, access: &dyn ClusterAccess) -> Result<Registries, Error> {
+        Registries::new(access.registry(&self.source)?, access.registry(&self.target)?, &self.options)
+    }
+}

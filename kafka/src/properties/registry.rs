@@ -1,0 +1,185 @@
+//! The properties of a cluster's schema registry, with the names of Confluent's clients.
+//!
+//! Kafka clients ignore them, and files of other programs often contain them. So a wrong value is an error only for
+//! those who use the registry.
+
+use common::config::ClientProperties;
+
+use super::{Given, Tls, reference, tls};
+
+/// The addresses of the registry, separated by commas.
+pub const URL: &str = "schema.registry.url";
+const PREFIX: &str = "schema.registry.";
+const USER_INFO: &str = "basic.auth.user.info";
+const TOKEN: &str = "bearer.auth.token";
+/// The properties that say where credentials come from, each with its supported value.
+const SOURCES: [(&str, &str); 2] =
+    [("basic.auth.credentials.source", "USER_INFO"), ("bearer.auth.credentials.source", "STATIC_TOKEN")];
+/// A request may wait for each of them.
+const URLS_MAX: usize = 10;
+
+/// Contains secrets.
+pub struct RegistryConfig {
+    /// Without a slash at the end.
+    pub urls: Vec<String>,
+    pub credentials: Option<Credentials>,
+    pub tls: Tls,
+    pub checks_host: bool,
+}
+
+pub enum Credentials {
+    /// `USER:PASSWORD`.
+    Basic(String),
+    Bearer(String),
+}
+
+impl RegistryConfig {
+    /// Follows references.
+    ///
+    /// # Errors
+    /// The property and the remedy, without secrets.
+    pub fn read(properties: &ClientProperties) -> Result<Self, String> {
+        let given = Given { properties, follows: true };
+        let urls =
+            parse_urls(&given.value(URL)?.unwrap_or_default()).map_err(|why| format!("property {URL}: {why}"))?;
+        let mut unprefixed = ClientProperties::default();
+        for (key, raw) in &properties.0 {
+            if let Some(name) = key.strip_prefix(PREFIX).filter(|name| name.starts_with("ssl.")) {
+                unprefixed.0.insert(name.to_owned(), given.follow(key, raw)?);
+            }
+        }
+        let algorithm = unprefixed.0.get("ssl.endpoint.identification.algorithm");
+        Ok(Self {
+            urls,
+            credentials: credentials(&given)?,
+            tls: tls::find(&Given { properties: &unprefixed, follows: false })?,
+            checks_host: algorithm.is_none_or(|name| !["", "none"].contains(&name.trim())),
+        })
+    }
+}
+
+fn credentials(given: &Given<'_>) -> Result<Option<Credentials>, String> {
+    let value = |name: &str| match given.value(&format!("{PREFIX}{name}"))? {
+        None => given.value(name),
+        prefixed => Ok(prefixed),
+    };
+    match (value(USER_INFO)?, value(TOKEN)?) {
+        (Some(_), Some(_)) => Err(format!("properties {USER_INFO} and {TOKEN} exclude each other: keep one of them")),
+        (Some(user_info), None) if user_info.contains(':') => Ok(Some(Credentials::Basic(user_info))),
+        (Some(_), None) => Err(format!("property {USER_INFO}: its value must be USER:PASSWORD")),
+        (None, Some(token)) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
+            Ok(Some(Credentials::Bearer(token)))
+        }
+        (None, Some(_)) => Err(format!("property {TOKEN}: its value must be one word of ASCII characters")),
+        (None, None) => {
+            for (name, supported) in SOURCES {
+                // URL is the default of Java's client.
+                if value(name)?.is_some_and(|source| source != supported && source != "URL") {
+                    return Err(format!("property {name}: only {supported} is supported: set {USER_INFO} or {TOKEN}"));
+                }
+            }
+            Ok(None)
+        }
+    }
+}
+
+/// Whether the client of the registry reads this property.
+pub fn is_property(key: &str) -> bool {
+    let name = key.strip_prefix(PREFIX).unwrap_or(key);
+    let is_for_credentials = [USER_INFO, TOKEN].contains(&name) || SOURCES.iter().any(|(source, _)| name == *source);
+    key == URL || key.starts_with("schema.registry.ssl.") || is_for_credentials
+}
+
+/// The addresses for the user, without following references. `None` if the cluster has no registry.
+pub fn shown_url(properties: &ClientProperties) -> Option<String> {
+    let text = Given { properties, follows: false }.value(URL).ok()??;
+    Some(if has_credentials(&text) { "(an address with credentials)".to_owned() } else { text })
+}
+
+/// Checks that a cluster has valid addresses, without following references.
+///
+/// # Errors
+/// The property and the remedy.
+pub fn check(properties: &ClientProperties) -> Result<(), String> {
+    let given = Given { properties, follows: false };
+    let text = given.value(URL)?.ok_or_else(|| format!("property {URL} is missing"))?;
+    check_urls(&text).map_err(|why| format!("property {URL}: {why}"))
+}
+
+/// Checks the addresses, unless they are a reference.
+///
+/// # Errors
+/// The remedy. It never repeats the text, which may contain a password.
+pub fn check_urls(text: &str) -> Result<(), String> {
+    if reference::is_reference(text) && !has_credentials(text) { Ok(()) } else { parse_urls(text).map(drop) }
+}
+
+/// Whether two clusters have an address of their registries in common.
+pub fn is_shared(one: &ClientProperties, other: &ClientProperties) -> bool {
+    let urls = |properties| shown_url(properties).and_then(|text| parse_urls(&text).ok()).unwrap_or_default();
+    let others = urls(other);
+    urls(one).iter().any(|url| others.contains(url))
+}
+
+pub(super) fn has_credentials(text: &str) -> bool {
+    text.contains('@') && !reference::is_whole(text)
+}
+
+fn parse_urls(text: &str) -> Result<Vec<String>, String> {
+    if text.contains('@') {
+        return Err(format!(
+            "an address must not contain credentials: put USER:PASSWORD into a file, and set {USER_INFO}=${{file:PATH}}"
+        ));
+    }
+    let urls = Vec::from_iter(text.split(',').map(|url| url.trim().trim_end_matches('/').to_owned()));
+    if urls.len() > URLS_MAX || !urls.iter().all(|url| is_url(url)) {
+        return Err(format!("give up to {URLS_MAX} addresses like https://HOST:PORT or http://HOST:PORT/PATH"));
+    }
+    Ok(urls)
+}
+
+fn is_url(url: &str) -> bool {
+    let Some(("http" | "https", rest)) = url.split_once("://") else { return false };
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let (host, port) = authority.rsplit_once(':').filter(|_| !authority.ends_with(']')).unwrap_or((authority, "80"));
+    let consists_of = |text: &str, more: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c));
+    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
+        None => !host.is_empty() && consists_of(host, ".-_"),
+    };
+    is_host && port.parse::<u16>().is_ok_and(|port| port > 0) && consists_of(path, "/.-_~%:")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Location, check_for_table, is_needless_secret};
+    use super::*;
+
+    #[test]
+    fn addresses_may_have_a_path_and_errors_never_repeat_them() {
+        let urls = parse_urls("https://a/apis/ccompat/v6/, http://[::1]:8081").unwrap();
+        assert_eq!(urls, ["https://a/apis/ccompat/v6", "http://[::1]:8081"]);
+        for wrong in ["", "canary:1", "ftp://canary", "http://u:canary@a", "http://a?k=canary", "http://a:99999"] {
+            assert!(!check_urls(wrong).unwrap_err().contains("canary"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_registry_does_not_get_the_certificates_of_the_brokers() {
+        let pairs = [(URL, "https://a"), ("ssl.keystore.location", "k"), ("schema.registry.ssl.ca.location", "ca")];
+        let tls = RegistryConfig::read(&pairs.into_iter().collect()).unwrap().tls;
+        assert!(tls.identity.is_none());
+        assert!(tls.trust.sources[0].location == Location::File("ca".to_owned()));
+    }
+
+    #[test]
+    fn the_table_takes_references_and_no_secrets() {
+        let check = |key, value| check_for_table(&[("bootstrap.servers", "b:1"), (key, value)].into_iter().collect());
+        for key in [URL, USER_INFO, "schema.registry.bearer.auth.token", "schema.registry.ssl.key.pem"] {
+            assert_eq!(check(key, "${env:A}"), Ok(Vec::new()), "{key}");
+            assert!(!is_needless_secret(key, "${env:A}"), "{key}");
+            assert!(!check(key, "http://u:canary@a").unwrap_err().to_string().contains("canary"), "{key}");
+        }
+        assert!(check(URL, "mock://scope").is_ok());
+    }
+}

@@ -1,0 +1,302 @@
+//! The calls of Confluent's API for one context of one registry. Callers name subjects without the context.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use common::ids::ClusterName;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::schema::{Schema, Version};
+use crate::client::schemas::{RegistryTransport, Response};
+use crate::error::{Error, ErrorKind};
+use crate::percent::percent_encode;
+use crate::transform::SchemaId;
+
+/// Registries cut a list at a multiple of this length, and do not say so.
+const PAGE_LENGTH: usize = 1_000;
+/// Five times the limit of Confluent Cloud.
+pub const SUBJECTS_MAX: usize = 100_000;
+
+/// Whether an error concerns the whole registry, and not only one request.
+pub fn is_outage(error: &Error) -> bool {
+    matches!(error.kind, ErrorKind::Unreachable | ErrorKind::Authentication | ErrorKind::Protocol | ErrorKind::Config)
+}
+
+/// The schema registry of a cluster.
+pub struct Registry {
+    cluster: ClusterName,
+    transport: Box<dyn RegistryTransport>,
+    /// The start of each subject's name, such as `:.west:`. Empty for the default context.
+    context_prefix: String,
+    requests: AtomicU64,
+}
+
+pub(super) struct SubjectList {
+    pub names: BTreeSet<String>,
+    /// Apicurio lists only its first 1,000 subjects.
+    pub is_complete: bool,
+}
+
+/// The response to a new version.
+pub(super) enum Registration {
+    Id(i32),
+    /// With the registry's message.
+    Incompatible(String),
+    Refused(String),
+}
+
+#[derive(Deserialize)]
+struct WithId {
+    id: i32,
+}
+
+#[derive(Deserialize)]
+struct WithSubject {
+    subject: String,
+}
+
+#[derive(Deserialize)]
+struct WithMode {
+    mode: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct WithLevel {
+    compatibility_level: Option<String>,
+}
+
+impl Registry {
+    pub fn new(cluster: ClusterName, transport: Box<dyn RegistryTransport>) -> Self {
+        Self { cluster, transport, context_prefix: String::new(), requests: AtomicU64::new(0) }
+    }
+
+    /// Describes the registry without a write.
+    ///
+    /// # Errors
+    /// If it does not list its subjects.
+    pub fn describe(&self) -> Result<String, Error> {
+        let list = self.subjects()?;
+        let bound = if list.is_complete { "" } else { "at least " };
+        let mode = match self.default_mode() {
+            Ok(Some(mode)) => format!("mode {mode}"),
+            Ok(None) => "no IMPORT mode, so routes to it need --schemas translate".to_owned(),
+            Err(error) => format!("the mode is unknown: {error}"),
+        };
+        Ok(format!("{bound}{}; {mode}", common::plural::counted(list.names.len(), "subject")))
+    }
+
+    pub(super) fn in_context(self, context: Option<String>) -> Self {
+        Self { context_prefix: context.map(|name| format!(":{name}:")).unwrap_or_default(), ..self }
+    }
+
+    pub(super) fn requests(&self) -> u64 {
+        self.requests.load(Ordering::Relaxed)
+    }
+
+    /// A registry without contexts takes their names for parts of subjects, and mixes the ids.
+    pub(super) fn check_context(&self) -> Result<(), Error> {
+        if self.context_prefix.is_empty() || self.get_if_supported::<Vec<String>>("/contexts")?.is_some() {
+            return Ok(());
+        }
+        let text = format!("{self} has no contexts; use --schemas translate without --schema-context");
+        Err(Error::new(ErrorKind::Unsupported, text))
+    }
+
+    /// With the soft-deleted ones.
+    pub(super) fn subjects(&self) -> Result<SubjectList, Error> {
+        let contexts = if self.context_prefix.is_empty() { "" } else { "&subjectPrefix=:*:" };
+        let mut all = BTreeSet::new();
+        let is_complete = loop {
+            let offset = all.len();
+            let paging = if offset == 0 { String::new() } else { format!("&offset={offset}") };
+            let response = self.send("GET", &format!("/subjects?deleted=true{contexts}{paging}"), None)?;
+            if response.status == 404 {
+                let remedy = "check the path in schema.registry.url, such as /apis/ccompat/v6 for Apicurio";
+                return Err(Error::new(ErrorKind::Config, format_args!("{self} responds with HTTP 404; {remedy}")));
+            }
+            let page: Vec<String> = self.decode(&response)?;
+            let length = page.len();
+            all.extend(page);
+            if all.len() > SUBJECTS_MAX {
+                return Err(Error::new(ErrorKind::Other, format_args!("{self} has more than {SUBJECTS_MAX} subjects")));
+            }
+            if length == 0 || !length.is_multiple_of(PAGE_LENGTH) {
+                break true;
+            }
+            if all.len() == offset {
+                // It ignores the offset.
+                break length > PAGE_LENGTH;
+            }
+        };
+        Ok(SubjectList { names: all.iter().filter_map(|name| self.unqualified(name)).collect(), is_complete })
+    }
+
+    pub(super) fn version_numbers(&self, subject: &str, with_deleted: bool) -> Result<BTreeSet<i32>, Error> {
+        let query = if with_deleted { "?deleted=true" } else { "" };
+        Ok(self.get(&format!("/subjects/{}/versions{query}", self.encoded(subject)))?.unwrap_or_default())
+    }
+
+    /// Also finds a soft-deleted one.
+    pub(super) fn version(&self, subject: &str, number: i32) -> Result<Option<Version>, Error> {
+        let found = self.get(&format!("/subjects/{}/versions/{number}?deleted=true", self.encoded(subject)))?;
+        Ok(found.map(|version: Version| Version { schema: self.with_local_references(version.schema), ..version }))
+    }
+
+    /// The number and the id of the last live version.
+    pub(super) fn latest(&self, subject: &str) -> Result<Option<(i32, i32)>, Error> {
+        let found = self.get(&format!("/subjects/{}/versions/latest", self.encoded(subject)))?;
+        Ok(found.map(|version: Version| (version.number, version.id)))
+    }
+
+    pub(super) fn schema(&self, id: SchemaId) -> Result<Option<Schema>, Error> {
+        let found = match id {
+            SchemaId::Number(id) => self.get(&format!("/schemas/ids/{id}{}", self.context_parameter('?')))?,
+            SchemaId::Guid(guid) => self.get_if_supported(&format!("/schemas/guids/{guid}"))?,
+            SchemaId::ApicurioHeader => None,
+        };
+        Ok(found.map(|schema| self.with_local_references(schema)))
+    }
+
+    /// Only a hint: not every registry has this call.
+    pub(super) fn subjects_with(&self, id: i32) -> Result<BTreeSet<String>, Error> {
+        let path = format!("/schemas/ids/{id}/versions?deleted=true{}", self.context_parameter('&'));
+        let found: Vec<WithSubject> = self.get_if_supported(&path)?.unwrap_or_default();
+        Ok(found.iter().filter_map(|version| self.unqualified(&version.subject)).collect())
+    }
+
+    /// The number of the version that the registry takes for this schema. Writes nothing.
+    pub(super) fn look_up(&self, subject: &str, schema: &Schema) -> Result<Option<i32>, Error> {
+        let path = format!("/subjects/{}?deleted=true", self.encoded(subject));
+        let response = self.send("POST", &path, Some(json!(schema)))?;
+        if response.is_refusal() { Ok(None) } else { Ok(Some(self.decode::<Version>(&response)?.number)) }
+    }
+
+    /// With `original`, it requests the id and the number of that version.
+    pub(super) fn register(
+        &self,
+        subject: &str,
+        schema: &Schema,
+        original: Option<&Version>,
+    ) -> Result<Registration, Error> {
+        let mut body = json!(schema);
+        if let Some(original) = original {
+            body["id"] = original.id.into();
+            body["version"] = original.number.into();
+        }
+        let response = self.send("POST", &format!("/subjects/{}/versions", self.encoded(subject)), Some(body))?;
+        Ok(match response.status {
+            409 => Registration::Incompatible(response.error().context(self).text),
+            _ if response.is_refusal() => Registration::Refused(response.error().context(self).text),
+            _ => Registration::Id(self.decode::<WithId>(&response)?.id),
+        })
+    }
+
+    pub(super) fn soft_delete(&self, subject: &str, number: i32) -> Result<(), Error> {
+        self.change(&format!("/subjects/{}/versions/{number}", self.encoded(subject)), None)
+    }
+
+    /// `None` if the registry has no modes.
+    pub(super) fn default_mode(&self) -> Result<Option<String>, Error> {
+        if !self.context_prefix.is_empty()
+            && let Some(of_context) = self.mode("")?
+        {
+            return Ok(Some(of_context));
+        }
+        Ok(self.get_if_supported("/mode")?.map(|found: WithMode| found.mode))
+    }
+
+    /// The subject's own mode.
+    pub(super) fn mode(&self, subject: &str) -> Result<Option<String>, Error> {
+        Ok(self.get_if_supported(&format!("/mode/{}", self.encoded(subject)))?.map(|found: WithMode| found.mode))
+    }
+
+    pub(super) fn set_mode(&self, subject: &str, mode: Option<&str>) -> Result<(), Error> {
+        // Without `force`, IMPORT erases soft-deleted versions for good.
+        let query = if mode.is_some() { "?force=true" } else { "" };
+        self.change(&format!("/mode/{}{query}", self.encoded(subject)), mode.map(|mode| json!({ "mode": mode })))
+    }
+
+    pub(super) fn default_level(&self) -> Result<Option<String>, Error> {
+        Ok(self.get("/config")?.and_then(|found: WithLevel| found.compatibility_level))
+    }
+
+    /// The subject's compatibility level.
+    pub(super) fn level(&self, subject: &str) -> Result<Option<String>, Error> {
+        let found: Option<WithLevel> = self.get(&format!("/config/{}", self.encoded(subject)))?;
+        Ok(found.and_then(|found| found.compatibility_level))
+    }
+
+    pub(super) fn set_level(&self, subject: &str, level: Option<&str>) -> Result<(), Error> {
+        let body = level.map(|level| json!({ "compatibility": level }));
+        self.change(&format!("/config/{}", self.encoded(subject)), body)
+    }
+
+    /// Puts a value, or deletes it.
+    fn change(&self, path: &str, value: Option<Value>) -> Result<(), Error> {
+        let deletes = value.is_none();
+        let response = self.send(if deletes { "DELETE" } else { "PUT" }, path, value)?;
+        if response.is_success() || (deletes && response.is_absence()) {
+            return Ok(());
+        }
+        Err(response.error().context(self))
+    }
+
+    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
+        let response = self.send("GET", path, None)?;
+        if response.is_absence() { Ok(None) } else { self.decode(&response).map(Some) }
+    }
+
+    fn get_if_supported<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
+        match self.get(path) {
+            Err(error) if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::InvalidConfig) => Ok(None),
+            result => result,
+        }
+    }
+
+    fn send(&self, method: &str, path: &str, body: Option<Value>) -> Result<Response, Error> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        let body = body.map(|json| json.to_string().into()).unwrap_or_default();
+        self.transport.send(method, path, body).map_err(|error| error.context(self))
+    }
+
+    fn decode<T: DeserializeOwned>(&self, response: &Response) -> Result<T, Error> {
+        response.decode().map_err(|error| error.context(self))
+    }
+
+    fn encoded(&self, subject: &str) -> String {
+        format!("{}{}", self.context_prefix, percent_encode(subject))
+    }
+
+    fn context_parameter(&self, separator: char) -> String {
+        if self.context_prefix.is_empty() {
+            String::new()
+        } else {
+            format!("{separator}subject={}", self.context_prefix)
+        }
+    }
+
+    /// `None` for a subject of another context.
+    fn unqualified(&self, subject: &str) -> Option<String> {
+        subject.strip_prefix(&self.context_prefix).filter(|name| !name.starts_with(":.")).map(str::to_owned)
+    }
+
+    /// A reference without a context is in that of its schema.
+    fn with_local_references(&self, mut schema: Schema) -> Schema {
+        for reference in &mut schema.references {
+            if let Some(name) = self.unqualified(&reference.subject) {
+                reference.subject = name;
+            }
+        }
+        schema
+    }
+}
+
+impl fmt::Display for Registry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the schema registry of cluster {}", self.cluster)
+    }
+}

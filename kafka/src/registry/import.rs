@@ -1,0 +1,117 @@
+//! Writes a version with the id and the number that it has at the source.
+
+use super::client::Registration;
+use super::modes;
+use super::names::{SubjectPair, topic_of};
+use super::replication::{IdState, Outcome, Replication, WRITE_ATTEMPTS_MAX};
+use super::schema::{Schema, Version};
+use crate::error::{Error, ErrorKind};
+
+impl Replication<'_> {
+    pub(super) fn import(&mut self, subject: &SubjectPair, version: &Version) -> Result<Outcome, Error> {
+        let known_schema = match self.id_state(subject, version)? {
+            IdState::Other => return Ok(Outcome::IdTaken),
+            IdState::Same(schema) => Some(schema),
+            IdState::Free => None,
+        };
+        let history = self.target.history(&subject.target)?;
+        if history.iter().any(|copy| copy.number == version.number)
+            && let Some(outcome) = self.read_back(subject, version)?
+        {
+            return Ok(outcome);
+        }
+        // The later version has erased this one, and would do so again.
+        let later = history.into_iter().find(|copy| copy.id == version.id && copy.number > version.number);
+        if let Some(later) = later.filter(|_| version.is_deleted) {
+            return Ok(Outcome::Present(later));
+        }
+        let schema = match self.replicate_references(&version.schema)? {
+            // A further subject gets an id only with the very same schema.
+            Ok(schema) => known_schema.unwrap_or(schema),
+            Err(outcome) => return Ok(outcome),
+        };
+        if !(self.may_write)() {
+            return Ok(Outcome::Missing);
+        }
+        let mut outcome = Outcome::Missing;
+        for _ in 0..WRITE_ATTEMPTS_MAX {
+            outcome = self.write_in_import_mode(subject, version, &schema)?;
+            if !matches!(outcome, Outcome::Refused(_)) {
+                break;
+            }
+        }
+        Ok(outcome)
+    }
+
+    fn write_in_import_mode(
+        &mut self,
+        subject: &SubjectPair,
+        version: &Version,
+        schema: &Schema,
+    ) -> Result<Outcome, Error> {
+        let registries = self.registries;
+        if let Some(why) = registries.import_failure.get() {
+            return Ok(Outcome::Refused(why.clone()));
+        }
+        let was_writable = match modes::begin_import(&registries.target, &subject.target) {
+            Err(error) if error.kind == ErrorKind::Unsupported => return Ok(Outcome::Refused(error.text)),
+            result => result?,
+        };
+        let outcome = self.write(subject, version, schema);
+        // Applications at the target may use any other subject.
+        let is_of_topic = self.topics.is_some_and(|topics| topic_of(&subject.source) == Some(topics.source.as_str()));
+        if was_writable && !(is_of_topic && matches!(outcome, Ok(Outcome::Present(_)))) {
+            modes::end_import(&registries.target, &subject.target)?;
+        }
+        outcome
+    }
+
+    fn write(&mut self, subject: &SubjectPair, version: &Version, schema: &Schema) -> Result<Outcome, Error> {
+        // An import would replace a version that an application has added before the mode changed.
+        if let Some(outcome) = self.read_back(subject, version)? {
+            return Ok(outcome);
+        }
+        let registries = self.registries;
+        let target = &registries.target;
+        let stop = |observation: String| {
+            let why = format!(
+                "{target} ignores ids in IMPORT mode ({observation}), so nothing more is imported; use --schemas translate"
+            );
+            Ok(Outcome::Refused(registries.import_failure.get_or_init(|| why).clone()))
+        };
+        let write_guard = registries.write_lock.lock();
+        if let Some(why) = registries.import_failure.get() {
+            return Ok(Outcome::Refused(why.clone()));
+        }
+        match target.register(&subject.target, schema, Some(version))? {
+            Registration::Id(id) if id == version.id => {}
+            Registration::Id(id) => return stop(format!("it has assigned id {id} instead of {}", version.id)),
+            Registration::Incompatible(why) | Registration::Refused(why) => return Ok(Outcome::Refused(why)),
+        }
+        drop(write_guard);
+        match self.read_back(subject, version)? {
+            Some(Outcome::IdTaken | Outcome::Refused(_)) => stop(format!("id {} was not stored as sent", version.id)),
+            Some(outcome) => Ok(outcome),
+            None if matches!(self.id_state(subject, version)?, IdState::Same(_)) => {
+                Ok(Outcome::Refused(format!("{target} has the id, but not as this version; use --schemas translate")))
+            }
+            None => Err(self.unconfirmed(version.id)),
+        }
+    }
+
+    /// Reads the version by its number and by its id. `None` if the number is free.
+    fn read_back(&mut self, subject: &SubjectPair, version: &Version) -> Result<Option<Outcome>, Error> {
+        let Some(copy) = self.target.version(&subject.target, version.number)? else { return Ok(None) };
+        if copy.id != version.id {
+            return Ok(Some(Outcome::Refused(format!(
+                "this version has id {} at the target; use --schemas translate, or a new --schema-context",
+                copy.id
+            ))));
+        }
+        match self.id_state(subject, version)? {
+            IdState::Same(_) => Ok(Some(Outcome::Present(copy))),
+            IdState::Other => Ok(Some(Outcome::IdTaken)),
+            IdState::Free => Err(self.unconfirmed(version.id)),
+        }
+    }
+}

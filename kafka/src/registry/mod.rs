@@ -1,0 +1,46 @@
+//! Replicates schemas between two registries with Confluent's API. All calls block.
+//!
+//! ```text
+//!   resolver   one id of a record, for workers ──┐                   ┌─ import     the same id, through `modes`
+//!                                                ├──> replication ───┤
+//!   pass       all subjects, for the leader ─────┘         │         └─ register   an id of the target's choice
+//!                                                          v
+//!   pure: schema, names, plan, report                   reader ──> client ──> transport
+//! ```
+//!
+//! The registries have all state. Several processes may replicate a subject at once, and each may end between any two
+//! requests. So a write follows a read that shows it to be missing, can be repeated, and counts only once it is read
+//! back. No version, id or compatibility level of the target is replaced, and the source is only read.
+
+mod client;
+mod compatibility;
+mod import;
+mod locate;
+mod modes;
+mod names;
+mod pass;
+mod plan;
+mod reader;
+mod register;
+mod registries;
+mod replication;
+mod report;
+mod resolver;
+mod response;
+mod schema;
+mod subject_sync;
+mod threads;
+#[cfg(feature = "librdkafka")]
+mod transport;
+
+pub use client::Registry;
+pub use modes::{check_import, make_writable, try_import};
+pub use names::{Contexts, check_options};
+pub use pass::{Pass, Scope};
+pub use registries::Registries;
+pub use report::{Finding, FindingKind, Report};
+pub use resolver::Resolver;
+#[cfg(feature = "fuzz")]
+pub use response::fuzz;
+#[cfg(feature = "librdkafka")]
+pub(crate) use transport::HttpTransport;

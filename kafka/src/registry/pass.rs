@@ -1,0 +1,233 @@
+//! One pass over all subjects of a route: those of its topics, those of `--subjects`, and all that these reference.
+//!
+//! A subject costs one request if its latest version is as in the previous pass. Other changes, such as an edit at the
+//! target, are found because each pass also reads those subjects in full that have waited longest.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use common::record_rules::IdMode;
+use common::route_options::Schemas;
+
+use super::client::{SUBJECTS_MAX, SubjectList, is_outage};
+use super::names::{SubjectPair, topic_of};
+use super::registries::Registries;
+use super::replication::Replication;
+use super::report::{Finding, FindingKind, Report, SubjectReport};
+use super::subject_sync::SubjectSync;
+use super::{modes, threads};
+use crate::client::schemas::TopicPair;
+use crate::error::{Error, ErrorKind};
+use crate::transform::SchemaId;
+
+/// How many unchanged subjects a pass reads in full, at least.
+const ROTATION_MIN: usize = 20;
+/// Each subject is read in full within this many passes.
+const ROTATION_PASSES_MAX: usize = 20;
+
+/// The topics of a pass.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Scope {
+    pub topics: BTreeSet<TopicPair>,
+    /// Those whose subjects may be written.
+    pub writable: BTreeSet<TopicPair>,
+    /// Whether the subjects of `--subjects` may be written.
+    pub writes_selected: bool,
+}
+
+impl Scope {
+    pub fn read_only(topics: BTreeSet<TopicPair>) -> Self {
+        Self { topics, ..Self::default() }
+    }
+
+    /// Whether this scope allows all writes of another one.
+    pub fn allows_writes_of(&self, other: &Self) -> bool {
+        self.writable.is_superset(&other.writable) && (self.writes_selected || !other.writes_selected)
+    }
+}
+
+pub struct Pass<'a> {
+    pub registries: &'a Registries,
+    pub scope: &'a Scope,
+    pub previous: &'a Report,
+    /// Whether it reads all subjects in full.
+    pub is_full: bool,
+    /// Asked before each subject and each write.
+    pub is_cancelled: &'a (dyn Fn() -> bool + Sync),
+}
+
+#[derive(Clone)]
+struct Job<'a> {
+    subject: SubjectPair,
+    /// The topic through which it was found.
+    topics: Option<&'a TopicPair>,
+    writes: bool,
+}
+
+impl<'a> Pass<'a> {
+    pub fn run(&self) -> Report {
+        let mut report = Report { pass: self.previous.pass + 1, ..Report::default() };
+        if let Err(error) = self.sync_all(&mut report) {
+            report.error = Some(error);
+            for (subject, known) in &self.previous.subjects {
+                report.subjects.entry(subject.clone()).or_insert_with(|| known.clone());
+            }
+        }
+        report
+    }
+
+    fn sync_all(&self, report: &mut Report) -> Result<(), Error> {
+        let Registries { source, target, options, .. } = self.registries;
+        let at_source = source.subjects()?;
+        let at_target = target.subjects()?;
+        source.check_context()?;
+        target.check_context()?;
+        if !at_source.is_complete && !options.subjects.is_empty() {
+            let text = format!("{source} lists only its first subjects, so --subjects may match more");
+            report.findings.push(Finding::new(FindingKind::Unknown, &text));
+        }
+        let rotation = self.rotation();
+        let may_skip = |subject: &SubjectPair| {
+            let is_at_target = !at_target.is_complete || at_target.names.contains(&subject.target);
+            !self.is_full && is_at_target && !rotation.contains(subject)
+        };
+        let mut jobs = self.first_jobs(at_source);
+        let mut seen = BTreeSet::from_iter(jobs.iter().map(|job| job.subject.clone()));
+        let outage = OnceLock::new();
+        while !jobs.is_empty() {
+            // If passes keep failing halfway, each subject still gets its turn.
+            jobs.sort_by_key(|job| self.previous.subjects.get(&job.subject).map(|known| known.compared_in_pass));
+            let results = threads::map(&jobs, |job| {
+                if outage.get().is_some() {
+                    return None;
+                }
+                match self.sync(job, may_skip(&job.subject)) {
+                    Ok(found) => Some((job.clone(), found)),
+                    Err(error) => {
+                        outage.get_or_init(|| error);
+                        None
+                    }
+                }
+            });
+            let mut results = Vec::from_iter(results.into_iter().flatten());
+            results.sort_by_key(|(job, _)| (!job.writes, job.topics));
+            jobs.clear();
+            for (job, found) in results {
+                for referenced in &found.references {
+                    let subject = SubjectPair::new(referenced, job.topics);
+                    if seen.insert(subject.clone()) {
+                        jobs.push(Job { subject, ..job });
+                    }
+                }
+                report.subjects.insert(job.subject, found);
+            }
+            if seen.len() > SUBJECTS_MAX {
+                return Err(Error::new(ErrorKind::Other, format_args!("the route has over {SUBJECTS_MAX} subjects")));
+            }
+        }
+        outage.into_inner().map_or_else(|| self.soft_delete(report), Err)
+    }
+
+    fn first_jobs(&self, mut list: SubjectList) -> Vec<Job<'a>> {
+        let Scope { topics, writable, .. } = self.scope;
+        let by_name = BTreeMap::from_iter(topics.iter().map(|pair| (pair.source.as_str(), pair)));
+        if !list.is_complete {
+            list.names.extend(by_name.keys().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]));
+        }
+        let job = |name: &String| match topic_of(name).and_then(|topic| by_name.get(topic).copied()) {
+            Some(pair) => Some(Job {
+                subject: SubjectPair::new(name, Some(pair)),
+                topics: Some(pair),
+                writes: writable.contains(pair),
+            }),
+            // Any topic shows how the route renames the subjects that this one references.
+            None if self.registries.patterns.matches(name) => Some(Job {
+                subject: SubjectPair::new(name, None),
+                topics: topics.first(),
+                writes: self.scope.writes_selected,
+            }),
+            None => None,
+        };
+        list.names.iter().filter_map(job).collect()
+    }
+
+    /// The subjects whose last full reading is longest ago.
+    fn rotation(&self) -> BTreeSet<&SubjectPair> {
+        let mut known = Vec::from_iter(&self.previous.subjects);
+        known.sort_by_key(|(_, report)| report.compared_in_pass);
+        known.truncate(known.len().div_ceil(ROTATION_PASSES_MAX).max(ROTATION_MIN));
+        known.into_iter().map(|(subject, _)| subject).collect()
+    }
+
+    /// An error ends the pass.
+    fn sync(&self, job: &Job<'_>, may_skip: bool) -> Result<SubjectReport, Error> {
+        self.check_cancelled()?;
+        let Job { subject, topics, writes } = job;
+        let known = self.previous.subjects.get(subject);
+        if let Some(known) = known.filter(|known| may_skip && known.is_settled())
+            && self.registries.source.latest(&subject.source) == Ok(known.latest)
+        {
+            return Ok(known.clone());
+        }
+        let mut report = SubjectReport {
+            topic: topics.map(|pair| pair.source.clone()).filter(|it| topic_of(&subject.source) == Some(it.as_str())),
+            agreed_level: known.and_then(|known| known.agreed_level.clone()),
+            compared_in_pass: self.previous.pass + 1,
+            ..SubjectReport::default()
+        };
+        let mode = if self.registries.options.schemas == Schemas::Translate { IdMode::Translate } else { IdMode::Keep };
+        let may_write = || *writes && !(self.is_cancelled)();
+        let replication = Replication::new(self.registries, mode, *topics, &may_write);
+        let sync = SubjectSync { replication, subject, report: &mut report };
+        match sync.run() {
+            Ok(()) => {}
+            Err(error) if is_outage(&error) => return Err(error),
+            Err(error) => {
+                report
+                    .findings
+                    .push(Finding::new(FindingKind::Unknown, &format!("subject {}: {error}", subject.source)));
+            }
+        }
+        if !writes {
+            report.deletions.clear();
+        }
+        Ok(report)
+    }
+
+    /// Comes last, because nothing can be imported that references a deleted version. A schema is younger than its
+    /// references, so falling ids delete it before them.
+    fn soft_delete(&self, report: &mut Report) -> Result<(), Error> {
+        let target = &self.registries.target;
+        let mut deletions = BTreeSet::new();
+        for (subject, found) in &report.subjects {
+            deletions.extend(found.deletions.iter().map(|&(id, number)| (id, number, &subject.target)));
+        }
+        if !deletions.is_empty() {
+            modes::check_import(self.registries)?;
+        }
+        for (id, number, subject) in deletions.into_iter().rev() {
+            self.check_cancelled()?;
+            if self.registries.import_failure.get().is_some() {
+                break;
+            }
+            let (kind, what) = match target.soft_delete(subject, number) {
+                Ok(()) if target.schema(SchemaId::Number(id))?.is_some() => continue,
+                Ok(()) => {
+                    let why = format!("{target} forgets the ids of deleted versions; use --schemas translate");
+                    (FindingKind::Conflict, format!("is lost: {}", self.registries.import_failure.get_or_init(|| why)))
+                }
+                Err(error) if is_outage(&error) => return Err(error),
+                Err(error) => (FindingKind::Setting, format!("is soft-deleted only at the source: {error}")),
+            };
+            report.findings.push(Finding::new(kind, &format!("id {id} (subject {subject}, version {number}) {what}")));
+        }
+        Ok(())
+    }
+
+    fn check_cancelled(&self) -> Result<(), Error> {
+        if (self.is_cancelled)() {
+            return Err(Error::new(ErrorKind::Other, "not all subjects were compared in time"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,93 @@
+//! Writes a version as a producer would, so the target chooses its id and its number.
+
+use std::rc::Rc;
+
+use super::client::Registration;
+use super::compatibility::{self, NONE};
+use super::names::SubjectPair;
+use super::replication::{Outcome, Replication, WRITE_ATTEMPTS_MAX};
+use super::schema::{Schema, Version};
+use crate::error::{Error, ErrorKind};
+use crate::transform::SchemaId;
+
+impl Replication<'_> {
+    pub(super) fn register(&mut self, subject: &SubjectPair, version: &Version) -> Result<Outcome, Error> {
+        let mut schema = match self.replicate_references(&version.schema)? {
+            Ok(schema) => schema,
+            Err(outcome) => return Ok(outcome),
+        };
+        // Confluent's registry would take this property as a demand for that version number.
+        if let Some(properties) = schema.metadata.as_mut().and_then(|it| it.get_mut("properties")?.as_object_mut()) {
+            properties.remove("confluent:version");
+        }
+        if !(self.may_write)() && self.target.history(&subject.target)?.is_empty() {
+            return Ok(Outcome::Missing);
+        }
+        let mut incompatibility = String::new();
+        for attempt in 0..WRITE_ATTEMPTS_MAX {
+            if let Some(copy) = self.look_up(subject, &schema)? {
+                return self.confirm(&schema, copy);
+            }
+            if !(self.may_write)() {
+                return Ok(Outcome::Missing);
+            }
+            let registries = self.registries;
+            let write_guard = registries.write_lock.lock();
+            let registration = if attempt > 0 && self.is_replica(subject)? {
+                self.register_unchecked(subject, &schema)?
+            } else {
+                registries.target.register(&subject.target, &schema, None)?
+            };
+            drop(write_guard);
+            match registration {
+                Registration::Id(id) => {
+                    let copy = self.look_up(subject, &schema)?.ok_or_else(|| self.unconfirmed(id))?;
+                    return self.confirm(&schema, copy);
+                }
+                Registration::Refused(why) => return Ok(Outcome::Refused(why)),
+                Registration::Incompatible(why) => incompatibility = why,
+            }
+        }
+        Ok(Outcome::Refused(format!(
+            "it is incompatible with subject {} at the target: {incompatibility}; set the compatibility level there \
+             to NONE until it is copied, or give the topic another name with --rename",
+            subject.target
+        )))
+    }
+
+    /// The source has accepted this history, perhaps under an earlier level. So the check is suspended for one request,
+    /// unless the target has a level of its own.
+    fn register_unchecked(&self, subject: &SubjectPair, schema: &Schema) -> Result<Registration, Error> {
+        let target = &self.registries.target;
+        let register = || target.register(&subject.target, schema, None);
+        let levels = compatibility::read(self.registries, subject)?;
+        if levels.target.as_deref() == Some(NONE) || !levels.is_replaceable(levels.source.as_deref()) {
+            return register();
+        }
+        let registration = match target.set_level(&subject.target, Some(NONE)) {
+            // Apicurio cannot exempt a subject from its global rule.
+            Err(error) if error.kind == ErrorKind::Unsupported => return register(),
+            suspended => suspended.and_then(|()| register()),
+        };
+        compatibility::write(target, &subject.target, levels.source.as_deref())?;
+        registration
+    }
+
+    /// Reads the copy by its id, as a consumer will.
+    fn confirm(&mut self, sent: &Schema, copy: Rc<Version>) -> Result<Outcome, Error> {
+        let target = &self.registries.target;
+        let stored = target.schema(SchemaId::Number(copy.id))?.ok_or_else(|| self.unconfirmed(copy.id))?;
+        let meaning = self.target.meaning(&stored)?;
+        if meaning != copy.meaning {
+            return Err(self.unconfirmed(copy.id));
+        }
+        // Apicurio identifies a schema by its text alone.
+        if meaning.references != self.target.meaning(sent)?.references {
+            return Ok(Outcome::Refused(format!(
+                "{target} takes it for its id {}, which has the same text but other references; delete that one there",
+                copy.id
+            )));
+        }
+        Ok(Outcome::Present(copy))
+    }
+}

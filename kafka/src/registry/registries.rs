@@ -1,0 +1,49 @@
+//! The two registries of a route, and what all threads that use them share.
+
+use std::sync::OnceLock;
+
+use common::route_options::RouteOptions;
+use parking_lot::Mutex;
+
+use super::client::Registry;
+use super::names::{Contexts, SubjectPatterns};
+use crate::error::{Error, ErrorKind};
+
+pub struct Registries {
+    pub(super) source: Registry,
+    pub(super) target: Registry,
+    pub(super) options: RouteOptions,
+    pub(super) patterns: SubjectPatterns,
+    /// Held while a version is written. Registries assign ids one at a time, and Apicurio fails on concurrent writes.
+    pub(super) write_lock: Mutex<()>,
+    /// Why nothing more is imported: the target has assigned an id of its own.
+    pub(super) import_failure: OnceLock<String>,
+}
+
+impl Registries {
+    /// Sends no request.
+    ///
+    /// # Errors
+    /// If the options have not passed `check_options`.
+    pub fn new(source: Registry, target: Registry, options: &RouteOptions) -> Result<Self, Error> {
+        let invalid = |why| Error::new(ErrorKind::Config, why);
+        let contexts = Contexts::parse(&options.schema_context).map_err(invalid)?;
+        Ok(Self {
+            source: source.in_context(contexts.source),
+            target: target.in_context(contexts.target),
+            options: options.clone(),
+            patterns: SubjectPatterns::new(&options.subjects).map_err(invalid)?,
+            write_lock: Mutex::default(),
+            import_failure: OnceLock::new(),
+        })
+    }
+
+    /// How many requests both have got.
+    pub fn requests(&self) -> u64 {
+        self.source.requests() + self.target.requests()
+    }
+
+    pub(super) fn ignores(&self, id: i32) -> bool {
+        self.options.ignore_schema_id.iter().any(|ignored| ignored.parse() == Ok(id))
+    }
+}

@@ -1,0 +1,114 @@
+//! What a pass has found. The next pass also takes it as its memory. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::ids::TopicName;
+use common::printable;
+
+use super::names::SubjectPair;
+use super::schema::Version;
+use crate::error::Error;
+
+/// A registry does not limit the names of subjects.
+const FINDING_CHARS_MAX: usize = 1_000;
+
+#[derive(Clone, Default)]
+pub struct Report {
+    pub(super) subjects: BTreeMap<SubjectPair, SubjectReport>,
+    /// Those that concern no single subject.
+    pub(super) findings: Vec<Finding>,
+    /// The number of the pass.
+    pub(super) pass: u64,
+    /// Why the pass did not reach its end. The findings are then incomplete, or those of an earlier pass.
+    pub error: Option<Error>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct SubjectReport {
+    /// The source topic, unless several may use the subject.
+    pub topic: Option<TopicName>,
+    pub findings: Vec<Finding>,
+    pub has_versions: bool,
+    /// The number and the id of the source's last live version.
+    pub latest: Option<(i32, i32)>,
+    /// The source subjects that its versions reference.
+    pub references: BTreeSet<String>,
+    /// The compatibility level that both registries had when they last agreed.
+    pub agreed_level: Option<String>,
+    /// The id and the number of each version that is soft-deleted only at the source.
+    pub deletions: Vec<(i32, i32)>,
+    /// The last pass that has read all versions.
+    pub compared_in_pass: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Finding {
+    pub kind: FindingKind,
+    pub text: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FindingKind {
+    /// An id means another schema at the target, or the target refuses a version.
+    Conflict,
+    /// The target lacks an id, and the route only checks.
+    Missing,
+    /// The target lacks a version that the route will write.
+    Pending,
+    /// A subject could not be compared.
+    Unknown,
+    /// Keys keep an id that means something else at the target, or nothing.
+    KeyId,
+    /// A difference that keeps no record from being decoded.
+    Setting,
+}
+
+impl Finding {
+    pub(super) fn new(kind: FindingKind, text: &str) -> Self {
+        Self { kind, text: printable::line(text).chars().take(FINDING_CHARS_MAX).collect() }
+    }
+}
+
+impl SubjectReport {
+    /// Whether no write is outstanding.
+    pub fn is_settled(&self) -> bool {
+        let is_lasting = |finding: &Finding| matches!(finding.kind, FindingKind::KeyId | FindingKind::Setting);
+        self.deletions.is_empty() && self.findings.iter().all(is_lasting)
+    }
+}
+
+impl Report {
+    pub fn failed(error: Error) -> Self {
+        Self { error: Some(error), ..Self::default() }
+    }
+
+    pub fn subject_count(&self) -> usize {
+        self.subjects.values().filter(|subject| subject.has_versions).count()
+    }
+
+    /// The findings of one kind that can concern these source topics. An empty set stands for all.
+    pub fn findings(&self, kind: FindingKind, topics: &BTreeSet<TopicName>) -> Vec<&str> {
+        let is_meant = |topic: &TopicName| topics.is_empty() || topics.contains(topic);
+        let subjects = self.subjects.values().filter(|subject| subject.topic.as_ref().is_none_or(is_meant));
+        let all = subjects.flat_map(|subject| &subject.findings).chain(&self.findings);
+        all.filter(|finding| finding.kind == kind).map(|finding| finding.text.as_str()).collect()
+    }
+
+    /// Why there may be further findings for these topics.
+    pub fn doubt(&self, topics: &BTreeSet<TopicName>) -> Option<&str> {
+        let of_subject = || self.findings(FindingKind::Unknown, topics).first().copied();
+        self.error.as_ref().map(|error| error.text.as_str()).or_else(of_subject)
+    }
+
+    /// Its name at the target.
+    pub(super) fn first_pending_subject(&self) -> Option<&str> {
+        let is_pending = |finding: &Finding| finding.kind == FindingKind::Pending;
+        let (subject, _) = self.subjects.iter().find(|(_, report)| report.findings.iter().any(is_pending))?;
+        Some(&subject.target)
+    }
+}
+
+/// Names a version of the source in a message.
+pub(super) fn describe(subject: &SubjectPair, version: &Version) -> String {
+    format!("id {} (subject {}, version {})", version.id, subject.source, version.number)
+}

@@ -1,0 +1,190 @@
+//! Resolves the schema ids of records, and caches the results.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use common::printable;
+use common::record_rules::IdMode;
+
+use super::locate::{Location, locate};
+use super::names::SubjectPair;
+use super::registries::Registries;
+use super::replication::{IdState, Outcome, Replication};
+use super::report::describe;
+use super::schema::Version;
+use crate::client::schemas::{SchemaResolver, TopicPair};
+use crate::error::{Error, ErrorKind};
+use crate::transform::{SchemaId, SchemaUse};
+
+/// After this time, the target is asked whether an id still has its schema. Its registry may have been wiped.
+const CONFIRM_AFTER: Duration = Duration::from_secs(30);
+/// For how long a failure is returned to all partitions that retry. If it took longer to find, that time applies.
+const FAILURE_LIFETIME: Duration = Duration::from_secs(1);
+/// A few megabytes.
+const CACHE_ENTRIES_MAX: usize = 50_000;
+/// All workers meet a new id at the same moment, and Apicurio makes a version of each concurrent write.
+const WRITE_JITTER_MS_MAX: u64 = 250;
+
+pub struct Resolver {
+    registries: Registries,
+    cache: BTreeMap<(TopicPair, SchemaUse), Entry>,
+}
+
+#[derive(Clone)]
+struct Entry {
+    result: Result<Resolution, Error>,
+    expires_at: Instant,
+}
+
+#[derive(Clone)]
+enum Resolution {
+    /// The id at the target, and `Schema::text_hash` of its schema there.
+    Present(SchemaId, u64),
+    NoSchema,
+    /// It can be written.
+    Missing,
+    /// With the reason and the remedy.
+    Impossible(String),
+}
+
+impl Resolver {
+    pub fn new(registries: Registries) -> Self {
+        Self { registries, cache: BTreeMap::new() }
+    }
+
+    /// Writes nothing.
+    fn look_up(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
+        let started_at = Instant::now();
+        let result = match self.cache.get(&(topics.clone(), used)).cloned() {
+            Some(entry) if started_at < entry.expires_at => return entry.result,
+            Some(Entry { result: Ok(Resolution::Present(id, hash)), .. }) if !self.is_gone(id, hash) => {
+                Ok(Resolution::Present(id, hash))
+            }
+            Some(Entry { result: Ok(Resolution::NoSchema), .. }) => {
+                self.replicate(topics, used, false).or(Ok(Resolution::NoSchema))
+            }
+            _ => self.replicate(topics, used, false),
+        };
+        self.remember(topics, used, &result, started_at);
+        result
+    }
+
+    /// Only a response of the target takes an id away.
+    fn is_gone(&self, id: SchemaId, text_hash: u64) -> bool {
+        self.registries.target.schema(id).is_ok_and(|found| found.is_none_or(|schema| schema.text_hash() != text_hash))
+    }
+
+    fn remember(
+        &mut self,
+        topics: &TopicPair,
+        used: SchemaUse,
+        result: &Result<Resolution, Error>,
+        started_at: Instant,
+    ) {
+        let lifetime = match result {
+            Ok(Resolution::Present(..) | Resolution::NoSchema) => CONFIRM_AFTER,
+            _ => FAILURE_LIFETIME.max(started_at.elapsed()),
+        };
+        if self.cache.len() >= CACHE_ENTRIES_MAX {
+            // Binary keys can look like any number of ids. They must not displace the real ones.
+            self.cache.retain(|_, entry| matches!(entry.result, Ok(Resolution::Present(..))));
+            while self.cache.len() > CACHE_ENTRIES_MAX / 2 {
+                self.cache.pop_first();
+            }
+        }
+        self.cache
+            .insert((topics.clone(), used), Entry { result: result.clone(), expires_at: Instant::now() + lifetime });
+    }
+
+    fn replicate(&mut self, topics: &TopicPair, used: SchemaUse, writes: bool) -> Result<Resolution, Error> {
+        let may_write = || writes;
+        let mut replication = Replication::new(&self.registries, used.mode, Some(topics), &may_write);
+        let (subject, version) = match locate(&mut replication, topics, used)? {
+            Location::Found(subject, version) => (subject, version),
+            Location::NoSchema => return Ok(Resolution::NoSchema),
+            Location::Unknown(why) => return Ok(Resolution::Impossible(why)),
+        };
+        let resolution = resolution(&mut replication, used, &subject, &version)?;
+        // The other ids of the subject then cost one request each, and not a reading of all versions.
+        let histories = replication.histories(&subject)?;
+        for original in &histories.source {
+            if let Some(copy) = histories.copy_of(original) {
+                let result = Ok(Resolution::Present(SchemaId::Number(copy.id), copy.schema.text_hash()));
+                let key = (topics.clone(), SchemaUse { id: SchemaId::Number(original.id), ..used });
+                self.cache.entry(key).or_insert(Entry { result, expires_at: Instant::now() });
+            }
+        }
+        Ok(resolution)
+    }
+}
+
+fn resolution(
+    replication: &mut Replication<'_>,
+    used: SchemaUse,
+    subject: &SubjectPair,
+    version: &Version,
+) -> Result<Resolution, Error> {
+    let impossible = |why: &str| Ok(Resolution::Impossible(format!("schema {} {why}", describe(subject, version))));
+    let copy = match replication.replicate(subject, version)? {
+        Outcome::Present(copy) => copy,
+        Outcome::Missing => return Ok(Resolution::Missing),
+        Outcome::IdTaken => {
+            return impossible(
+                "means another schema at the target; use --schemas translate, or a new --schema-context",
+            );
+        }
+        Outcome::Refused(why) => {
+            // A record needs only its id. The leader reports the version.
+            if used.mode == IdMode::Keep
+                && used.id == SchemaId::Number(version.id)
+                && let IdState::Same(schema) = replication.id_state(subject, version)?
+            {
+                return Ok(Resolution::Present(used.id, schema.text_hash()));
+            }
+            return impossible(&format!("cannot be copied: {why}"));
+        }
+    };
+    let id = match (used.id, copy.guid) {
+        (SchemaId::Number(_), _) => SchemaId::Number(copy.id),
+        (_, Some(guid)) if used.mode == IdMode::Translate => SchemaId::Guid(guid),
+        _ => used.id,
+    };
+    let target = &replication.registries.target;
+    let text_hash = copy.schema.text_hash();
+    match (target.schema(id)?, id) {
+        (Some(schema), _) if schema.text_hash() == text_hash => Ok(Resolution::Present(id, text_hash)),
+        (_, SchemaId::Number(id)) => Err(replication.unconfirmed(id)),
+        _ => impossible(&format!("lacks the GUID {id} in {target}; use --schemas translate and a registry with GUIDs")),
+    }
+}
+
+impl SchemaResolver for Resolver {
+    fn resolve(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<SchemaId, Error> {
+        let mut resolution = self.look_up(topics, used)?;
+        if matches!(resolution, Resolution::Missing) {
+            if used.mode == IdMode::Translate {
+                thread::sleep(Duration::from_millis(RandomState::new().hash_one(()) % WRITE_JITTER_MS_MAX));
+            }
+            let started_at = Instant::now();
+            let result = self.replicate(topics, used, true);
+            self.remember(topics, used, &result, started_at);
+            resolution = result?;
+        }
+        match resolution {
+            Resolution::Present(id, _) => Ok(id),
+            Resolution::NoSchema => Ok(used.id),
+            Resolution::Impossible(why) => Err(Error::new(ErrorKind::InvalidRecord, printable::line(&why))),
+            Resolution::Missing => unreachable!("schema id {} could be written", used.id),
+        }
+    }
+
+    fn find(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Option<SchemaId>, Error> {
+        Ok(match self.look_up(topics, used)? {
+            Resolution::Present(id, _) => Some(id),
+            Resolution::NoSchema => Some(used.id),
+            Resolution::Missing | Resolution::Impossible(_) => None,
+        })
+    }
+}

@@ -1,0 +1,169 @@
+//! Schemas and their versions, and when two of them mean the same. Pure.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+use uuid::Uuid;
+
+/// A schema, as the API sends and takes it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Schema {
+    #[serde(rename = "schema")]
+    pub text: String,
+    /// `None` is Avro.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schema_type: Option<String>,
+    #[serde(default, deserialize_with = "list_or_null", skip_serializing_if = "Vec::is_empty")]
+    pub references: Vec<Reference>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule_set: Option<Value>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Reference {
+    /// What the text calls it.
+    pub name: String,
+    pub subject: String,
+    pub version: i32,
+}
+
+/// A version of a subject. `Reader` fills the fields that the API lacks.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+pub struct Version {
+    #[serde(rename = "version")]
+    pub number: i32,
+    pub id: i32,
+    pub guid: Option<Uuid>,
+    #[serde(flatten)]
+    pub schema: Schema,
+    #[serde(skip)]
+    pub is_deleted: bool,
+    #[serde(skip)]
+    pub meaning: Meaning,
+}
+
+/// Equal for schemas that decode records alike, whatever their layout, and wherever their references are stored.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct Meaning {
+    pub text: u64,
+    pub references: u64,
+}
+
+impl Schema {
+    /// `referenced` has the meaning of each reference, or `None` if the registry lacks it.
+    pub fn meaning(&self, referenced: &[Option<Meaning>]) -> Meaning {
+        let mut references = Vec::from_iter(self.references.iter().map(|reference| &reference.name).zip(referenced));
+        references.sort();
+        Meaning { text: self.text_hash(), references: hash(references) }
+    }
+
+    /// A hash of the format and the text, without its layout.
+    pub fn text_hash(&self) -> u64 {
+        let format = self.schema_type.as_deref().unwrap_or("AVRO");
+        match serde_json::from_str::<Value>(&self.text) {
+            Ok(mut json) => {
+                json.sort_all_objects();
+                hash((format, json.to_string()))
+            }
+            Err(_) => hash((format, protobuf_tokens(&self.text))),
+        }
+    }
+
+    /// Whether both have the same metadata and rules.
+    pub fn has_contract_of(&self, other: &Self) -> bool {
+        self.metadata == other.metadata && self.rule_set == other.rule_set
+    }
+
+    /// Whether this copy has lost the metadata or the rules of its original.
+    pub fn lacks_contract_of(&self, original: &Self) -> bool {
+        (original.metadata.is_some() && self.metadata.is_none())
+            || (original.rule_set.is_some() && self.rule_set.is_none())
+    }
+}
+
+/// The words, strings and signs of a text, without comments.
+fn protobuf_tokens(text: &str) -> Vec<&str> {
+    // Some clients register a descriptor in Base64, where two slashes begin no comment.
+    if !text.contains([';', '{']) {
+        return vec![text];
+    }
+    let is_in_word = |c: char| c.is_alphanumeric() || c == '_';
+    let mut tokens = Vec::new();
+    let mut rest = text.trim_start();
+    while let Some(first) = rest.chars().next() {
+        let length = match first {
+            '/' if rest.starts_with("//") => rest.find('\n'),
+            '/' if rest.starts_with("/*") => rest[2..].find("*/").map(|end| end + 4),
+            '"' | '\'' => string_length(rest, first),
+            _ if is_in_word(first) => rest.find(|c| !is_in_word(c)),
+            _ => Some(first.len_utf8()),
+        };
+        let (token, after) = rest.split_at(length.unwrap_or(rest.len()));
+        if !token.starts_with("//") && !token.starts_with("/*") {
+            tokens.push(token);
+        }
+        rest = after.trim_start();
+    }
+    tokens
+}
+
+/// The length of the string with which the text begins. `None` if it has no end.
+fn string_length(text: &str, quote: char) -> Option<usize> {
+    let mut chars = text.char_indices().skip(1);
+    while let Some((index, c)) = chars.next() {
+        if c == quote {
+            return Some(index + 1);
+        }
+        if c == '\\' {
+            chars.next();
+        }
+    }
+    None
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+fn list_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Reference>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn schema(text: &str) -> Schema {
+        Schema { text: text.to_owned(), ..Schema::default() }
+    }
+
+    #[test]
+    fn only_the_layout_of_a_text_does_not_count() {
+        for (one, other, is_same) in [
+            (r#"{"a":1,"b":[1,2]}"#, r#"{ "b": [1, 2], "a": 1 }"#, true),
+            (r#"{"b":[1,2]}"#, r#"{"b":[2,1]}"#, false),
+            ("message A{int32 a=1;}", "// ü\nmessage A { /* c */\n  int32 a = 1;\n}\n", true),
+            ("message A{int32 a=1;}", "message A{int32 a=2;}", false),
+            (r#"option a = "\"//b";"#, r#"option a = "\"//c";"#, false),
+            ("Cg//AA==", "Cg//AB==", false),
+        ] {
+            assert_eq!(schema(one).text_hash() == schema(other).text_hash(), is_same, "{one} and {other}");
+        }
+    }
+
+    #[test]
+    fn references_count_by_their_meaning_and_not_by_their_place() {
+        let referring = |subject: &str, version, referenced| {
+            let references = vec![Reference { name: "a".to_owned(), subject: subject.to_owned(), version }];
+            Schema { references, ..schema("{}") }.meaning(&[Some(schema(referenced).meaning(&[]))])
+        };
+        assert_eq!(referring("a", 1, "1"), referring("west.a", 7, "1"));
+        assert_ne!(referring("a", 1, "1"), referring("a", 1, "2"));
+    }
+}

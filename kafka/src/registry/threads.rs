@@ -1,0 +1,29 @@
+//! Works on several subjects at once, because each needs a sequence of requests.
+
+use std::thread;
+
+use parking_lot::Mutex;
+
+/// Also the number of concurrent requests of a route.
+const THREADS_MAX: usize = 8;
+
+/// Begins the items in their order, and returns the results in any order.
+pub fn map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    let queue = Mutex::new(items.iter());
+    let next = || queue.lock().next();
+    let results = Mutex::new(Vec::new());
+    let drain = || {
+        while let Some(item) = next() {
+            let result = work(item);
+            results.lock().push(result);
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 1..THREADS_MAX.min(items.len()) {
+            // If the system has no further thread, the others do its work.
+            let _ = thread::Builder::new().name("subjects".to_owned()).spawn_scoped(scope, drain);
+        }
+        drain();
+    });
+    results.into_inner()
+}
