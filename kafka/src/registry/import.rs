@@ -53,14 +53,24 @@ impl Replication<'_> {
         if let Some(why) = registries.import_failure.get() {
             return Ok(Outcome::Refused(why.clone()));
         }
+        // Applications at the target may use any subject that is not this topic's, so it becomes writable again.
+        let is_shared = self.topics.is_none_or(|topics| topic_of(&subject.source) != Some(topics.source.as_str()));
+        let _mode_guard = is_shared.then(|| registries.shared_mode_lock.lock());
+        if is_shared && let Some(outcome) = self.read_back(subject, version)? {
+            return Ok(outcome);
+        }
         let was_writable = match modes::begin_import(&registries.target, &subject.target) {
             Err(error) if error.kind == ErrorKind::Unsupported => return Ok(Outcome::Refused(error.text)),
             result => result?,
         };
         let outcome = self.write(subject, version, schema);
-        // Applications at the target may use any other subject.
-        let is_of_topic = self.topics.is_some_and(|topics| topic_of(&subject.source) == Some(topics.source.as_str()));
-        if was_writable && !(is_of_topic && matches!(outcome, Ok(Outcome::Present(_)))) {
+        let ends_import = if is_shared {
+            // Also after an earlier writer that did not get this far.
+            was_writable || modes::has_own_import_mode(&registries.target, &subject.target)?
+        } else {
+            was_writable && !matches!(outcome, Ok(Outcome::Present(_)))
+        };
+        if ends_import {
             modes::end_import(&registries.target, &subject.target)?;
         }
         outcome

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use common::ids::TopicName;
 
 use super::client::Registry;
-use super::names::{is_key_or_value, topic_of};
+use super::names::topic_of;
 use super::registries::Registries;
 use super::report::Report;
 use super::threads;
@@ -38,20 +38,26 @@ pub fn try_import(registries: &Registries, report: &Report) -> Result<(), Error>
     if was_writable { end_import(&registries.target, subject) } else { Ok(()) }
 }
 
-/// Ends the IMPORT mode of the subjects of these target topics. Needs no source. Returns a note if the target still
-/// refuses new subjects.
+/// Ends the IMPORT mode of the subjects of these target topics, and of the shared ones in the route's last report.
+/// Needs no source. Returns a note if the target still refuses new subjects.
 ///
 /// # Errors
 /// If a subject may still be in that mode.
-pub fn make_writable(registries: &Registries, topics: &BTreeSet<TopicName>) -> Result<Option<String>, Error> {
+pub fn make_writable(
+    registries: &Registries,
+    topics: &BTreeSet<TopicName>,
+    report: &Report,
+) -> Result<Option<String>, Error> {
     let target = &registries.target;
     let Some(default_mode) = target.default_mode()? else { return Ok(None) };
     let mut subjects = target.subjects()?.names;
-    // A writer that was killed can have left a shared subject in that mode, or one without a version.
-    subjects.retain(|subject| match topic_of(subject).and_then(|topic| topic.parse::<TopicName>().ok()) {
-        Some(topic) if topics.contains(&topic) => true,
-        _ => !is_key_or_value(subject) || registries.patterns.matches(subject),
+    subjects.retain(|subject| {
+        let topic = topic_of(subject).and_then(|topic| topic.parse::<TopicName>().ok());
+        topic.is_some_and(|topic| topics.contains(&topic)) || registries.patterns.matches(subject)
     });
+    // A writer that was killed can have left a shared subject in that mode, or one without a version.
+    let shared = report.subjects.iter().filter(|(_, found)| found.topic.is_none());
+    subjects.extend(shared.map(|(subject, _)| subject.target.clone()));
     subjects.extend(topics.iter().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]));
     let results = threads::map(&Vec::from_iter(subjects), |subject| match target.mode(subject)? {
         Some(mode) if mode == IMPORT => end_import(target, subject),
@@ -94,6 +100,10 @@ pub(super) fn end_import(target: &Registry, subject: &str) -> Result<(), Error> 
         }
     }
     Err(Error::new(ErrorKind::Other, format_args!("{target} keeps subject {subject:?} in {IMPORT} mode")))
+}
+
+pub(super) fn has_own_import_mode(target: &Registry, subject: &str) -> Result<bool, Error> {
+    Ok(target.mode(subject)?.as_deref() == Some(IMPORT))
 }
 
 fn effective_mode(target: &Registry, subject: &str) -> Result<String, Error> {

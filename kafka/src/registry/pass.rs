@@ -82,7 +82,8 @@ impl<'a> Pass<'a> {
         let at_target = target.subjects()?;
         source.check_context()?;
         target.check_context()?;
-        if !at_source.is_complete && !options.subjects.is_empty() {
+        report.is_list_cut = !at_source.is_complete;
+        if report.is_list_cut && !options.subjects.is_empty() {
             let text = format!("{source} lists only its first subjects, so --subjects may match more");
             report.findings.push(Finding::new(FindingKind::Unknown, &text));
         }

@@ -41,7 +41,7 @@ impl Replication<'_> {
             drop(write_guard);
             match registration {
                 Registration::Id(id) => {
-                    let copy = self.look_up(subject, &schema)?.ok_or_else(|| self.unconfirmed(id))?;
+                    let copy = self.find_registered(subject, &schema, id)?;
                     return self.confirm(&schema, copy);
                 }
                 Registration::Refused(why) => return Ok(Outcome::Refused(why)),
@@ -71,6 +71,20 @@ impl Replication<'_> {
         };
         compatibility::write(target, &subject.target, levels.source.as_deref())?;
         registration
+    }
+
+    fn find_registered(&mut self, subject: &SubjectPair, sent: &Schema, id: i32) -> Result<Rc<Version>, Error> {
+        if let Some(copy) = self.look_up(subject, sent)? {
+            return Ok(copy);
+        }
+        // A lookup misses a version to which the registry has added its default metadata.
+        for number in self.registries.target.version_numbers(&subject.target, false)? {
+            let copy = self.target.version(&subject.target, number)?;
+            if let Some(copy) = copy.filter(|copy| copy.id == id && copy.meaning.text == sent.text_hash()) {
+                return Ok(copy);
+            }
+        }
+        Err(self.unconfirmed(id))
     }
 
     /// Reads the copy by its id, as a consumer will.

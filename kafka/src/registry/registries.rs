@@ -16,6 +16,8 @@ pub struct Registries {
     pub(super) patterns: SubjectPatterns,
     /// Held while a version is written. Registries assign ids one at a time, and Apicurio fails on concurrent writes.
     pub(super) write_lock: Mutex<()>,
+    /// Held while a subject that several topics may need is in IMPORT mode. It is taken before `write_lock`.
+    pub(super) shared_mode_lock: Mutex<()>,
     /// Why nothing more is imported: the target has assigned an id of its own.
     pub(super) import_failure: OnceLock<String>,
 }
@@ -34,6 +36,7 @@ impl Registries {
             options: options.clone(),
             patterns: SubjectPatterns::new(&options.subjects).map_err(invalid)?,
             write_lock: Mutex::default(),
+            shared_mode_lock: Mutex::default(),
             import_failure: OnceLock::new(),
         })
     }

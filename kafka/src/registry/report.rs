@@ -19,6 +19,8 @@ pub struct Report {
     pub(super) findings: Vec<Finding>,
     /// The number of the pass.
     pub(super) pass: u64,
+    /// Whether the source lists only some of its subjects. `TOPIC-key` and `TOPIC-value` are found anyway.
+    pub is_list_cut: bool,
     /// Why the pass did not reach its end. The findings are then incomplete, or those of an earlier pass.
     pub error: Option<Error>,
 }

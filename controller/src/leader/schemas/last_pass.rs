@@ -82,7 +82,8 @@ async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous
         && lacking.iter().all(|kind| report.findings(*kind, &plan.topics).is_empty());
     let mut writable = None;
     if is_clean || plan.now || plan.accepted.contains(&Risk::MissingSchemas) {
-        writable = Some(end_import(access, &view.setup, targets).await);
+        let with_subjects = if report.error.is_some() { previous } else { report.clone() };
+        writable = Some(end_import(access, &view.setup, targets, with_subjects).await);
     }
     LastPassResult { report, writable }
 }
@@ -107,11 +108,12 @@ async fn end_import(
     access: &dyn ClusterAccess,
     setup: &Setup,
     topics: BTreeSet<TopicName>,
+    report: Arc<Report>,
 ) -> Result<Option<String>, Error> {
     if setup.options.schemas != Schemas::Copy {
         return Ok(None);
     }
     let registries = setup.registries(access)?;
-    let ended = call(access, move || make_writable(&registries, &topics)).await;
+    let ended = call(access, move || make_writable(&registries, &topics, &report)).await;
     ended.map_err(|panicked| Error::new(ErrorKind::Other, panicked))?
 }

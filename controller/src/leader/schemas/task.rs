@@ -111,7 +111,8 @@ impl RouteTask {
         let mut result = Ok(());
         if !topics.is_empty() {
             let registries = registries.clone();
-            let ended = call(&*self.access, move || make_writable(&registries, &topics).map(drop)).await;
+            let report = self.channel.result.borrow().report.clone().unwrap_or_default();
+            let ended = call(&*self.access, move || make_writable(&registries, &topics, &report).map(drop)).await;
             result = ended.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked)));
         }
         self.channel.result.send_modify(|published| published.mode_error = result.clone().err());

@@ -65,6 +65,10 @@ fn checks(report: &Report, mode: Schemas, moving: &BTreeSet<TopicName>) -> Vec<R
     if checks.iter().all(|check| check.subject != SUBJECT) {
         checks.push(match report.subject_count() {
             0 => unknown(SUBJECT, "no subject is named after a topic of the route; name others with --subjects"),
+            count if report.is_list_cut => {
+                let doubt = "the source does not list all subjects, so some named TOPIC-RECORDNAME may be missing";
+                unknown(SUBJECT, format_args!("the target has {}, but {doubt}", counted(count, "subject")))
+            }
             count => passed(SUBJECT, format_args!("the target has the schemas of {}", counted(count, "subject"))),
         });
     }
