@@ -23,10 +23,27 @@ impl Replication<'_> {
         if !(self.may_write)() && self.target.history(&subject.target)?.is_empty() {
             return Ok(Outcome::Missing);
         }
+        // Apicurio identifies a schema by its text alone, which stays the same if only a referenced schema evolves.
+        let references = self.target.meaning(&schema)?.references;
+        let variant = schema.with_whitespace_of(references);
+        for candidate in std::iter::once(schema).chain(variant) {
+            match self.find_or_register(subject, &candidate)? {
+                Outcome::Present(copy) if copy.meaning.references != references => {}
+                outcome => return Ok(outcome),
+            }
+        }
+        let target = &self.registries.target;
+        Ok(Outcome::Refused(format!(
+            "{target} has the same text with other references, and cannot hold both; use another registry, or \
+             --ignore-schema-id to copy its records without a schema"
+        )))
+    }
+
+    fn find_or_register(&mut self, subject: &SubjectPair, schema: &Schema) -> Result<Outcome, Error> {
         let mut incompatibility = String::new();
         for attempt in 0..WRITE_ATTEMPTS_MAX {
-            if let Some(copy) = self.look_up(subject, &schema)? {
-                return self.confirm(&schema, copy);
+            if let Some(copy) = self.look_up(subject, schema)? {
+                return self.confirm(copy);
             }
             if !(self.may_write)() {
                 return Ok(Outcome::Missing);
@@ -34,15 +51,15 @@ impl Replication<'_> {
             let registries = self.registries;
             let write_guard = registries.write_lock.lock();
             let registration = if attempt > 0 && self.is_replica(subject)? {
-                self.register_unchecked(subject, &schema)?
+                self.register_unchecked(subject, schema)?
             } else {
-                registries.target.register(&subject.target, &schema, None)?
+                registries.target.register(&subject.target, schema, None)?
             };
             drop(write_guard);
             match registration {
                 Registration::Id(id) => {
-                    let copy = self.find_registered(subject, &schema, id)?;
-                    return self.confirm(&schema, copy);
+                    let copy = self.find_registered(subject, schema, id)?;
+                    return self.confirm(copy);
                 }
                 Registration::Refused(why) => return Ok(Outcome::Refused(why)),
                 Registration::Incompatible(why) => incompatibility = why,
@@ -88,19 +105,12 @@ impl Replication<'_> {
     }
 
     /// Reads the copy by its id, as a consumer will.
-    fn confirm(&mut self, sent: &Schema, copy: Rc<Version>) -> Result<Outcome, Error> {
+    fn confirm(&mut self, copy: Rc<Version>) -> Result<Outcome, Error> {
         let target = &self.registries.target;
         let stored = target.schema(SchemaId::Number(copy.id))?.ok_or_else(|| self.unconfirmed(copy.id))?;
         let meaning = self.target.meaning(&stored)?;
         if meaning != copy.meaning {
             return Err(self.unconfirmed(copy.id));
-        }
-        // Apicurio identifies a schema by its text alone.
-        if meaning.references != self.target.meaning(sent)?.references {
-            return Ok(Outcome::Refused(format!(
-                "{target} takes it for its id {}, which has the same text but other references; delete that one there",
-                copy.id
-            )));
         }
         Ok(Outcome::Present(copy))
     }

@@ -73,6 +73,13 @@ impl Schema {
         }
     }
 
+    /// The same schema with a text of its own for each number: its bits follow as spaces and tabs. `None` for a
+    /// descriptor in Base64, which allows no whitespace.
+    pub fn with_whitespace_of(&self, number: u64) -> Option<Self> {
+        let bits = format!("{number:b}").replace('0', " ").replace('1', "\t");
+        (!is_base64(&self.text)).then(|| Self { text: format!("{}\n{bits}", self.text), ..self.clone() })
+    }
+
     /// Whether both have the same metadata and rules.
     pub fn has_contract_of(&self, other: &Self) -> bool {
         self.metadata == other.metadata && self.rule_set == other.rule_set
@@ -87,8 +94,8 @@ impl Schema {
 
 /// The words, strings and signs of a text, without comments.
 fn protobuf_tokens(text: &str) -> Vec<&str> {
-    // Some clients register a descriptor in Base64, where two slashes begin no comment.
-    if !text.contains([';', '{']) {
+    // There, two slashes begin no comment.
+    if is_base64(text) {
         return vec![text];
     }
     let is_in_word = |c: char| c.is_alphanumeric() || c == '_';
@@ -109,6 +116,11 @@ fn protobuf_tokens(text: &str) -> Vec<&str> {
         rest = after.trim_start();
     }
     tokens
+}
+
+/// Some clients register a Protobuf descriptor in Base64.
+fn is_base64(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_alphanumeric() || "+/=".contains(c))
 }
 
 /// The length of the string with which the text begins. `None` if it has no end.
