@@ -27,7 +27,7 @@ pub fn is_outage(error: &Error) -> bool {
 
 /// The schema registry of a cluster.
 pub struct Registry {
-    cluster: ClusterName,
+    pub(super) cluster: ClusterName,
     transport: Box<dyn RegistryTransport>,
     /// The start of each subject's name, such as `:.west:`. Empty for the default context.
     context_prefix: String,

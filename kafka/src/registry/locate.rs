@@ -68,7 +68,7 @@ pub fn locate(replication: &mut Replication<'_>, topics: &TopicPair, used: Schem
     };
     let search = |subjects: BTreeSet<String>| -> Result<_, Error> {
         let mut subjects = Vec::from_iter(subjects);
-        subjects.sort_by_cached_key(|subject| relation(subject));
+        subjects.sort_by_cached_key(|subject| (relation(subject), subject.ends_with("-value")));
         for subject in subjects {
             if let Some(version) = Reader::new(source).history(&subject)?.into_iter().rfind(is_meant) {
                 return Ok(Some((subject, version)));
@@ -81,7 +81,12 @@ pub fn locate(replication: &mut Replication<'_>, topics: &TopicPair, used: Schem
         found = search(source.subjects()?.names)?;
     }
     let Some((subject, version)) = found else { return unknown() };
-    if mode == IdMode::Translate && relation(&subject) == Relation::OfOtherTopic && !has_own_subject()? {
+    let is_unrelated = relation(&subject) == Relation::OfOtherTopic && !has_own_subject()?;
+    // Integers of 8 bytes look like small ids from 16,777,216 on.
+    if is_unrelated && field == Field::Key && mode == IdMode::Keep && subject.ends_with("-value") {
+        return Ok(Location::NoSchema);
+    }
+    if is_unrelated && mode == IdMode::Translate {
         return Ok(Location::Unknown(format!(
             "schema id {id} belongs to subject {subject}, and there is no subject {own_subject}; if the records have \
              that schema, add the subject to --subjects; if they only look so, add the topic to --schemaless-topics"

@@ -1,7 +1,9 @@
 //! The two registries of a route, and what all threads that use them share.
 
-use std::sync::OnceLock;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
+use common::ids::ClusterName;
 use common::route_options::RouteOptions;
 use parking_lot::Mutex;
 
@@ -15,7 +17,7 @@ pub struct Registries {
     pub(super) options: RouteOptions,
     pub(super) patterns: SubjectPatterns,
     /// Held while a version is written. Registries assign ids one at a time, and Apicurio fails on concurrent writes.
-    pub(super) write_lock: Mutex<()>,
+    pub(super) write_lock: Arc<Mutex<()>>,
     /// Held while a subject that several topics may need is in IMPORT mode. It is taken before `write_lock`.
     pub(super) shared_mode_lock: Mutex<()>,
     /// Why nothing more is imported: the target has assigned an id of its own.
@@ -30,12 +32,13 @@ impl Registries {
     pub fn new(source: Registry, target: Registry, options: &RouteOptions) -> Result<Self, Error> {
         let invalid = |why| Error::new(ErrorKind::Config, why);
         let contexts = Contexts::parse(&options.schema_context).map_err(invalid)?;
+        let write_lock = write_lock_of(&target.cluster);
         Ok(Self {
             source: source.in_context(contexts.source),
             target: target.in_context(contexts.target),
             options: options.clone(),
             patterns: SubjectPatterns::new(&options.subjects).map_err(invalid)?,
-            write_lock: Mutex::default(),
+            write_lock,
             shared_mode_lock: Mutex::default(),
             import_failure: OnceLock::new(),
         })
@@ -49,4 +52,12 @@ impl Registries {
     pub(super) fn ignores(&self, id: i32) -> bool {
         self.options.ignore_schema_id.iter().any(|ignored| ignored.parse() == Ok(id))
     }
+}
+
+/// All lanes and routes of this process share the lock of a cluster.
+fn write_lock_of(cluster: &ClusterName) -> Arc<Mutex<()>> {
+    static LOCKS: Mutex<BTreeMap<ClusterName, Arc<Mutex<()>>>> = Mutex::new(BTreeMap::new());
+    let mut locks = LOCKS.lock();
+    locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+    locks.entry(cluster.clone()).or_default().clone()
 }

@@ -5,6 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use common::ids::TopicName;
 use common::printable;
 use common::record_rules::IdMode;
 
@@ -16,7 +17,7 @@ use super::report::describe;
 use super::schema::Version;
 use crate::client::schemas::{SchemaResolver, TopicPair};
 use crate::error::{Error, ErrorKind};
-use crate::transform::{SchemaId, SchemaUse};
+use crate::transform::{Field, SchemaId, SchemaUse};
 
 /// After this time, the target is asked whether an id still has its schema. Its registry may have been wiped.
 const CONFIRM_AFTER: Duration = Duration::from_secs(30);
@@ -26,10 +27,20 @@ const FAILURE_LIFETIME: Duration = Duration::from_secs(1);
 const CACHE_ENTRIES_MAX: usize = 50_000;
 /// All workers meet a new id at the same moment, and Apicurio makes a version of each concurrent write.
 const WRITE_JITTER_MS_MAX: u64 = 250;
+/// After so many different numbers in a row that are no ids, the keys of a topic count as binary data.
+const FALSE_IDS_MAX: usize = 16;
 
 pub struct Resolver {
     registries: Registries,
     cache: BTreeMap<(TopicPair, SchemaUse), Entry>,
+    /// By source topic.
+    false_key_ids: BTreeMap<TopicName, FalseIds>,
+}
+
+#[derive(Clone, Copy)]
+struct FalseIds {
+    count: usize,
+    checked_at: Instant,
 }
 
 #[derive(Clone)]
@@ -51,7 +62,7 @@ enum Resolution {
 
 impl Resolver {
     pub fn new(registries: Registries) -> Self {
-        Self { registries, cache: BTreeMap::new() }
+        Self { registries, cache: BTreeMap::new(), false_key_ids: BTreeMap::new() }
     }
 
     /// Writes nothing.
@@ -62,13 +73,41 @@ impl Resolver {
             Some(Entry { result: Ok(Resolution::Present(id, hash)), .. }) if !self.is_gone(id, hash) => {
                 Ok(Resolution::Present(id, hash))
             }
+            Some(Entry { result: Ok(Resolution::NoSchema), .. }) if self.has_binary_keys(topics) => {
+                Ok(Resolution::NoSchema)
+            }
             Some(Entry { result: Ok(Resolution::NoSchema), .. }) => {
                 self.replicate(topics, used, false).or(Ok(Resolution::NoSchema))
             }
+            None if used.field == Field::Key && used.mode == IdMode::Keep => self.look_up_new_key(topics, used),
             _ => self.replicate(topics, used, false),
         };
         self.remember(topics, used, &result, started_at);
         result
+    }
+
+    /// Each binary key can look like another id, so of these only one is looked up from time to time.
+    fn look_up_new_key(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
+        let is_binary = self.has_binary_keys(topics);
+        let known = self.false_key_ids.get(&topics.source).copied();
+        if is_binary && known.is_some_and(|known| known.checked_at.elapsed() < CONFIRM_AFTER) {
+            return Ok(Resolution::NoSchema);
+        }
+        let resolution = match self.replicate(topics, used, false) {
+            Err(_) if is_binary => Resolution::NoSchema,
+            result => result?,
+        };
+        if matches!(resolution, Resolution::NoSchema) {
+            let count = known.map_or(1, |known| known.count + 1);
+            self.false_key_ids.insert(topics.source.clone(), FalseIds { count, checked_at: Instant::now() });
+        } else {
+            self.false_key_ids.remove(&topics.source);
+        }
+        Ok(resolution)
+    }
+
+    fn has_binary_keys(&self, topics: &TopicPair) -> bool {
+        self.false_key_ids.get(&topics.source).is_some_and(|known| known.count >= FALSE_IDS_MAX)
     }
 
     /// Only a response of the target takes an id away.
