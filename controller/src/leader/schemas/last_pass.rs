@@ -1,4 +1,4 @@
-//! What a switch does about schemas while its topics are paused: a full pass, and then the end of the IMPORT mode.
+//! What a switch does about schemas while its topics are paused: a pass, and then the end of the IMPORT mode.
 //!
 //! It can take longer than a step of the switch, so it runs on a thread of its own. A new leader begins it again.
 
@@ -22,6 +22,8 @@ use crate::state::{Risk, SwitchPlan};
 
 /// How long a failover tries the source's registry, which may have survived its brokers.
 const FAILOVER_PASS_TIMEOUT: Duration = Duration::from_millis(500);
+/// With more subjects, those whose latest version is unchanged are skipped, because applications wait for the switch.
+const FULL_PASS_SUBJECTS_MAX: usize = 200;
 /// After a switch was interrupted for this long, the source may have new schemas.
 const INTERRUPTION_MAX: Duration = Duration::from_secs(15);
 
@@ -67,7 +69,7 @@ async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous
     topics.retain(|pair| plan.covers(&pair.source));
     let targets = topics.iter().map(|pair| pair.target.clone()).collect();
     let scope = Scope { writable: topics.clone(), topics, writes_selected: true };
-    let passing = full_pass(access, &view.setup, scope, previous.clone());
+    let passing = pass(access, &view.setup, scope, previous.clone());
     let report = match &previous.error {
         Some(error) if plan.now => Err(error.clone()),
         None if plan.now => {
@@ -88,18 +90,14 @@ async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous
     LastPassResult { report, writable }
 }
 
-async fn full_pass(
-    access: &dyn ClusterAccess,
-    setup: &Setup,
-    scope: Scope,
-    previous: Arc<Report>,
-) -> Result<Report, Error> {
+async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous: Arc<Report>) -> Result<Report, Error> {
     let registries = setup.registries(access)?;
+    let is_full = previous.subject_count() <= FULL_PASS_SUBJECTS_MAX;
     let cancellation = CancellationToken::new();
     let _cancel_with_future = cancellation.clone().drop_guard();
     let running = call(access, move || {
         let is_cancelled = &|| cancellation.is_cancelled();
-        Pass { registries: &registries, scope: &scope, previous: &previous, is_full: true, is_cancelled }.run()
+        Pass { registries: &registries, scope: &scope, previous: &previous, is_full, is_cancelled }.run()
     });
     running.await.map_err(|panicked| Error::new(ErrorKind::Other, panicked))
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   table ──> view ──┬──> task: passes, in turn ──> results ──> status, metrics, checks
-//!                    └──> last_pass: one full pass for a switch, then the target becomes writable
+//!                    └──> last_pass: one more pass for a switch, then the target becomes writable
 //! ```
 //!
 //! No record depends on this: workers replicate the schemas of their records themselves. The leader adds the versions
