@@ -89,6 +89,18 @@ fn spawn_here(mut command: Command) -> io::Result<u32> {
     Ok(pid)
 }
 
+/// Runs `command` to its end, and returns its stdout.
+///
+/// # Panics
+/// If it is missing or fails; the message contains its output.
+#[track_caller]
+pub fn run(command: &mut Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{command:?}: {stdout}{}", String::from_utf8_lossy(&output.stderr));
+    stdout
+}
+
 /// Registers `hook` to run when this process ends by returning from `main` or by `exit`.
 pub fn at_exit(hook: extern "C" fn()) {
     // SAFETY: the hook is a plain function without unwinding; it uses only statics, which are never freed.

@@ -45,6 +45,7 @@ pub mod random;
 pub mod raw_produce;
 pub mod replicated_cluster;
 pub mod rolling;
+pub mod schema_registry;
 pub mod scratch;
 pub mod three_brokers;
 pub mod tiered_storage;

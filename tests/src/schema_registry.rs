@@ -1,0 +1,23 @@
+//! Schema registries for tests, and a client of Confluent's REST API that fills and reads them.
+
+mod apicurio;
+mod client;
+
+pub use apicurio::Apicurio;
+pub use client::Client;
+
+/// An Avro record with this name and one string field.
+pub fn avro(name: &str) -> String {
+    format!(r#"{{"type":"record","name":"{name}","fields":[{{"name":"text","type":"string"}}]}}"#)
+}
+
+/// A key or value in Confluent's wire format: a zero, the schema id, the data.
+pub fn framed(id: i32, data: &[u8]) -> Vec<u8> {
+    [&[0][..], &id.to_be_bytes(), data].concat()
+}
+
+/// The schema id and the data of a key or value in Confluent's wire format.
+pub fn unframed(bytes: &[u8]) -> Option<(i32, &[u8])> {
+    let (id, data) = bytes.strip_prefix(&[0])?.split_first_chunk()?;
+    Some((i32::from_be_bytes(*id), data))
+}
