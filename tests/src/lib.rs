@@ -41,6 +41,7 @@ pub mod process;
 pub mod produce;
 pub mod prometheus;
 pub mod proxy;
+pub mod python;
 pub mod random;
 pub mod raw_produce;
 pub mod replicated_cluster;

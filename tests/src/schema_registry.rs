@@ -2,9 +2,11 @@
 
 mod apicurio;
 mod client;
+mod fake;
 
 pub use apicurio::Apicurio;
 pub use client::Client;
+pub use fake::{FakeRegistry, Fault};
 
 /// An Avro record with this name and one string field.
 pub fn avro(name: &str) -> String {

@@ -31,6 +31,7 @@ pub use table::{Change, Owner, Place, Row, Table};
 
 use crate::child::Signal;
 use crate::kafka_cluster::KafkaCluster;
+use crate::schema_registry;
 use relay::Relay;
 
 /// Longest time for any action of a healthy fleet on a busy machine.
@@ -169,6 +170,11 @@ impl Fleet {
         self.ok(&["cluster", "add", "west", "--bootstrap", source.bootstrap()]);
         self.ok(&["cluster", "add", "east", "--bootstrap", target.bootstrap()]);
         self.ok(&[&["route", "add", route, "--source", "west", "--target", "east"], flags].concat());
+    }
+
+    #[track_caller]
+    pub fn add_cluster_with_registry(&self, name: &str, cluster: &KafkaCluster, registry: &schema_registry::Client) {
+        self.ok(&["cluster", "add", name, "--bootstrap", cluster.bootstrap(), "--schema-registry", &registry.url()]);
     }
 
     /// Sends SIGKILL to all controllers at once.

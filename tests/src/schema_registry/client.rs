@@ -2,21 +2,30 @@
 
 use serde_json::{Value, json};
 
+use super::avro;
+
 /// A registry on a local port.
 #[derive(Clone, Debug)]
 pub struct Client {
     address: String,
     base_path: &'static str,
+    url: String,
 }
 
 impl Client {
     pub(super) fn new(port: u16, base_path: &'static str) -> Self {
-        Self { address: format!("127.0.0.1:{port}"), base_path }
+        let address = format!("127.0.0.1:{port}");
+        Self { url: format!("http://{address}{base_path}"), address, base_path }
+    }
+
+    /// For a registry that the product reaches at another address than the test.
+    pub(super) fn with_url(self, url: String) -> Self {
+        Self { url, ..self }
     }
 
     /// The value for `--schema-registry`.
     pub fn url(&self) -> String {
-        format!("http://{}{}", self.address, self.base_path)
+        self.url.clone()
     }
 
     /// Registers an Avro schema, and returns its id.
@@ -30,6 +39,14 @@ impl Client {
     pub fn register_json(&self, subject: &str, body: &Value) -> i32 {
         let path = format!("/subjects/{}/versions", subject.replace('/', "%2F"));
         self.ok("POST", &path, body)["id"].as_i64().expect("an id") as i32
+    }
+
+    /// Uses up so many ids for schemas that belong to no topic.
+    #[track_caller]
+    pub fn occupy_ids(&self, count: usize) {
+        for number in 0..count {
+            self.register(&format!("occupied-{number}-value"), &avro(&format!("Occupied{number}")));
+        }
     }
 
     /// The text of the schema with this id.

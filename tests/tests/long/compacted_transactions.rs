@@ -1,6 +1,5 @@
 //! A changelog with identical offsets: four clients read its copy after the log cleaner has removed the markers.
 
-use std::path::Path;
 use std::process::Command;
 
 use replisome_tests::admin::Admin;
@@ -9,10 +8,10 @@ use replisome_tests::groups::FROZEN;
 use replisome_tests::identical::{EAGER, assert_identical_for_java, clean_markers, wait_for_offsets};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::{NewRecord, Producer};
-use replisome_tests::{contents, go, identical, jars};
+use replisome_tests::{child, contents, go, identical, python};
 
 const TOPIC: &str = "cleaned-changelog";
-const AIOKAFKA: &str = "0.12.0";
+const AIOKAFKA: &str = "aiokafka==0.12.0";
 
 #[test]
 fn four_clients_read_a_changelog_after_cleanings_and_killed_workers() {
@@ -54,27 +53,10 @@ fn four_clients_read_a_changelog_after_cleanings_and_killed_workers() {
             format!("{} {}", record.offset, String::from_utf8_lossy(record.key.as_deref().expect("a key")))
         }));
     for level in ["read_committed", "read_uncommitted"] {
-        for mut client in [Command::new(go::program("read-kafka-go")), aiokafka()] {
-            let output = run(client.args([east.bootstrap(), TOPIC, level, &last_offset]));
+        for mut client in [Command::new(go::program("read-kafka-go")), python::script("read_aiokafka.py", &[AIOKAFKA])]
+        {
+            let output = child::run(client.args([east.bootstrap(), TOPIC, level, &last_offset]));
             assert_eq!(Vec::from_iter(output.lines()), expected, "{client:?}");
         }
     }
-}
-
-/// Installs the client into the cache the first time.
-fn aiokafka() -> Command {
-    let directory = jars::cache().join(format!("aiokafka-{AIOKAFKA}"));
-    jars::make_once(&directory, |partial| {
-        run(Command::new("python3").args(["-m", "venv"]).arg(partial));
-        run(Command::new(partial.join("bin/pip")).arg("install").arg(format!("aiokafka=={AIOKAFKA}")));
-    });
-    let mut python = Command::new(directory.join("bin/python"));
-    python.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("python/read_aiokafka.py"));
-    python
-}
-
-fn run(command: &mut Command) -> String {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
 }
