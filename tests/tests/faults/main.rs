@@ -38,6 +38,7 @@ mod rate_limit;
 mod refused_producers;
 mod safe_settings;
 mod same_configuration;
+mod schemas;
 mod share_groups;
 mod stranded_records;
 mod switch;

@@ -1,0 +1,200 @@
+//! `--schemas copy` keeps ids, versions and batches, and overwrites nothing.
+
+use replisome_tests::groups::wait_for_offsets;
+use replisome_tests::identical::assert_identical;
+use replisome_tests::kafka_cluster::KafkaCluster;
+use replisome_tests::schema_registry::{Apicurio, Fault};
+
+use super::*;
+
+#[test]
+fn ids_versions_references_soft_deletes_and_batches_reach_a_renamed_topic() {
+    let setup = Setup::start("schemas-import");
+    let Setup { topic, subject, west, east, .. } = &setup;
+    west.registry.occupy_ids(5);
+    let [_, deleted] = ["Erased", "Deleted"].map(|name| west.registry.register(subject, &avro(name)));
+    for version in ["1", "1?permanent=true", "2"] {
+        west.registry.ok("DELETE", &format!("/subjects/{subject}/versions/{version}"), &Value::Null);
+    }
+    west.registry.register("shop/customer", &avro("Customer"));
+    let mut order = referring_to("shop/customer", 1);
+    order["metadata"] = json!({"properties": {"owner": "sales"}});
+    order["ruleSet"] = json!({"domainRules": [{"name": "valid", "type": "CEL", "expr": "true"}]});
+    let protobuf = json!({"schemaType": "PROTOBUF", "schema": "syntax = \"proto3\";\nmessage Order {}\n"});
+    let unused = json!({"schemaType": "JSON", "schema": "{\"type\": \"object\"}"});
+    let [order, protobuf, _] = [order, protobuf, unused].map(|schema| west.registry.register_json(subject, &schema));
+    west.registry.ok("PUT", &format!("/config/{subject}"), &json!({"compatibility": "FORWARD"}));
+    let properties = [("compression.codec", "gzip"), ("compression.level", "3"), ("linger.ms", "1000")];
+    Producer::with(west.bootstrap, &properties).send_all(topic, &records(0, &[order, deleted, protobuf].repeat(100)));
+
+    setup.add_route("copy", &["--rename", "dr.{topic}"]);
+    setup.wait_until_copied();
+    let copy = format!("dr.{topic}");
+    assert_equal(&west.decode(topic), &east.decode(&copy));
+    assert_eq!(compressed_records(shared().1, &copy), compressed_records(shared().0, topic));
+    wait_for_subject(&setup, subject, &format!("dr.{subject}"));
+    wait_for_subject(&setup, "shop%2Fcustomer", "shop%2Fcustomer");
+    assert_eq!(east.registry.get("/subjects"), Some(json!([format!("dr.{subject}"), "shop/customer"])));
+    assert_eq!(east.registry.mode("unrelated-value"), "READWRITE");
+    assert_eq!(west.registry.writes(), [""; 0]);
+}
+
+#[test]
+fn a_switch_makes_the_target_writable_and_new_schemas_come_back_with_identical_offsets() {
+    let setup = Setup::start("schemas-switch");
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    setup.evolve(west, "First");
+    west.admin().delete_records(topic, 0, 3);
+    setup.add_route("copy", &["--offsets", "identical"]);
+    setup.wait_until_copied();
+    assert_eq!(east.registry.mode(subject), "IMPORT");
+
+    let last_minute = west.registry.register(subject, &avro("LastMinute"));
+    fleet.ok(&["route", "switch", topic]);
+    assert_eq!(east.registry.schema(last_minute), west.registry.schema(last_minute));
+    assert_eq!(east.registry.mode(subject), "READWRITE");
+    setup.evolve(east, "AtTheTarget");
+    fleet.ok(&["route", "switch", &format!("{topic}-back")]);
+    assert_eq!(west.registry.mode(subject), "READWRITE");
+    setup.evolve(west, "BackHome");
+    setup.wait_until_copied();
+    assert_eq!(assert_identical(west.bootstrap, east.bootstrap, topic), 27);
+    assert_eq!(describe(&east.registry, subject), describe(&west.registry, subject));
+}
+
+#[test]
+fn conflicting_ids_are_refused_and_a_context_takes_them_in_both_directions() {
+    let setup = Setup::start("schemas-context").with_conflicting_ids();
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    west.registry.register("customer", &avro("Customer"));
+    let id = west.registry.register_json(subject, &referring_to("customer", 1));
+    west.send(topic, &records(0, &[id]));
+    setup.try_add_route("copy", &[]).expect(4, &["another schema", "--schemas translate"]);
+    assert_eq!(east.registry.writes(), [""; 0]);
+
+    setup.add_route("copy", &["--schema-context", ".west"]);
+    setup.wait_until_copied();
+    let in_context = format!(":.west:{subject}");
+    assert_eq!(describe(&east.registry, &in_context), describe(&west.registry, subject));
+    assert_ne!(east.registry.schema(id), west.registry.schema(id));
+
+    fleet.ok(&["route", "switch", topic]);
+    let id = east.registry.register(&in_context, &avro("AtTheTarget"));
+    east.send(topic, &records(0, &[id]));
+    west.wait_for_records(topic, 2);
+    assert_eq!(describe(&west.registry, subject), describe(&east.registry, &in_context));
+    assert_equal(&east.read(topic), &west.read(topic));
+}
+
+#[test]
+fn a_soft_deleted_version_of_the_target_is_neither_overwritten_nor_erased() {
+    let setup = Setup::start("schemas-taken");
+    let Setup { topic, subject, west, east, .. } = &setup;
+    east.registry.register(subject, &avro("Theirs"));
+    east.registry.ok("DELETE", &format!("/subjects/{subject}/versions/1"), &Value::Null);
+    let before = describe(&east.registry, subject);
+    setup.add_route("copy", &[]);
+    // The id is free at the target, so the registry would accept the import.
+    west.registry.occupy_ids(1);
+    setup.evolve(west, "Ours");
+    setup.wait_until_held(topic, 0, &[subject, "version 1"]);
+    assert_eq!(describe(&east.registry, subject), before);
+    assert_eq!(east.read(topic), []);
+}
+
+#[test]
+fn no_record_is_copied_if_the_registry_accepts_an_import_but_assigns_its_own_id() {
+    let setup = Setup::start("schemas-renumbered");
+    let Setup { topic, west, east, .. } = &setup;
+    east.registry.set_fault(Some(Fault::IgnoresIds));
+    west.registry.occupy_ids(5);
+    setup.evolve(west, "Order");
+    setup.add_route("copy", &[]);
+    setup.wait_until_held(topic, 0, &["translate"]);
+    assert_eq!(east.read(topic), []);
+}
+
+#[test]
+fn apicurio_is_refused_before_any_write_and_works_with_translate() {
+    let apicurio = Apicurio::start();
+    let setup = Setup::start("schemas-apicurio");
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    fleet.ok(&["cluster", "update", "east", "--schema-registry", &apicurio.url()]);
+    west.registry.occupy_ids(5);
+    setup.evolve(west, "Order");
+    setup.try_add_route("copy", &[]).expect(4, &["IMPORT", "--schemas translate"]);
+    assert_eq!(apicurio.get("/subjects"), Some(json!([])));
+    assert_eq!(fleet.json(&["route", "list"]), json!([]));
+
+    setup.add_route("translate", &[]);
+    setup.wait_until_copied();
+    assert_equal(&west.decode(topic), &decode(east.read(topic), &apicurio));
+
+    // These versions differ only in their references, and Apicurio identifies a schema by its text.
+    let customers = [avro("Customer"), avro("Customer").replace("string", "bytes")];
+    for (version, customer) in (1..).zip(&customers) {
+        let customer_id = west.registry.register("customer", customer);
+        west.send(topic, &records(1, &[west.registry.register_json(subject, &referring_to("customer", version))]));
+        setup.wait_until_copied();
+        let copy = east.read(topic).pop().and_then(|record| record.value).expect("a value");
+        let (id, _) = unframed(&copy).expect("a schema id");
+        let order = apicurio.get(&format!("/schemas/ids/{id}")).expect("the id exists");
+        let referenced = apicurio.get(&format!("/subjects/customer/versions/{}", order["references"][0]["version"]));
+        assert_eq!(referenced.expect("the version exists")["schema"], json!(west.registry.schema(customer_id)));
+    }
+}
+
+#[test]
+fn a_new_leader_copies_schemas_and_fails_over_without_the_source_registry() {
+    let mut setup = Setup::with_fleet("schemas-election", Fleet::start(3, 1));
+    setup.evolve(&setup.west, "First");
+    setup.add_route("copy", &["--groups", setup.topic]);
+    setup.wait_until_copied();
+    let leader = setup.fleet.leader();
+    setup.fleet.controllers[leader].kill();
+
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    setup.evolve(west, "DuringTheElection");
+    east.wait_for_records(topic, 20);
+    setup.assert_same_meaning(topic);
+    west.registry.register(subject, &avro("WithoutRecords"));
+    wait_for_subject(&setup, subject, subject);
+
+    west.registry.set_fault(Some(Fault::Down));
+    west.admin().commit(topic, topic, 0, 13, "");
+    west.admin().commit(topic, topic, 1, 0, "");
+    wait_for_offsets(fleet, [west.bootstrap, east.bootstrap], &[topic], &[topic.to_string()]);
+    fleet.ok(&["route", "switch", topic, "--now"]);
+    setup.evolve(east, "AfterTheFailover");
+    west.registry.set_fault(None);
+    west.wait_for_records(topic, 30);
+    setup.assert_same_meaning(topic);
+}
+
+/// Everything about a subject, except its name and its mode.
+fn describe(registry: &Client, subject: &str) -> Value {
+    let path = format!("/subjects/{subject}/versions");
+    let numbers = registry.get(&format!("{path}?deleted=true")).unwrap_or_default();
+    let mut versions = Vec::new();
+    for number in numbers.as_array().into_iter().flatten() {
+        let mut version = registry.get(&format!("{path}/{number}?deleted=true")).expect("a listed version");
+        version["subject"] = Value::Null;
+        versions.push(version);
+    }
+    json!({"versions": versions, "live": registry.get(&path), "config": registry.get(&format!("/config/{subject}"))})
+}
+
+#[track_caller]
+fn wait_for_subject(setup: &Setup, source_subject: &str, target_subject: &str) {
+    let expected = describe(&setup.west.registry, source_subject);
+    let found = || describe(&setup.east.registry, target_subject);
+    wait::until_or_none(TIMEOUT, || (found() == expected).then_some(()));
+    assert_eq!(found(), expected, "{}", setup.fleet.tail());
+}
+
+/// The only batch of partition 0, without its header.
+fn compressed_records(cluster: &KafkaCluster, topic: &str) -> Vec<u8> {
+    const BATCH_HEADER_BYTES: usize = 61;
+    let mut segment = std::fs::read(&cluster.segments(topic, 0)[0]).expect("read the segment");
+    segment.split_off(BATCH_HEADER_BYTES)
+}

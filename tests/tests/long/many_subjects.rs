@@ -1,0 +1,53 @@
+//! How long it takes to bring 2,000 subjects to the target's registry.
+
+use std::time::{Duration, Instant};
+
+use replisome_tests::admin::Admin;
+use replisome_tests::fleet::Fleet;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::process::Replisome;
+use replisome_tests::schema_registry::{Apicurio, Client, FakeRegistry, avro};
+use replisome_tests::wait;
+use serde_json::json;
+
+const SUBJECTS: usize = 2_000;
+const LIMIT: Duration = Duration::from_secs(60);
+
+#[test]
+fn two_thousand_subjects_are_translated_to_apicurio_timed() {
+    replicate_subjects("translate", &Apicurio::start());
+}
+
+#[test]
+fn two_thousand_subjects_are_copied_to_the_fake_timed() {
+    replicate_subjects("copy", &FakeRegistry::start());
+}
+
+fn replicate_subjects(schemas: &str, target: &Client) {
+    // Apicurio cannot be the source: it lists only 1,000 subjects.
+    let source = FakeRegistry::start();
+    let subjects = Vec::from_iter((0..SUBJECTS).map(|number| format!("shop.Event{number:04}")));
+    let ids = Vec::from_iter(subjects.iter().map(|subject| source.register(subject, &avro(subject))));
+    let (west, east) = shared();
+    let name = format!("subjects-{schemas}");
+    Admin::new(west.bootstrap()).create_topic(&name, 1, &[]);
+    let mut fleet = Fleet::start(1, 1);
+    fleet.add_cluster_with_registry("west", west, &source);
+    fleet.add_cluster_with_registry("east", east, target);
+
+    let started = Instant::now();
+    let add = ["route", "add", &name, "--source", "west", "--target", "east", "--include", &name];
+    fleet.ok(&[&add[..], &["--schemas", schemas, "--subjects", "shop.*"]].concat());
+    for (subject, id) in subjects.iter().zip(ids) {
+        let path = format!("/subjects/{subject}/versions/1");
+        let copy = wait::until(&format!("{subject} is at the target"), LIMIT, || target.get(&path));
+        assert_eq!(copy["schema"], json!(source.schema(id)));
+    }
+    time_limit::check(&format!("--schemas {schemas} of {SUBJECTS} subjects"), started.elapsed(), LIMIT);
+    let cpu = fleet.controllers[0].process().cpu();
+    eprintln!("{} requests to the source, {cpu:?} of the controller's CPU", source.request_count());
+
+    let started = Instant::now();
+    Replisome::start(["route", "switch", &name, "--controllers", &fleet.addresses()[0]]).wait_for_code(0, 5 * LIMIT);
+    time_limit::check(&format!("their switch with {schemas}"), started.elapsed(), LIMIT);
+}
