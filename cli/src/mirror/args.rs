@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::ArgAction;
 use common::route_options::{EngineChoice, Offsets, Rate};
 
+use crate::commands::route::flags::FilterFlags;
 use crate::input::values::{LogFormatArg, Switch, choice, host_and_port, memory_bytes, rate};
 use crate::output::failure::Failure;
 
@@ -98,6 +99,9 @@ pub struct MirrorArgs {
     #[arg(long, value_name = "text|json", default_value = "text", hide_possible_values = true)]
     pub log_format: LogFormatArg,
 
+    #[command(flatten)]
+    pub filter: FilterFlags,
+
     #[arg(long = "new.consumer", hide = true, action = ArgAction::SetTrue)]
     new_consumer: bool,
     #[arg(long = "message.handler", hide = true, value_name = "CLASS")]
@@ -113,9 +117,11 @@ pub struct MirrorArgs {
 impl MirrorArgs {
     /// Rejects flags that need Java code. Returns notes on flags without effect.
     pub fn check(&self) -> Result<Vec<&'static str>, Failure> {
+        let filters = "records are copied unchanged, and you can select them with --keep-header, --drop-header, \
+                       --keep-key, --drop-key and --drop-tombstones";
         let java = [
-            ("--message.handler", &self.message_handler, "records are copied unchanged"),
-            ("--message.handler.args", &self.message_handler_args, "records are copied unchanged"),
+            ("--message.handler", &self.message_handler, filters),
+            ("--message.handler.args", &self.message_handler_args, filters),
             ("--consumer.rebalance.listener", &self.consumer_rebalance_listener, "there are no rebalances"),
             ("--rebalance.listener.args", &self.rebalance_listener_args, "there are no rebalances"),
         ];

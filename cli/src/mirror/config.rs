@@ -6,7 +6,7 @@ use std::path::Path;
 use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
 use common::ids::{ClusterName, FleetId, InvalidName, RouteName};
 use common::offsets::StartPosition;
-use common::route_options::{EngineChoice, RouteOptions};
+use common::route_options::{EngineChoice, Offsets, RouteOptions};
 use controller::leader::topics::NameMatcher;
 use kafka::properties::{self, Refusal, Refusals, Role};
 
@@ -67,7 +67,7 @@ impl MirrorConfig {
                 _ => (StartPosition::Latest, false),
             };
         let settings = RouteSettings {
-            options: RouteOptions { offsets: args.offsets, rate_limit: args.rate_limit, ..RouteOptions::default() },
+            options: route_options(args)?,
             filter,
             start,
             manage_topics: args.manage_topics == Switch::On,
@@ -81,6 +81,18 @@ impl MirrorConfig {
         let (fleet, route) = (FleetId::new("mirror").map_err(name)?, RouteName::new("mirror").map_err(name)?);
         Ok(Self { fleet, route, source, target, settings, topics, needs_stored_offset, notes })
     }
+}
+
+fn route_options(args: &MirrorArgs) -> Result<RouteOptions, Failure> {
+    let options = RouteOptions { offsets: args.offsets, rate_limit: args.rate_limit, ..RouteOptions::default() }
+        .with_record_filter(args.filter.record_filter());
+    kafka::transform::check_options(&options).map_err(Failure::usage)?;
+    if let Some(flag) = options.record_rule_flag().filter(|_| args.offsets == Offsets::Identical) {
+        return Err(Failure::usage(format!(
+            "{flag} leaves records out, so later ones get other offsets: remove it, or --offsets identical"
+        )));
+    }
+    Ok(options)
 }
 
 /// The value of a valid property.

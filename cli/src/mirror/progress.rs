@@ -81,8 +81,13 @@ fn parts(status: &Status, (records, bytes): (f64, f64), backlog: Option<&Estimat
         Part::new(Rank::Detail, format!("{:.1} MB/s", bytes / 1e6)),
         Part::new(Rank::Important, format!("lag {}", status.lag.text(grouped))),
     ];
+    let dropped = dropped(status).map(|count| Part::new(Rank::Important, format!("{} dropped", grouped(count))));
     let held = status.held.iter().map(|(reason, count)| Part::new(Rank::Essential, format!("{count} held: {reason}")));
-    backlog.unwrap_or(&Estimate::default()).around(figures.into_iter().chain(held))
+    backlog.unwrap_or(&Estimate::default()).around(figures.into_iter().chain(dropped).chain(held))
+}
+
+fn dropped(status: &Status) -> Option<u64> {
+    Some(status.amount.dropped).filter(|count| *count > 0)
 }
 
 fn log(status: &Status, (records, bytes): (f64, f64), backlog: Option<&Estimate>) {
@@ -91,6 +96,7 @@ fn log(status: &Status, (records, bytes): (f64, f64), backlog: Option<&Estimate>
     tracing::info!(
         partitions = status.partitions,
         records = status.amount.records,
+        dropped = dropped(status),
         records_per_second = records as u64,
         mb_per_second = %format_args!("{:.1}", bytes / 1e6),
         lag = %status.lag,
@@ -113,7 +119,7 @@ mod tests {
     fn the_line_names_what_is_held_and_when_it_will_be_over() {
         let status = Status {
             partitions: 4,
-            amount: Amount { records: 1_500_000, bytes: 150_000_000 },
+            amount: Amount { records: 1_500_000, bytes: 150_000_000, dropped: 0 },
             lag: Lag::new(1_200_000, Basis::Current),
             held: [("record-too-large", 1)].into(),
         };

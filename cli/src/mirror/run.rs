@@ -210,7 +210,8 @@ impl Mirror<'_> {
                 _ = ticks.tick() => drop(self.look()),
             }
         };
-        let summed_up = summary::print(&self.totals, self.started.elapsed());
+        let has_filter = !self.config.settings.options.record_filter().is_empty();
+        let summed_up = summary::print(&self.totals, self.started.elapsed(), has_filter);
         self.process.end().await;
         let is_others = matches!(&outcome, Err(failure) if failure.exit == Exit::Conflict);
         if let Some(topic) = self.topic.filter(|_| !is_others) {

@@ -6,16 +6,17 @@ use super::totals::{Amount, Totals};
 use crate::output::failure::Failure;
 use crate::output::{self, grouped};
 
-pub fn print(totals: &Totals, elapsed: Duration) -> Result<(), Failure> {
-    lines(totals, elapsed).into_iter().try_for_each(output::result)
+pub fn print(totals: &Totals, elapsed: Duration, has_filter: bool) -> Result<(), Failure> {
+    lines(totals, elapsed, has_filter).into_iter().try_for_each(output::result)
 }
 
-fn lines(totals: &Totals, elapsed: Duration) -> Vec<String> {
+fn lines(totals: &Totals, elapsed: Duration, has_filter: bool) -> Vec<String> {
     let topics = totals.topics();
     let width = topics.keys().map(|topic| topic.as_str().len()).max().unwrap_or(0).max("TOPIC".len());
-    let row = |topic: &str, cells: [&str; 5]| {
-        let [partitions, records, bytes, seconds, rate] = cells;
-        format!("{topic:width$}  {partitions:>10}  {records:>13}  {bytes:>15}  {seconds:>8}  {rate:>10}")
+    let row = |topic: &str, cells: [&str; 6]| {
+        let [partitions, records, bytes, seconds, rate, dropped] = cells;
+        let dropped = if has_filter { format!("  {dropped:>13}") } else { String::new() };
+        format!("{topic:width$}  {partitions:>10}  {records:>13}  {bytes:>15}  {seconds:>8}  {rate:>10}{dropped}")
     };
     let seconds = elapsed.as_secs_f64();
     let sum_row = |name: &str, partitions: usize, amount: Amount| {
@@ -26,10 +27,11 @@ fn lines(totals: &Totals, elapsed: Duration) -> Vec<String> {
             &grouped(amount.bytes),
             &format!("{seconds:.1}"),
             &rate,
+            &grouped(amount.dropped),
         ];
         row(name, cells.map(String::as_str))
     };
-    let mut lines = vec![row("TOPIC", ["PARTITIONS", "RECORDS", "BYTES", "SECONDS", "RECORDS/S"])];
+    let mut lines = vec![row("TOPIC", ["PARTITIONS", "RECORDS", "BYTES", "SECONDS", "RECORDS/S", "DROPPED"])];
     lines.extend(topics.iter().map(|(topic, sum)| sum_row(topic.as_str(), sum.partitions, sum.amount)));
     if topics.len() > 1 {
         let partitions = topics.values().map(|sum| sum.partitions).sum();

@@ -30,13 +30,19 @@ pub struct Amount {
     pub records: u64,
     /// The bytes of their keys, values and headers.
     pub bytes: u64,
+    /// The number of other records, which the filter has dropped.
+    pub dropped: u64,
 }
 
 impl std::ops::Add for Amount {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self { records: self.records + other.records, bytes: self.bytes + other.bytes }
+        Self {
+            records: self.records + other.records,
+            bytes: self.bytes + other.bytes,
+            dropped: self.dropped + other.dropped,
+        }
     }
 }
 
@@ -68,8 +74,9 @@ impl Totals {
         for (partition, state) in &view.partitions {
             let copied = self.partitions.entry(partition.clone()).or_default();
             let Some(progress) = &state.progress else { continue };
-            let now = Amount { records: progress.records, bytes: progress.bytes };
-            if progress.epoch != copied.epoch || now.records < copied.now.records {
+            let now =
+                Amount { records: progress.records, bytes: progress.bytes, dropped: progress.dropped.unwrap_or(0) };
+            if progress.epoch != copied.epoch || now.records < copied.now.records || now.dropped < copied.now.dropped {
                 copied.before = copied.before + copied.now;
                 copied.epoch = progress.epoch;
             }
@@ -112,7 +119,12 @@ mod tests {
         let (route, topic) = (RouteName::new("mirror").expect("legal"), TopicName::new("t").expect("legal"));
         let partition = RoutePartition { route, topic, partition: Partition(0) };
         let source = partition.source();
-        let progress = Progress { records, bytes: records * 10, ..Progress::unknown(partition, Epoch(epoch)) };
+        let progress = Progress {
+            records,
+            bytes: records * 10,
+            dropped: Some(records * 2),
+            ..Progress::unknown(partition, Epoch(epoch))
+        };
         let state = PartitionView { progress: Some(progress), ..PartitionView::default() };
         View { looked: true, partitions: [(source, state)].into(), ..View::default() }
     }
@@ -124,6 +136,6 @@ mod tests {
             totals.take(&view(epoch, records));
         }
         let sums: Vec<_> = totals.topics().into_values().collect();
-        assert_eq!(sums, [TopicSum { partitions: 1, amount: Amount { records: 10, bytes: 100 } }]);
+        assert_eq!(sums, [TopicSum { partitions: 1, amount: Amount { records: 10, bytes: 100, dropped: 20 } }]);
     }
 }

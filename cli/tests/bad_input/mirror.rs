@@ -50,7 +50,25 @@ fn a_wrong_command_line_is_usage() {
     fails(&files.mirror(&[]), 2, &["--whitelist"]);
     fails(&files.mirror(&["--whitelist", "a", "--num.streams", "0"]), 2, &["--num.streams", "0"]);
     fails(&files.mirror(&["--whitelist", "a", "--memory", "96MB"]), 2, &["--memory", "96MB", "MiB"]);
-    fails(&files.mirror(&["--whitelist", "a", "--message.handler", "x.Y"]), 2, &["--message.handler x.Y", "Java"]);
+    fails(
+        &files.mirror(&["--whitelist", "a", "--message.handler", "x.Y"]),
+        2,
+        &["--message.handler x.Y", "Java", "--keep-header"],
+    );
+}
+
+#[test]
+fn a_filter_that_cannot_work_is_usage() {
+    let files = Files::new(CONSUMER, PRODUCER);
+    for (flags, texts) in [
+        (&["--keep-key", "a("][..], ["--keep-key \"a(\"", "unclosed"]),
+        (&["--drop-header", "=a"], ["--drop-header \"=a\"", "NAME=REGEX"]),
+        (&["--drop-key", &"a".repeat(2_000)], ["bytes", "shorter"]),
+        (&["--drop-tombstones", "--engine", "records"], ["--drop-tombstones", "--engine records"]),
+        (&["--keep-header", "a", "--offsets", "identical"], ["--keep-header", "--offsets identical"]),
+    ] {
+        fails(&files.mirror(&[&["--whitelist", "a"], flags].concat()), 2, &texts);
+    }
 }
 
 #[test]

@@ -1,8 +1,10 @@
-//! The flags of `route add`, `route update` and `route plan`, generated from the table in `common::route_options`.
+//! The flags of `route add`, `route update` and `route plan`, and the filter flags of `mirror`. They are generated
+//! from the table in `common::route_options`.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser, ValueParser};
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use common::route_options::{GivenSpec, Kind, RouteOption, Value, all_options};
+use common::record_rules::RecordFilter;
+use common::route_options::{GivenSpec, Heading, Kind, RouteOption, RouteOptions, Value, all_options};
 
 use crate::input::route_options::{parse, to_text};
 
@@ -56,6 +58,49 @@ impl<const IS_UPDATE: bool> clap::FromArgMatches for OptionFlags<IS_UPDATE> {
         }
         if IS_UPDATE && matches.get_flag(NO_GROUPS) {
             self.given.exclude_groups = Some(Vec::new());
+        }
+        Ok(())
+    }
+}
+
+/// The flags that select records.
+#[derive(Clone, Debug, Default)]
+pub struct FilterFlags {
+    given: GivenSpec,
+}
+
+impl FilterFlags {
+    pub fn record_filter(&self) -> RecordFilter {
+        RouteOptions::default().with(self.given.options.clone()).record_filter()
+    }
+
+    fn options() -> impl Iterator<Item = &'static RouteOption> {
+        all_options().filter(|option| option.heading == Heading::Records)
+    }
+}
+
+impl clap::Args for FilterFlags {
+    fn augment_args(command: Command) -> Command {
+        command.args(Self::options().map(|option| flag(option).help(add_help(option))))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for FilterFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut flags = Self::default();
+        flags.update_from_arg_matches(matches)?;
+        Ok(flags)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        for option in Self::options() {
+            if let Some(value) = given_value(option, matches) {
+                (option.set)(&mut self.given, value);
+            }
         }
         Ok(())
     }

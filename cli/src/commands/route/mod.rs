@@ -1,6 +1,6 @@
 //! `replisome route …`: which topics are copied between which clusters.
 
-mod flags;
+pub mod flags;
 #[cfg(test)]
 mod flags_test;
 mod neighbours;
