@@ -228,7 +228,120 @@ fn a_regex_router_that_no_route_equals_is_refused() {
         (with_routers(".*", &[("(.*)", "$2")]), "names no group"),
         (with_routers(".*", &[("(.*", "$1")]), "regex is invalid"),
         (plain.replace(r#""topics""#, r#""transforms.r0.predicate""#), "predicate"),
-        (plain.replace("RegexRouter", "Filter"), "no Java code"),
+        (plain.replace("RegexRouter", "InsertHeader"), "no Java code"),
+    ] {
+        let refusal = imported(&[&file], &[]).err().unwrap_or_default().concat();
+        assert!(refusal.contains(why) && refusal.contains("--ignore transforms"), "{file}: {refusal}");
+    }
+}
+
+/// The settings for a chain. A step is `REGEX -> REPLACEMENT`, or `[!]PREDICATE [ARGUMENT]` for a `Filter`.
+fn chain(steps: &[&str]) -> Vec<(String, String)> {
+    const PACKAGE: &str = "org.apache.kafka.connect.transforms";
+    let names = Vec::from_iter((0..steps.len()).map(|index| format!("s{index}")));
+    let mut settings = Vec::from(["transforms", "predicates"].map(|key| (key.to_owned(), names.join(","))));
+    for (name, step) in names.iter().zip(steps) {
+        let mut set = |kind, key, value: &str| settings.push((format!("{kind}.{name}.{key}"), value.to_owned()));
+        if let Some((regex, replacement)) = step.split_once(" -> ") {
+            set("transforms", "type", &format!("{PACKAGE}.RegexRouter"));
+            set("transforms", "regex", regex);
+            set("transforms", "replacement", replacement);
+            continue;
+        }
+        set("transforms", "type", &format!("{PACKAGE}.Filter"));
+        set("transforms", "predicate", name);
+        set("transforms", "negate", &step.starts_with('!').to_string());
+        let mut words = step.trim_start_matches('!').split(' ');
+        set("predicates", "type", &format!("{PACKAGE}.predicates.{}", words.next().unwrap()));
+        if let Some(argument) = words.next() {
+            set("predicates", if step.contains("Header") { "name" } else { "pattern" }, argument);
+        }
+    }
+    settings
+}
+
+fn with_chain(steps: &[&str]) -> String {
+    let settings = Vec::from_iter(chain(steps).iter().map(|(key, value)| format!("{key:?}: {value:?}")));
+    connector("copy", "Source", &settings.join(", "))
+}
+
+#[test]
+fn filters_on_records_are_converted_from_each_kind_of_file() {
+    let steps = ["HasHeaderKey test", "!HasHeaderKey export", "HasHeaderKey local", "RecordIsTombstone"];
+    let mut properties =
+        "clusters=west,east\nwest.bootstrap.servers=w:1\neast.bootstrap.servers=e:1\nwest->east.enabled=true\n"
+            .to_owned();
+    let mut strimzi = "apiVersion: kafka.strimzi.io/v1beta2
+kind: KafkaMirrorMaker2
+spec:
+  connectCluster: east
+  clusters: [{alias: west, bootstrapServers: 'w:1'}, {alias: east, bootstrapServers: 'e:1'}]
+  mirrors:
+  - sourceCluster: west
+    targetCluster: east
+    sourceConnector:
+      config:
+"
+    .to_owned();
+    for (key, value) in chain(&steps) {
+        properties.push_str(&format!("west->east.{key} = {value}\n"));
+        strimzi.push_str(&format!("        {key}: {value}\n"));
+    }
+    for file in [properties, strimzi, with_chain(&steps)] {
+        let (fleet, read) = imported(&[&file], &[]).unwrap();
+        let spec = &fleet.routes["west-east"].spec;
+        let flags = "--keep-header export --drop-header test --drop-header local --drop-tombstones";
+        assert_eq!(spec.options.record_filter().to_string(), flags, "{file}");
+        assert_eq!(spec.rename, "west.{topic}");
+        assert!(read.setup.to_string().contains(flags), "{}", read.setup);
+        let notes = read.notes.concat();
+        assert!(!notes.contains("transform") && !notes.contains("tombstones"), "{notes}");
+    }
+}
+
+#[test]
+fn a_filter_on_topics_sees_the_names_at_its_place_in_the_chain() {
+    let excluded = |steps| imported(&[&with_chain(steps)], &[]).unwrap().0.routes["west-east"].spec.exclude.clone();
+    let defaults = excluded(&[]).len();
+    for (steps, expected) in [
+        (&[r"TopicNameMatches ^west\.test-\d{2}$"][..], &[r"test-\d{2}"][..]),
+        (&[r"TopicNameMatches .*\.(logs|audit)"], &["(logs|audit)", r".*\.(logs|audit)"]),
+        (&["!TopicNameMatches west.a|west.b|c"], &["(?!(?:a|b)$).*"]),
+        (&["TopicNameMatches west.a|dr-b", r"west\.(.*) -> dr-$1", "TopicNameMatches west.c|dr-d"], &["a", "d"]),
+        (&[r"west\.(.*) -> $1", "TopicNameMatches (?i)a(?!b).*"], &["(?i)a(?!b).*"]),
+        (&["TopicNameMatches logs"], &[]),
+    ] {
+        assert_eq!(excluded(steps)[defaults..], *expected, "{steps:?}");
+    }
+}
+
+#[test]
+fn surprising_effects_of_a_filter_are_noted() {
+    for (step, note) in [
+        ("!HasHeaderKey export", "copies tombstones that lack the header export"),
+        ("TopicNameMatches logs", "sees orders as west.orders, matches no topic"),
+    ] {
+        let (_, read) = imported(&[&with_chain(&[step])], &[]).unwrap();
+        assert!(read.notes.concat().contains(note), "{:?}", read.notes);
+    }
+}
+
+#[test]
+fn a_filter_that_no_route_equals_is_refused() {
+    let plain = with_chain(&["RecordIsTombstone"]);
+    for (file, why) in [
+        (with_chain(&["!HasHeaderKey a", "!HasHeaderKey b"]), "needs both headers a and b"),
+        (with_chain(&["!RecordIsTombstone"]), "keeps only tombstones"),
+        (with_chain(&["HasHeaderKey a=b"]), "cannot name the header"),
+        (with_chain(&["HasHeaderKey"]), "has no name"),
+        (with_chain(&[&format!("HasHeaderKey {}", "a".repeat(2_000))]), "shorter"),
+        (with_chain(&["FieldEquals"]), "no Java code"),
+        (with_chain(&["TopicNameMatches a("]), "not a valid regular expression"),
+        (with_chain(&["TopicNameMatches (?i)west.a"]), "too complex"),
+        (with_chain(&["!TopicNameMatches orders"]), "all records are dropped"),
+        (with_chain(&["(.*) -> $1-copy", "TopicNameMatches .*a-copy"]), "more than a common prefix"),
+        (plain.replace("s0.predicate", "s0.other"), "no predicate"),
+        (plain.replace(r#""predicates""#, r#""other""#), "does not list"),
     ] {
         let refusal = imported(&[&file], &[]).err().unwrap_or_default().concat();
         assert!(refusal.contains(why) && refusal.contains("--ignore transforms"), "{file}: {refusal}");

@@ -204,7 +204,8 @@ pub fn converted(setup: &Setup, files: &Files) -> Result<FleetFile, Vec<String>>
                 exclude_groups: exclude_groups.iter().cloned().chain(own_groups).collect(),
                 rename: rename.clone().unwrap_or_default(),
                 start: if *starts_at_end { StartPosition::Latest } else { StartPosition::Earliest },
-                options: RouteOptions { follow_settings: !flow.leaves_settings, ..RouteOptions::default() },
+                options: RouteOptions { follow_settings: !flow.leaves_settings, ..RouteOptions::default() }
+                    .with_record_filter(flow.record_filter.clone()),
                 ..RouteSpec::default()
             },
             ..RouteFile::between(source.clone(), target.clone())

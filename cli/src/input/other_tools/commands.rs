@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use common::command;
+use common::record_rules::RecordFilter;
 use common::shell::Command;
 use kafka::properties::{holds_secret, may_be_shown};
 
@@ -47,6 +48,7 @@ pub struct Route {
     pub rename: Option<String>,
     /// Topics that are copied by name, each with its name at the target.
     pub topics: BTreeMap<String, String>,
+    pub record_filter: RecordFilter,
     /// Whether partitions without a position skip their existing records.
     pub starts_at_end: bool,
     /// Whether target topics keep the settings with which they were created.
@@ -123,7 +125,7 @@ impl Route {
     }
 
     fn command(&self) -> Command {
-        command!("replisome route add {} --source {} --target {}", self.name(), self.source, self.target)
+        let command = command!("replisome route add {} --source {} --target {}", self.name(), self.source, self.target)
             .with("--include", &self.include)
             .with("--exclude", &self.exclude)
             .with("--groups", &self.groups)
@@ -131,5 +133,8 @@ impl Route {
             .with("--rename", &self.rename)
             .with("--start", self.starts_at_end.then_some("latest"))
             .with("--follow-settings", self.leaves_settings.then_some("off"))
+            .with("--keep-header", &self.record_filter.keep_header)
+            .with("--drop-header", &self.record_filter.drop_header);
+        if self.record_filter.drop_tombstones { command.and("--drop-tombstones") } else { command }
     }
 }

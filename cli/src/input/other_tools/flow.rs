@@ -1,11 +1,10 @@
 //! Turns the settings of MirrorMaker 2's connectors for one direction into a route that copies the same topics under the same
 //! names. The rules are those of Kafka 4: `MirrorSourceConnector.shouldReplicateTopic`, and the classes named below.
 
-use std::collections::BTreeMap;
-
 use super::commands::Route;
 use super::keys::{Entry, Keys};
 use super::regex_router::{self, RegexRouter};
+use super::transforms::Chain;
 use crate::input::java_regex;
 
 /// The default of `topics.exclude` (`DefaultTopicFilter`).
@@ -20,7 +19,7 @@ const IDENTITY_POLICIES: [&str; 2] = [
     "io.strimzi.kafka.connect.mirror.IdentityReplicationPolicy",
 ];
 
-const JAVA_CODE: &str = "Replisome runs no Java code, so it would copy what this filters out or changes";
+pub const JAVA_CODE: &str = "Replisome runs no Java code, so it would copy what this filters out or changes";
 const BYTES: &str = "ByteArrayConverter";
 /// Keys that name Java code which selects or changes records, each with a part of the names of classes that do neither.
 const CODE: [(&str, &str); 8] = [
@@ -34,9 +33,6 @@ const CODE: [(&str, &str); 8] = [
     ("producer.interceptor.classes", MONITORING),
 ];
 const MONITORING: &str = "io.confluent.monitoring.clients.interceptor.";
-
-/// Each router is applied to each topic that `topics` names.
-const TRANSFORMS_MAX: usize = 20;
 
 /// One direction of copying.
 pub struct Flow<'a> {
@@ -56,7 +52,7 @@ pub struct Policy {
     /// Whether topics keep their names, with one [exception](Self::exception).
     is_identity: bool,
     /// They change the names that the policy gives.
-    routers: Vec<RegexRouter>,
+    pub(super) routers: Vec<RegexRouter>,
 }
 
 impl Flow<'_> {
@@ -82,57 +78,15 @@ impl Flow<'_> {
             rename: (!policy.is_identity && !prefix.is_empty()).then(|| format!("{prefix}{{topic}}")),
             starts_at_end: self.starts_at_end(keys),
             leaves_settings: self.leaves_settings(keys),
-            connector: None,
-            topics: BTreeMap::new(),
+            ..Route::default()
         };
-        if let Some(entry) = keys.take(&(self.keys_of)("transforms"))
-            && let Err(why) = self.transform(keys, &list(&entry.value), &mut route, &mut policy)
-        {
-            keys.refuse(&entry, &format!("{why}; {}", ways_around(&entry)));
+        if let Some(entry) = keys.take(&(self.keys_of)("transforms")) {
+            let chain = Chain { flow: self, keys, route: &mut route, policy: &mut policy };
+            if let Err(why) = chain.convert(&list(&entry.value)) {
+                keys.refuse(&entry, &format!("{why}; {}", ways_around(&entry)));
+            }
         }
         (route, policy)
-    }
-
-    /// Takes over transforms that only rename topics.
-    fn transform(
-        &self,
-        keys: &mut Keys<'_>,
-        names: &[String],
-        route: &mut Route,
-        policy: &mut Policy,
-    ) -> Result<(), String> {
-        if names.is_empty() {
-            return Ok(());
-        }
-        if names.len() > TRANSFORMS_MAX {
-            return Err(format!("the limit is {TRANSFORMS_MAX} transforms"));
-        }
-        for name in names {
-            policy.routers.push(self.router(keys, name).map_err(|why| format!("transform {name}: {why}"))?);
-        }
-        regex_router::rename(route, |topic| policy.target_of(topic)).ok_or_else(|| {
-            format!(
-                "no rename of a route equals this RegexRouter, which sees orders as {} (it can be converted if topics \
-                 lists plain names, and each gets a valid name of its own)",
-                policy.name_of("orders")
-            )
-        })
-    }
-
-    fn router(&self, keys: &mut Keys<'_>, name: &str) -> Result<RegexRouter, String> {
-        let mut setting = |setting: &str| {
-            let entry = keys.take_verbatim(&(self.keys_of)(&format!("transforms.{name}.{setting}")));
-            entry.map(|entry| entry.value.trim().to_owned())
-        };
-        if setting("type").as_deref() != Some(regex_router::CLASS) {
-            return Err(JAVA_CODE.to_owned());
-        }
-        if setting("predicate").is_some_and(|predicate| !predicate.is_empty()) {
-            return Err("it has a predicate, and a route renames all records alike".to_owned());
-        }
-        let regex = setting("regex").ok_or("it has no regex")?;
-        let replacement = setting("replacement").ok_or("it has no replacement")?;
-        RegexRouter::new(&regex, &replacement)
     }
 
     /// The value of a setting that is `true` or `false`.
@@ -243,12 +197,12 @@ impl Policy {
         self.target_of(topic).filter(|_| self.is_exception(topic))
     }
 
-    fn target_of(&self, topic: &str) -> Option<String> {
+    pub(super) fn target_of(&self, topic: &str) -> Option<String> {
         regex_router::routed(&self.routers, self.name_of(topic))
     }
 
     /// The name before the routers.
-    fn name_of(&self, topic: &str) -> String {
+    pub(super) fn name_of(&self, topic: &str) -> String {
         if self.is_identity && !self.is_exception(topic) {
             return topic.to_owned();
         }

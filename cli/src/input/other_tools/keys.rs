@@ -19,11 +19,19 @@ pub struct Keys<'a> {
     passed: BTreeMap<String, &'static str>,
     /// Why the file cannot be converted.
     pub refusals: BTreeSet<String>,
+    /// What the user must know about keys that were taken over.
+    pub notes: Vec<String>,
 }
 
 impl<'a> Keys<'a> {
     pub fn new(properties: &'a Properties) -> Self {
-        Self { properties, taken: BTreeSet::new(), passed: BTreeMap::new(), refusals: BTreeSet::new() }
+        Self {
+            properties,
+            taken: BTreeSet::new(),
+            passed: BTreeMap::new(),
+            refusals: BTreeSet::new(),
+            notes: Vec::new(),
+        }
     }
 
     /// The first of these keys that the file has.

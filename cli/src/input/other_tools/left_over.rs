@@ -39,8 +39,8 @@ const REASONS: &[(&[&str], &str)] = &[
          records, set start = \"latest\""),
     (&["*isolation.level"], "only committed records are copied"),
     (&["exactly.once.source.support"], "to demand that each record arrives once, set delivery = \"exactly-once\""),
-    (&["transforms.*", "predicates", "predicates.*", "key.converter.*", "value.converter.*", "header.converter.*"],
-        "the routes copy records as they are"),
+    (&["transforms.*", "predicates", "predicates.*"], "no converted transform reads it"),
+    (&["key.converter.*", "value.converter.*", "header.converter.*"], "the routes copy records as they are"),
     (&["*.interval.seconds", "*.topic.replication.factor", "offset.storage.*", "config.storage.*", "status.storage.*", "offset.flush.*",
        "offset-syncs.*", "offset.lag.max", "emit.offset-syncs.enabled", "tasks.max", "tasks.max.enforce", "task.*", "worker.*",
        "errors.*", "name", "clusters", "connector.class", "group.id", "listeners", "rest.*", "dedicated.mode.enable.internal.rest", "plugin.*",
@@ -59,7 +59,8 @@ const REASONS: &[(&[&str], &str)] = &[
 
 const CLIENT: &str = "Replisome has its own settings for clients; if you need one, add it to its cluster in the file";
 
-/// One note for each reason. `setting` gives the name of the setting in a key, or the reason why the key does not count.
+/// The notes of `keys`, and one for each reason. `setting` gives the name of the setting in a key, or the reason why
+/// the key does not count.
 pub fn notes<'a>(keys: &Keys<'a>, setting: impl Fn(&'a str) -> Result<&'a str, &'static str>) -> Vec<String> {
     let mut by_reason = BTreeMap::<String, Vec<&str>>::new();
     for (key, value, passed) in keys.left() {
@@ -69,7 +70,8 @@ pub fn notes<'a>(keys: &Keys<'a>, setting: impl Fn(&'a str) -> Result<&'a str, &
         };
         by_reason.entry(why).or_default().push(key);
     }
-    by_reason.into_iter().map(|(why, keys)| format!("not taken over: {}: {why}", keys.join(", "))).collect()
+    let left = by_reason.into_iter().map(|(why, keys)| format!("not taken over: {}: {why}", keys.join(", ")));
+    keys.notes.iter().cloned().chain(left).collect()
 }
 
 pub fn default_acls() -> String {

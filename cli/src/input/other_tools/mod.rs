@@ -15,10 +15,12 @@ mod keys;
 mod left_over;
 mod limits;
 pub mod mirror_maker_2;
+mod pattern_prefix;
 mod regex_router;
 pub mod strimzi;
 pub mod strimzi_connect;
 pub mod syntax;
+mod transforms;
 
 use std::collections::BTreeMap;
 

@@ -24,7 +24,7 @@ use crate::input::java_regex;
 pub const CLASS: &str = "org.apache.kafka.connect.transforms.RegexRouter";
 
 /// Stands for any part of a name. No topic has this character.
-const ANY: &str = "*";
+pub const ANY: &str = "*";
 /// Each router can multiply the length of a name. Kafka allows 249 bytes in the end.
 const NAME_BYTES_MAX: usize = 1_000;
 
@@ -183,6 +183,6 @@ fn translate_replacement(java: &str, regex: &Regex) -> Result<String, String> {
     Ok(translated.into_owned())
 }
 
-fn constant(pattern: &str) -> Regex {
+pub fn constant(pattern: &str) -> Regex {
     Regex::new(pattern).expect("a constant pattern")
 }
