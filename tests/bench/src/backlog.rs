@@ -9,8 +9,8 @@ use replisome_tests::admin::{self, Admin, CALL_DEADLINE};
 use replisome_tests::wait;
 
 use crate::brokers::{self, Brokers};
-use crate::cases::{Case, Filled, TOPIC};
-use crate::copiers::{Copier, Job, Running, Tuning};
+use crate::cases::{Case, DROPPED_HEADER, Filled, TOPIC, Transform};
+use crate::copiers::{self, Copier, Job, Running, Tuning};
 use crate::relay;
 use crate::usage::Usage;
 
@@ -47,7 +47,8 @@ pub fn measure(
         None if filled.workload.partitions > 100 => Tuning { tasks: 1, batch_bytes: 128 << 10, linger_ms: 5, codec },
         None => Tuning { tasks: 1, batch_bytes: 320 << 10, linger_ms: 5, codec },
     };
-    let job = Job { topic: TOPIC, clients: brokers.clients(case.link), tuning, overrides };
+    let dropped_header = (filled.workload.transform == Transform::Filter).then_some(DROPPED_HEADER);
+    let job = Job { topic: TOPIC, dropped_header, clients: brokers.clients(case.link), tuning, overrides };
     if let Some(expiry) = case.producer_expiry {
         brokers.set_producer_expiry(expiry);
     }
@@ -81,8 +82,12 @@ fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, brokers: &Brokers) -> Co
     wait::until("each partition has a leader", DEADLINE, || arrived(&client, partitions));
 
     let usage_before = brokers.usage();
+    let copies = filled.hashes.values().map(Vec::len).sum::<usize>() as u64;
     let started = Instant::now();
-    let mut running = copier.start(job);
+    let mut running = match &filled.registries {
+        Some(registries) => copiers::start_translating_fleet(job, registries),
+        None => copier.start(job),
+    };
     let mut wait_for = |records: u64| loop {
         if let Some(arrived) = arrived(&client, partitions).filter(|arrived| *arrived >= records) {
             return (started.elapsed(), running.cpu(), arrived);
@@ -91,11 +96,10 @@ fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, brokers: &Brokers) -> Co
         assert!(started.elapsed() < DEADLINE, "{} has not copied {records} records", copier.name());
         wait::pass(PAUSE * (1 + partitions.unsigned_abs() / 300));
     };
-    let ((start, cpu_of_start, early), (end, cpu, _)) = (wait_for(1), wait_for(filled.workload.records));
-    assert!(early < filled.workload.records / 2, "the copy is too short to be measured: raise --size");
+    let ((start, cpu_of_start, early), (end, cpu, _)) = (wait_for(1), wait_for(copies));
+    assert!(early < copies / 2, "the copy is too short to be measured: raise --size");
     // The first answer with records comes a little late.
-    let for_all_records =
-        |time: Duration| time.mul_f64(filled.workload.records as f64 / (filled.workload.records - early) as f64);
+    let for_all_records = |time: Duration| time.mul_f64(copies as f64 / (copies - early) as f64);
     let cpu = if let Running::MirrorMaker(_) = running { for_all_records(cpu - cpu_of_start) } else { cpu };
     let cost = Cost {
         cpu,

@@ -9,10 +9,14 @@ use replisome_tests::kafka_cluster::KafkaCluster;
 use replisome_tests::load::millis_ago;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
+use replisome_tests::schema_registry::framed;
 
 use crate::copiers::Copier::{self, Batches, Identical, MirrorMaker1, MirrorMaker2, Records, Relay};
+use crate::registries::Registries;
 
 pub const TOPIC: &str = "backlog";
+/// The filter drops the records with this header.
+pub const DROPPED_HEADER: &str = "local";
 
 pub struct Case {
     pub name: &'static str,
@@ -44,6 +48,17 @@ pub struct Workload {
     pub partitions: i32,
     /// The age of the timestamps. Beyond the target's producer expiry, a partition has only one batch in flight.
     age_hours: u32,
+    pub transform: Transform,
+}
+
+/// What a copier must do with the records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Transform {
+    None,
+    /// Drop every second record of each partition, so that no batch stays whole.
+    Filter,
+    /// Change the schema id of each value.
+    Translate,
 }
 
 /// Two gigabytes, so that the JVMs compile their code during only a small part of a copy.
@@ -54,6 +69,7 @@ const LARGE: Workload = Workload {
     codec: "none",
     partitions: 6,
     age_hours: 0,
+    transform: Transform::None,
 };
 /// The same amount in batches of Java's default size.
 const SMALL: Workload = Workload { records: 4_000_000, record_bytes: 500, batch_bytes: 16 << 10, ..LARGE };
@@ -70,6 +86,8 @@ const fn case(name: &'static str, workload: Workload, link: Link, copiers: &'sta
 pub const CASES: &[Case] = &[
     case("plain-64k", LARGE, Link::Plain, &[Batches, Identical, Records, MirrorMaker2, MirrorMaker1, Relay]),
     case("tls-64k", LARGE, Link::Tls, &[Batches, Records, MirrorMaker2, Relay]),
+    case("filter-64k", Workload { transform: Transform::Filter, ..LARGE }, Link::Plain, &[Batches, MirrorMaker2]),
+    case("translate-64k", Workload { transform: Transform::Translate, ..LARGE }, Link::Plain, &[Batches]),
     case("plain-16k", SMALL, Link::Plain, MAIN),
     case("tls-16k", SMALL, Link::Tls, MAIN),
     case("lz4", Workload { codec: "lz4", ..LARGE }, Link::Plain, MAIN),
@@ -95,7 +113,9 @@ pub const CASES: &[Case] = &[
 /// The topic with a workload.
 pub struct Filled {
     pub workload: Workload,
+    /// Of the records that the target must get.
     pub hashes: Hashes,
+    pub registries: Option<Registries>,
     /// The files with its batches, and their size in bytes. The batches are transferred as they are stored.
     pub segments: Vec<PathBuf>,
     pub bytes: u64,
@@ -127,20 +147,36 @@ impl Workload {
         // Half of each value is random, so that it can be compressed to about a half.
         let noise = Random::new(1).bytes(1 << 20);
         let timestamp = millis_ago(Duration::from_hours(self.age_hours.into()));
+        let registries = (self.transform == Transform::Translate).then(Registries::start);
+        let mut hashes: Hashes = (0..self.partitions).map(|partition| (partition, Vec::new())).collect();
         for number in 0..self.records {
             let key = number.to_be_bytes().to_vec();
             let half = (self.record_bytes - key.len()) / 2;
             let from = (number as usize * 7_919) % (noise.len() - half);
             let mut value = noise[from..from + half].to_vec();
             value.resize(self.record_bytes - key.len(), b'x');
-            let record = NewRecord::new((number % self.partitions as u64) as i32, key, value);
-            producer.send(TOPIC, &NewRecord { timestamp: Some(timestamp), ..record });
+            let mut record = NewRecord::new((number % self.partitions as u64) as i32, key, value);
+            record.timestamp = Some(timestamp);
+            let is_dropped = self.transform == Transform::Filter && (number / self.partitions as u64).is_multiple_of(2);
+            if is_dropped {
+                record.headers.push((DROPPED_HEADER.to_owned(), None));
+            }
+            let mut copy = record.clone();
+            if let Some(registries) = &registries {
+                record.value = record.value.map(|data| framed(registries.source_id, &data));
+                copy.value = copy.value.map(|data| framed(registries.target_id, &data));
+            }
+            producer.send(TOPIC, &record);
+            if !is_dropped {
+                hashes.entry(copy.partition).or_default().push(contents::hash_of(&copy));
+            }
         }
         producer.flush();
         let partitions = || 0..self.partitions;
         Filled {
             workload: self,
-            hashes: contents::hashes(bootstrap, TOPIC),
+            hashes,
+            registries,
             segments: partitions().flat_map(|partition| cluster.segments(TOPIC, partition)).collect(),
             bytes: partitions().map(|partition| cluster.stored_bytes(TOPIC, partition)).sum(),
         }

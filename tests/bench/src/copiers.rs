@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use replisome_tests::contents::{self, Hashes};
+use replisome_tests::fleet::Fleet;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::mirror_maker::MirrorMaker;
 use replisome_tests::process::{self, Replisome};
@@ -11,6 +12,8 @@ use replisome_tests::{compare, mirror_maker_2};
 use serde::{Serialize, Serializer};
 
 use crate::brokers::Clients;
+use crate::cases::Transform;
+use crate::registries::Registries;
 
 /// Java's clients set small socket buffers by default.
 const CONSUMER: &[(&str, &str)] = &[
@@ -46,6 +49,8 @@ pub enum Copier {
 /// What to copy.
 pub struct Job<'a> {
     pub topic: &'a str,
+    /// Records with this header are not copied.
+    pub dropped_header: Option<&'a str>,
     pub clients: Clients,
     pub tuning: Tuning<'a>,
     /// Settings of MirrorMaker 2 that replace all others.
@@ -63,6 +68,8 @@ pub struct Tuning<'a> {
 
 pub enum Running {
     Replisome(Replisome),
+    /// A controller and a worker. Both count.
+    Fleet(Fleet),
     MirrorMaker(MirrorMaker),
 }
 
@@ -79,10 +86,17 @@ impl Copier {
         }
     }
 
+    pub fn supports(self, transform: Transform) -> bool {
+        match transform {
+            Transform::None => true,
+            Transform::Filter => matches!(self, Self::Batches | Self::MirrorMaker2),
+            Transform::Translate => self == Self::Batches,
+        }
+    }
+
     /// Starts to copy from the first record.
     pub fn start(self, job: &Job<'_>) -> Running {
-        static STARTED: AtomicU32 = AtomicU32::new(0);
-        let group = format!("copy-{}", STARTED.fetch_add(1, Ordering::Relaxed));
+        let group = unique_name();
         match self {
             Self::Batches | Self::Identical | Self::Records | Self::Previous => {
                 Running::Replisome(self.mirror(job, &group).start())
@@ -106,6 +120,7 @@ impl Copier {
         let mirror = Mirror::new("", "", group, job.topic);
         let mirror = job.clients.source.iter().fold(mirror, |mirror, (key, value)| mirror.consumer(key, value));
         let mirror = job.clients.target.iter().fold(mirror, |mirror, (key, value)| mirror.producer(key, value));
+        let mirror = mirror.flags(job.dropped_header.into_iter().flat_map(|header| ["--drop-header", header]));
         match self {
             Self::Previous => mirror
                 .binary(process::previous_binary().expect("REPLISOME_PREVIOUS is set"))
@@ -136,6 +151,28 @@ impl Serialize for Copier {
     }
 }
 
+/// A name for a group or a route that has no committed offsets.
+fn unique_name() -> String {
+    static STARTED: AtomicU32 = AtomicU32::new(0);
+    format!("copy-{}", STARTED.fetch_add(1, Ordering::Relaxed))
+}
+
+/// Only routes translate schema ids. The worker has one lane, like a mirror.
+pub fn start_translating_fleet(job: &Job<'_>, registries: &Registries) -> Running {
+    let mut fleet = Fleet::prepare(1, 1);
+    fleet.workers[0].set_environment("REPLISOME_LANES", "1");
+    fleet.start_all();
+    for (name, properties, registry) in
+        [("west", &job.clients.source, &registries.source), ("east", &job.clients.target, &registries.target)]
+    {
+        let [("bootstrap.servers", bootstrap)] = &properties[..] else { unreachable!("the link is plain") };
+        fleet.ok(&["cluster", "add", name, "--bootstrap", bootstrap, "--schema-registry", &registry.url()]);
+    }
+    let flags = ["--source", "west", "--target", "east", "--include", job.topic, "--schemas", "translate"];
+    fleet.ok(&[&["route", "add", &unique_name()][..], &flags].concat());
+    Running::Fleet(fleet)
+}
+
 /// Starts a process of MirrorMaker 2. Those with the same group share their work, and know nothing of others.
 pub fn start_mirror_maker_2(job: &Job<'_>, group: &str) -> MirrorMaker {
     let (consumer, producer) = job.java_clients();
@@ -150,6 +187,17 @@ pub fn start_mirror_maker_2(job: &Job<'_>, group: &str) -> MirrorMaker {
         [("src", source), ("dst", target), ("src.consumer", &consumer), ("dst.producer", &producer)]
     {
         settings.extend(properties.iter().map(|(key, value)| (format!("{prefix}.{key}"), value.clone())));
+    }
+    if let Some(header) = job.dropped_header {
+        let filter = [
+            ("transforms", "drop"),
+            ("transforms.drop.type", "org.apache.kafka.connect.transforms.Filter"),
+            ("transforms.drop.predicate", "marked"),
+            ("predicates", "marked"),
+            ("predicates.marked.type", "org.apache.kafka.connect.transforms.predicates.HasHeaderKey"),
+            ("predicates.marked.name", header),
+        ];
+        settings.extend(filter.map(|(key, value)| (format!("src->dst.{key}"), value.to_owned())));
     }
     settings.extend_from_slice(job.overrides);
     mirror_maker_2::start("", "", job.topic, &pairs(&settings))
@@ -180,6 +228,7 @@ impl Running {
     pub fn cpu(&self) -> Duration {
         match self {
             Self::Replisome(running) => running.cpu(),
+            Self::Fleet(fleet) => fleet.controllers[0].cpu() + fleet.workers[0].cpu(),
             Self::MirrorMaker(running) => running.cpu(),
         }
     }
@@ -187,6 +236,9 @@ impl Running {
     pub fn rss_peak_bytes(&mut self) -> u64 {
         match self {
             Self::Replisome(running) => running.rss_peak_bytes(),
+            Self::Fleet(fleet) => {
+                fleet.controllers[0].process().rss_peak_bytes() + fleet.workers[0].process().rss_peak_bytes()
+            }
             Self::MirrorMaker(running) => running.rss_peak_bytes(),
         }
     }
@@ -194,6 +246,7 @@ impl Running {
     pub fn assert_runs(&mut self) {
         match self {
             Self::Replisome(running) => assert!(running.try_wait().is_none(), "Replisome ended\n{}", running.tail()),
+            Self::Fleet(fleet) => assert!(fleet.workers[0].is_running(), "the worker ended\n{}", fleet.tail()),
             Self::MirrorMaker(running) => running.assert_runs(),
         }
     }

@@ -81,7 +81,7 @@ fn start(copier: Copier, topic: &str, brokers: &Brokers) -> Box<dyn FnMut()> {
     if copier == Copier::MirrorMaker2 {
         let overrides = &QUICKEST.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let tuning = Tuning { tasks: 3, batch_bytes: 16 << 10, linger_ms: 5, codec: "none" };
-        let job = Job { topic, clients: brokers.clients(Link::Plain), tuning, overrides };
+        let job = Job { topic, dropped_header: None, clients: brokers.clients(Link::Plain), tuning, overrides };
         let mut processes = [(); 3].map(|()| copiers::start_mirror_maker_2(&job, topic));
         return Box::new(move || _ = processes[2].kill());
     }

@@ -15,6 +15,7 @@ mod cases;
 mod copiers;
 mod failover;
 mod plots;
+mod registries;
 mod relay;
 mod report;
 mod steady;
@@ -119,7 +120,9 @@ fn measure(args: &Args, cases: &[&Case], brokers: &Brokers) -> Report {
     for same_topic in cases.chunk_by(|a, b| a.workload == b.workload) {
         let filled = same_topic[0].workload.scaled(args.size).fill(&brokers.source);
         for case in same_topic {
-            let costs = backlog::measure(case, &filled, brokers, &args.copiers(case.copiers), runs, &args.mm2);
+            let mut copiers = args.copiers(case.copiers);
+            copiers.retain(|copier| copier.supports(case.workload.transform));
+            let costs = backlog::measure(case, &filled, brokers, &copiers, runs, &args.mm2);
             report.add_backlog(case.name, &filled, &costs);
         }
         filled.delete(&brokers.source);

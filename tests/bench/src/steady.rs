@@ -139,7 +139,13 @@ impl<'a> Streams<'a> {
     fn start(&self, copier: Copier, topics: &[String]) -> Running {
         let tuning = Tuning { tasks: 1, batch_bytes: 16 << 10, linger_ms: 0, codec: "none" };
         let clients = self.brokers.clients(Link::Plain);
-        copier.start(&Job { topic: &topics.join("|"), clients, tuning, overrides: &self.overrides })
+        copier.start(&Job {
+            topic: &topics.join("|"),
+            dropped_header: None,
+            clients,
+            tuning,
+            overrides: &self.overrides,
+        })
     }
 
     /// Waits until each target partition has grown by exactly the records of its source.

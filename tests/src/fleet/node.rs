@@ -120,6 +120,11 @@ impl Node {
         self.process.as_mut().unwrap_or_else(|| panic!("{name} was never started"))
     }
 
+    /// The user and system time of its process so far.
+    pub fn cpu(&self) -> Duration {
+        self.process.as_ref().map_or(Duration::ZERO, Replisome::cpu)
+    }
+
     /// Whether the process is running.
     pub fn is_running(&mut self) -> bool {
         self.process.as_mut().is_some_and(|process| process.try_wait().is_none())
