@@ -12,6 +12,7 @@ mod disaster_manual;
 mod distant_controllers;
 mod engine_change;
 mod filled_targets;
+mod filters;
 mod fleet_changes;
 mod fleet_protocol;
 mod fleet_tls;

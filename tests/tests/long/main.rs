@@ -4,6 +4,7 @@
 mod backlogs;
 mod compacted_transactions;
 mod fillers;
+mod filters;
 mod flink;
 mod grpc_manual;
 mod identical_offsets;

@@ -1,0 +1,173 @@
+//! Routes and mirrors with a record filter copy exactly the selected records, through crashes and changes.
+
+use replisome_tests::filters::{DROPPED_METRIC, FilteredTopic, KEEP_EU, KEEP_US, east, is_of, orders, west};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
+use replisome_tests::mirror::Mirror;
+use replisome_tests::probe::Probe;
+use replisome_tests::produce::Producer;
+use replisome_tests::proxy::{ApiKey, Proxy};
+use replisome_tests::scratch::Scratch;
+use replisome_tests::{contents, wait};
+use serde_json::json;
+
+const BOTH: &[&str] = &["us", "eu"];
+
+#[track_caller]
+fn wait_for_dropped(probe: &Probe, topic: &FilteredTopic, count: u32) {
+    wait::until_true(&format!("the metric counts {count} dropped records"), TIMEOUT, || {
+        probe.metric(DROPPED_METRIC, topic.name, 0, "") == Some(count.into())
+    });
+}
+
+/// Leaves the worker dead after it has copied all records, but before it has committed their offset.
+fn kill_before_commit(fleet: &mut Fleet, topic: &FilteredTopic) {
+    let route = fleet.json(&["route", "describe", topic.name]);
+    let producer = Producer::new(west());
+    wait::until_true("the kill comes before the commit", TIMEOUT, || {
+        if !fleet.workers[0].is_running() {
+            fleet.workers[0].start();
+        }
+        let copied = topic.target_end();
+        for record in orders(BOTH, 200) {
+            producer.send(topic.name, &record);
+        }
+        topic.wait_for_target_end(copied + 100);
+        fleet.workers[0].kill();
+        producer.flush();
+        topic.committed(route["group"].as_str().expect("a group")) < topic.source_end()
+    });
+}
+
+#[test]
+fn half_of_the_records_arrive_once_through_kills_and_a_change() {
+    let mut topic = FilteredTopic::create("filter-half", &[]);
+    topic.write(BOTH, 4_000);
+    let mut fleet = topic.start_fleet(&KEEP_EU);
+    topic.wait_for_target_end(2_000);
+    wait_for_dropped(fleet.workers[0].probe(), &topic, 2_000);
+    kill_before_commit(&mut fleet, &topic);
+    kill_before_commit(&mut fleet, &topic);
+    topic.expect(is_of("eu"));
+
+    // The next owner must find the uncommitted copies with the old filter, and continue with the new one.
+    let change = topic.source_end();
+    fleet.ok(&["route", "update", topic.name, "--no-keep-header", "--drop-header", "region=e."]);
+    topic.write(BOTH, 1_000);
+    fleet.workers[0].start();
+    topic.expect(is_of("us"));
+    topic.assert_copied(&fleet);
+    topic.assert_groups(&fleet, &[0, 1_001, change - 51, change, change + 1, change + 1_000]);
+
+    fleet.kill_controllers();
+    fleet.start_controllers();
+    topic.assert_groups(&fleet, &[2_002, change - 1, change + 501]);
+}
+
+#[test]
+fn a_killed_mirror_continues_with_another_filter() {
+    let mut topic = FilteredTopic::create("filter-mirror", &[]);
+    let mirror = Mirror::new(west(), east(), topic.name, topic.name);
+    let probe = Probe::default();
+    let rare_commits = ["--offset.commit.interval.ms", "3600000", "--http-listen", probe.address()];
+    topic.write(BOTH, 1_000);
+    let mut running = mirror.clone().flags(KEEP_EU).flags(rare_commits).start();
+    topic.wait_for_target_end(500);
+    wait_for_dropped(&probe, &topic, 500);
+    running.kill();
+    assert!(topic.committed(topic.name) < 1_000);
+    topic.expect(is_of("eu"));
+
+    topic.write(BOTH, 100);
+    mirror.clone().flags(KEEP_US).run_until_end(TIMEOUT);
+    topic.expect(is_of("us"));
+
+    topic.write(&["eu", "us", "asia"], 90);
+    let summary = mirror.clone().flags(KEEP_EU).flags(KEEP_US).run_until_end(TIMEOUT).0.stdout();
+    let cells = Vec::from_iter(summary.split_whitespace());
+    assert_eq!([cells[2], cells[9], cells[6], cells[13]], ["RECORDS", "60", "DROPPED", "30"], "{summary}");
+    topic.expect(|record| !is_of("asia")(record));
+
+    topic.write(BOTH, 100);
+    assert!(!mirror.run_until_end(TIMEOUT).0.stdout().contains("DROPPED"));
+    topic.expect(|_| true);
+    topic.assert_target();
+}
+
+#[test]
+fn a_mirror_with_a_filter_never_falls_back_to_the_engine_records() {
+    let topic = FilteredTopic::create("filter-old-target", &[]);
+    topic.write(BOTH, 10);
+    let old_target = Proxy::to(east());
+    old_target.limit_versions(&[(ApiKey::Produce, 6)]);
+    let mut mirror = Mirror::new(west(), old_target.bootstrap(), topic.name, topic.name).flags(KEEP_EU).start();
+    mirror.wait_for_code(1, TIMEOUT);
+    assert!(mirror.stderr().contains("--keep-header needs"), "{}", mirror.tail());
+    assert_eq!(topic.target_end(), 0);
+}
+
+#[test]
+fn a_switch_names_the_filter_and_the_reverse_route_has_none() {
+    let mut topic = FilteredTopic::create("filter-switch", &[]);
+    let back = "filter-switch-back";
+    let group = "filter-switch-reader-moving";
+    topic.write(&["eu", "us"], 100);
+    topic.expect(is_of("eu"));
+    topic.source.commit(group, topic.name, 0, 41, "");
+    let fleet = topic.start_fleet(&KEEP_EU);
+    topic.assert_copied(&fleet);
+    let switched = fleet.json(&["route", "switch", topic.name]);
+    let check = switched["checks"].as_array().expect("a list").iter().find(|check| check["check"] == "filter");
+    assert!(check.is_some_and(|check| check.to_string().contains("--keep-header region=eu")), "{switched:#}");
+    assert_eq!(topic.target.committed(group, topic.name)[&0].offset, 21);
+
+    Producer::new(east()).send_all(topic.name, &orders(BOTH, 40));
+    topic.target.commit(group, topic.name, 0, 61, "");
+    fleet.ok(&["route", "wait", back]);
+    assert_eq!(contents::read(west(), topic.name).len(), 140);
+    topic.expect(|_| true);
+    fleet.ok(&["verify", "--route", back]);
+    fleet.ok(&["verify", "--route", topic.name]);
+
+    fleet.ok(&["route", "switch", back]);
+    assert_eq!(topic.source.committed(group, topic.name)[&0].offset, 111);
+    topic.write(BOTH, 60);
+    topic.expect(is_of("eu"));
+    fleet.ok(&["route", "wait", topic.name]);
+    topic.assert_target();
+    fleet.ok(&["verify", "--route", topic.name]);
+    topic.assert_groups(&fleet, &[41, 111, 171]);
+}
+
+#[test]
+fn filters_are_validated_and_survive_export_and_apply() {
+    let topic = FilteredTopic::create("filter-options", &[]);
+    let keys = ["--keep-key", r"\d{1,3}", "--keep-key", "it's \"x\"", "--drop-key", r"\xFF.*"];
+    let fleet = topic.start_fleet(&[&keys[..], &KEEP_EU, &["--drop-header", "test", "--drop-tombstones"]].concat());
+    let exported = fleet.ok(&["route", "export"]).stdout;
+    let add = ["route", "add", "other", "--source", "west", "--target", "east", "--drop-tombstones"];
+    for (flags, code, text) in [
+        (["--keep-key", "a("], 2, "--keep-key \"a(\": unclosed group"),
+        (["--drop-key", "(?!a).*"], 2, "look-around"),
+        (["--drop-header", "=a"], 2, "NAME=REGEX"),
+        (["--keep-header", "a=*"], 2, "--keep-header \"a=*\""),
+        (["--drop-key", "(a{999}){999}"], 2, "limit"),
+        (["--offsets", "identical"], 2, "identical"),
+        (["--engine", "records"], 4, "whole batches"),
+    ] {
+        fleet.cli(&[&add[..], &flags].concat()).expect(code, &[text]);
+        fleet.cli(&[&["route", "update", topic.name][..], &flags].concat()).expect(code, &[text]);
+    }
+
+    let files = Scratch::new("filters");
+    let file = files.write("fleet.toml", &exported).display().to_string();
+    assert_eq!(fleet.json(&["apply", "-f", &file, "--prune"])["changes"], json!([]));
+    let removals = ["--no-keep-header", "--no-drop-header", "--no-keep-key", "--no-drop-key", "--no-drop-tombstones"];
+    fleet.ok(&[&["route", "update", topic.name][..], &removals].concat());
+    let without = fleet.ok(&["route", "export"]).stdout;
+    assert!(!without.contains("keep-") && !without.contains("drop-"), "{without}");
+    fleet.ok(&["apply", "-f", &file]);
+    assert_eq!(fleet.ok(&["route", "export"]).stdout, exported);
+    assert_eq!(fleet.json(&["route", "describe", topic.name])["keep_key"], json!([keys[1], keys[3]]));
+    let broken = files.write("broken.toml", &exported.replace("region=eu", "region=(")).display().to_string();
+    fleet.cli(&["apply", "-f", &broken, "--dry-run"]).expect(2, &["keep-header", "unclosed group"]);
+}
