@@ -9,7 +9,9 @@ use replisome_tests::wait;
 
 use super::choices::{Choice, Choices};
 use super::client::{Client, Transaction};
+use super::filter;
 use super::model::{Consumer, Model, Offsets, Record, RecordId, Topic, Write};
+use super::schemas::{Registries, Serializers};
 use super::setup::{COMPACTION, OLD_RECORD_AGE_MS, PARTITIONS, SHORT_RETENTION, Setting};
 use super::site::{Route, Site};
 use super::steps::Action;
@@ -26,6 +28,7 @@ pub struct Applications<'a> {
     pub model: Model,
     choices: &'a Choices,
     clients: [Client; 3],
+    serializers: Serializers<'a>,
     random: Random,
     /// The current site of each producer, by its origin.
     producers: BTreeMap<Site, Site>,
@@ -41,7 +44,7 @@ enum Update {
 }
 
 impl<'a> Applications<'a> {
-    pub fn new(choices: &'a Choices, brokers: [&str; 3]) -> Self {
+    pub fn new(choices: &'a Choices, brokers: [&str; 3], registries: &'a Registries) -> Self {
         let mut consumers = vec![(Consumer::Group, Site::West), (Consumer::External, Site::West)];
         if choices.has(Choice::Aggregate) {
             consumers.push((Consumer::Group, Site::North));
@@ -50,6 +53,7 @@ impl<'a> Applications<'a> {
             model: Model::default(),
             choices,
             clients: brokers.map(Client::connect),
+            serializers: Serializers::new(choices, registries),
             random: Random::new(choices.seed),
             producers: choices.origins().iter().map(|origin| (*origin, *origin)).collect(),
             consumers: consumers.into_iter().map(|consumer| (consumer, Offsets::new())).collect(),
@@ -63,6 +67,7 @@ impl<'a> Applications<'a> {
         match action {
             Action::CreateTopic { site, partitions } => self.create_topic(site, partitions),
             Action::Produce { is_old } => self.produce(if is_old { OLD_RECORD_AGE_MS } else { 0 }),
+            Action::EvolveSchema => self.evolve_schemas(),
             Action::Overwrite => {
                 format!(
                     "produce {} with one key",
@@ -155,12 +160,13 @@ impl<'a> Applications<'a> {
     }
 
     pub fn check_recovered(&mut self, site: Site, topic: &str) {
-        self.model.check_recovered(site, &self.clients[site as usize].read(topic));
+        let log = self.clients[site as usize].read(topic, &mut self.serializers.deserializer(site));
+        self.model.check_recovered(site, &log);
     }
 
     fn read(&self, site: Site) -> Vec<Record> {
         let (client, topic) = self.at(site);
-        client.read(&topic)
+        client.read(&topic, &mut self.serializers.deserializer(site))
     }
 
     fn create_topic(&mut self, site: Site, partitions: i32) -> String {
@@ -204,6 +210,14 @@ impl<'a> Applications<'a> {
         format!("grow the topic to {} partitions at {sites:?}", PARTITIONS + 1)
     }
 
+    fn evolve_schemas(&mut self) -> String {
+        let mut registered = Vec::new();
+        for (&origin, &site) in &self.producers {
+            registered.push(self.serializers.evolve(origin, site));
+        }
+        format!("register {}", registered.join(" and "))
+    }
+
     /// Of the eight keys of one call, the next one replaces two, and deletes two if the topic is compacted.
     fn produce(&mut self, age_ms: i64) -> String {
         let first = self.next_key;
@@ -235,10 +249,13 @@ impl<'a> Applications<'a> {
                 partition: update.key() % partitions,
                 offset: 0,
             }));
-            let has_broker_time = client.produce(&topic, &mut records, transaction);
+            let serialize = |record: &Record| self.serializers.serialize(origin, site, record);
+            let has_broker_time = client.produce(&topic, &mut records, &serialize, transaction);
             if transaction != Transaction::Abort {
                 for (record, update) in records.into_iter().zip(updates) {
-                    self.model.on_write(Write { origin, site, key_hash: update.key(), has_broker_time, record });
+                    let key_hash = update.key();
+                    let dropped_for = filter::dropped_for(self.choices, site, &record);
+                    self.model.on_write(Write { origin, site, key_hash, has_broker_time, dropped_for, record });
                 }
             }
             self.next_id = ids.end;

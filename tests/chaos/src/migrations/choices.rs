@@ -86,6 +86,29 @@ pub enum Choice {
     RateLimit,
     Continue,
 
+    /// Only the main route can have a filter.
+    NoFilter,
+    KeepHeader,
+    DropHeader,
+    KeepKey,
+    DropKey,
+    DropTombstones,
+
+    NoSchemas,
+    CheckSchemas,
+    CopySchemas,
+    /// East has the schemas in a context.
+    CopyIntoContext,
+    /// This and the following ones have `--schemas translate`.
+    TranslateValues,
+    TranslateKeys,
+    /// The schemas are in a subject that has the name of another topic.
+    OtherSubject,
+    /// All values only seem to have a schema id.
+    Schemaless,
+    /// Some values have an id that no registry knows.
+    IgnoreId,
+
     NoPause,
     /// The main route is paused while producers and the cleaner work.
     Pause,
@@ -121,6 +144,18 @@ const DIMENSIONS: &[&[Choice]] = &[
     &[StartEarliest, StartLatest, TakeOverGroup],
     &[Managed, Unmanaged, FixedSettings, KeepOnDelete, DeleteOnDelete],
     &[NoOtherOption, ExactlyOnce, Acls, RateLimit, Continue],
+    &[NoFilter, KeepHeader, DropHeader, KeepKey, DropKey, DropTombstones],
+    &[
+        NoSchemas,
+        CheckSchemas,
+        CopySchemas,
+        CopyIntoContext,
+        TranslateValues,
+        TranslateKeys,
+        OtherSubject,
+        Schemaless,
+        IgnoreId,
+    ],
     &[NoPause, Pause, PauseOther],
     &[NoChange, ShortenRetention, EnableCompaction, AddPartitions, CutTarget],
     &[NoElection, Election],
@@ -147,6 +182,13 @@ impl Choice {
             }
             EngineRecords => &[Groups, RewindGroups, Mm2Checkpoints, ExactlyOnce, RateLimit],
             Unmanaged => &[NewTarget],
+            KeepHeader | DropHeader | KeepKey | DropKey => &[Identical, EngineRecords, TranslateKeys],
+            DropTombstones => {
+                &[Identical, EngineRecords, TranslateKeys, Plain, Cut, Transactional, ShortRetention, LogAppendTime]
+            }
+            // Two producers would give different schemas the same version of a subject.
+            CopySchemas | CopyIntoContext => &[Provenance, EngineRecords, Aggregate],
+            TranslateValues | TranslateKeys | OtherSubject | Schemaless | IgnoreId => &[Identical, EngineRecords],
             ShortenRetention => &[Compacted, Changelog, ShortTombstones, SmallRetention, ShortRetention],
             EnableCompaction => &[Compacted, Changelog, ShortTombstones, SmallRetention],
             // Kafka refuses that.
@@ -159,6 +201,9 @@ impl Choice {
     fn weight(self) -> usize {
         match self {
             BothDirections | Stay | WiderTarget | StartLatest => 1,
+            // Routes without these options take another path, which half of the migrations must test.
+            NoFilter => 15,
+            NoSchemas => 24,
             _ => 3,
         }
     }
@@ -217,6 +262,10 @@ impl Choices {
 
     pub fn is_transactional(&self) -> bool {
         self.has_any(&[Transactional, Changelog])
+    }
+
+    pub fn registers_schemas(&self) -> bool {
+        !self.has_any(&[NoSchemas, Schemaless])
     }
 
     pub fn pairs(&self) -> impl Iterator<Item = [Choice; 2]> {

@@ -17,6 +17,7 @@ use super::model::Harm;
 use super::operator::{Operator, Result, TIMEOUT};
 use super::outcome::{Ending, Outcome};
 use super::reports::Report;
+use super::schemas::Registries;
 use super::site::{Route, Site};
 use super::steps::Step;
 use super::transcript::Transcript;
@@ -42,12 +43,12 @@ pub struct Migration<'a> {
 }
 
 impl<'a> Migration<'a> {
-    pub fn new(choices: &'a Choices, brokers: [&str; 3], controllers: String) -> Self {
+    pub fn new(choices: &'a Choices, brokers: [&str; 3], registries: &'a Registries, controllers: String) -> Self {
         let mut verdict = Verdict::default();
         verdict.routes = choices.routes();
         Self {
             choices,
-            applications: Applications::new(choices, brokers),
+            applications: Applications::new(choices, brokers, registries),
             operator: Operator { choices, controllers, transcript: Transcript::new(choices.seed) },
             verdict,
             reports: BTreeSet::new(),

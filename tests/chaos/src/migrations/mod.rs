@@ -10,11 +10,13 @@
 mod applications;
 mod choices;
 mod client;
+mod filter;
 mod migration;
 mod model;
 mod operator;
 mod outcome;
 mod reports;
+mod schemas;
 mod setup;
 mod site;
 mod steps;

@@ -75,6 +75,8 @@ pub struct Write {
     pub site: Site,
     pub key_hash: i32,
     pub has_broker_time: bool,
+    /// The sites behind a filter that drops it.
+    pub dropped_for: Vec<Site>,
     pub record: Record,
 }
 
@@ -123,7 +125,9 @@ impl Model {
     /// A command has said that the target has all records of the source.
     pub fn on_copied(&mut self, route: Route) {
         for id in self.arrived_at(route.source) {
-            self.arrived.insert((route.target, id));
+            if !self.journal[&id].dropped_for.contains(&route.target) {
+                self.arrived.insert((route.target, id));
+            }
         }
     }
 
@@ -231,14 +235,20 @@ impl Model {
     /// The owners of the applications look for the uncopied records of a site in this log.
     pub fn check_recovered(&mut self, site: Site, log: &[Record]) {
         for id in self.harms.get(&(site, Harm::Uncopied)).cloned().unwrap_or_default() {
-            if self.is_retained(id) && !log.iter().any(|record| record.id == id) {
+            let value = &self.journal[&id].record.value;
+            if self.is_retained(id) && !log.iter().any(|record| record.id == id && record.value == *value) {
                 self.add(site, Harm::Unrecovered, id);
+            }
+        }
+        for record in log {
+            if self.journal.get(&record.id).is_some_and(|write| write.dropped_for.contains(&site)) {
+                self.add(site, Harm::Foreign, record.id);
             }
         }
     }
 
     fn is_for(&self, write: &Write, site: Site) -> bool {
-        self.topics[&write.origin].readers.contains(&site)
+        self.topics[&write.origin].readers.contains(&site) && !write.dropped_for.contains(&site)
     }
 
     /// A record that a move has left behind stays there, whatever is copied later.

@@ -7,6 +7,10 @@ fn record(id: RecordId) -> Record {
     Record { id, key, value: (id != 3).then(|| id.to_string()), timestamp: id.into(), partition: 0, offset: id.into() }
 }
 
+fn write(id: RecordId) -> Write {
+    Write { origin: West, site: West, key_hash: 2, has_broker_time: false, dropped_for: Vec::new(), record: record(id) }
+}
+
 fn log(ids: &[RecordId]) -> Vec<Record> {
     ids.iter().zip(0..).map(|(id, offset)| Record { offset, ..record(*id) }).collect()
 }
@@ -15,7 +19,7 @@ fn written(topic: Topic) -> Model {
     let mut model = Model::default();
     model.topics.insert(West, Topic { partitions: 2, readers: [West, East].into(), ..topic });
     for id in 0..4 {
-        model.on_write(Write { origin: West, site: West, key_hash: 2, has_broker_time: false, record: record(id) });
+        model.on_write(write(id));
     }
     model
 }
@@ -116,9 +120,22 @@ fn records_that_are_left_out_harm_only_a_group_that_has_not_read_them() {
 }
 
 #[test]
+fn a_record_that_a_filter_drops_must_not_arrive() {
+    let check = |ids| {
+        let mut model = written(Topic::default());
+        model.on_write(Write { dropped_for: vec![East], ..write(4) });
+        model.on_copied(Route::MAIN);
+        model.check_consumer(Consumer::Group, &[West], East, &Offsets::new(), &log(ids));
+        harms_of_log(model, ids)
+    };
+    assert_eq!(check(&[0, 1, 2, 3]), []);
+    assert_eq!(check(&[0, 1, 2, 3, 4]), [(Harm::Foreign, 4)]);
+}
+
+#[test]
 fn a_producer_keeps_its_partitions_and_its_clock() {
     let mut model = copied(Topic::default());
     let record = Record { partition: 2, ..record(4) };
-    model.on_write(Write { origin: West, site: East, key_hash: 2, has_broker_time: true, record });
+    model.on_write(Write { site: East, has_broker_time: true, record, ..write(4) });
     assert_eq!(harms(&model), [(Harm::KeyMoved, 4), (Harm::OtherClock, 4)]);
 }

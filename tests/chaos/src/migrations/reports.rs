@@ -52,6 +52,9 @@ const MEANINGS: &[Meaning] = &[
         .may(&[Repeated(External)]),
     says(&["uncounted:"], |choices, _| choices.has(EngineRecords)),
     says(&["delivery: at-least-once"], repeats_records).may(&[Duplicated, Repeated(External)]),
+    says(&["filter:"], |choices, report| !choices.has(NoFilter) && report.route == Route::MAIN),
+    says(&["note: with --drop-tombstones"], |choices, _| choices.has(DropTombstones)),
+    says(&["schemas: unknown: no subject is named after a topic"], |choices, _| choices.has(Schemaless)),
     // Topics.
     says(&["event:", "the source has other records than the target"], compacts_during_fault).may(COPIED_TWICE),
     says(&["event:", "the source lacks records that the target has"], compacts_during_fault).may(COPIED_TWICE),

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use super::choices::Choice::*;
 use super::choices::{BLOCK, Choices};
+use super::filter;
+use super::schemas::UNKNOWN_ID;
 use super::site::Site::{East, North, West};
 use super::site::{Route, Site};
 
@@ -26,6 +28,15 @@ impl Choices {
 
     pub fn topic(&self, site: Site) -> String {
         self.prefix() + if site == East && self.has(Renamed) { "new-orders" } else { "orders" }
+    }
+
+    pub fn value_subject(&self, site: Site) -> String {
+        if self.has(OtherSubject) { self.prefix() + "shared-value" } else { self.topic(site) + "-value" }
+    }
+
+    /// `None` for the default context.
+    pub fn schema_context(&self, site: Site) -> Option<String> {
+        (site == East && self.has(CopyIntoContext)).then(|| format!(".mig{}", self.seed))
     }
 
     pub fn group(&self) -> String {
@@ -123,9 +134,21 @@ impl Choices {
                 Acls => "--acls on",
                 RateLimit => "--rate-limit 64KiB",
                 Continue => "--continue",
+                CheckSchemas => "--schemas check",
+                CopySchemas | CopyIntoContext => "--schemas copy",
+                TranslateValues => "--schemas translate",
+                TranslateKeys => "--schemas translate --translate-keys on",
+                OtherSubject => &format!("--schemas translate --subjects {}", self.value_subject(source)),
+                Schemaless => &format!("--schemas translate --schemaless-topics {}", self.topic(source)),
+                IgnoreId => &format!("--schemas translate --ignore-schema-id {UNKNOWN_ID}"),
                 _ => continue,
             };
             flags.push(flag.to_owned());
+        }
+        flags.extend(self.schema_context(source).map(|context| format!("--schema-context {context}:.")));
+        flags.extend(self.schema_context(target).map(|context| format!("--schema-context {context}")));
+        if route == Route::MAIN {
+            flags.extend(self.all.iter().copied().filter_map(filter::flag));
         }
         flags
     }

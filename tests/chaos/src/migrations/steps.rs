@@ -46,6 +46,8 @@ pub enum Action {
     Produce {
         is_old: bool,
     },
+    /// Each producer registers a new schema at its site, and uses it from then on.
+    EvolveSchema,
     /// Each producer writes one key very often.
     Overwrite,
     /// Each consumer reads, and commits.
@@ -120,6 +122,7 @@ impl Script<'_> {
                 self.act(Action::CreateTopic { site, partitions });
             }
         }
+        self.evolve_schema();
         self.act(Action::Produce { is_old: self.is_old || choices.has(ShortRetention) });
         for choice in &choices.all {
             match choice {
@@ -150,7 +153,8 @@ impl Script<'_> {
             self.steps.push(Step::Add(route));
         }
         self.wait();
-        if self.choices.has(StartLatest) {
+        if self.choices.has(StartLatest) || self.choices.registers_schemas() {
+            self.evolve_schema();
             self.produce();
             self.wait();
         }
@@ -242,6 +246,7 @@ impl Script<'_> {
         self.running.retain(|other| *other != route);
         let feeders = self.running.iter().filter(|other| other.target == route.target).count();
         self.running.insert(feeders, route.reverse());
+        self.evolve_schema();
         self.produce();
     }
 
@@ -263,6 +268,12 @@ impl Script<'_> {
     fn await_cleaner(&mut self) {
         if self.choices.is_compacted() {
             self.act(Action::AwaitCleaner);
+        }
+    }
+
+    fn evolve_schema(&mut self) {
+        if self.choices.registers_schemas() {
+            self.act(Action::EvolveSchema);
         }
     }
 

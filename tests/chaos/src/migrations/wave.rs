@@ -6,10 +6,11 @@ use std::thread;
 use replisome_tests::fleet::{Fleet, Node};
 use replisome_tests::proxy::Proxy;
 
-use super::choices::Choices;
+use super::choices::{Choice, Choices};
 use super::client::Client;
 use super::migration::Migration;
 use super::outcome::Outcome;
+use super::schemas::{self, Registries};
 use super::setup::POOL;
 use super::site::Site;
 use super::steps::{self, Fault, Step};
@@ -21,9 +22,11 @@ pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
     if faults.contains(&Fault::LoseWest) {
         addresses[Site::West as usize] = west.bootstrap();
     }
-    let mut fleet = start_fleet(addresses);
+    let registries = schemas::start_registries();
+    let has_schemas = wave.iter().any(|choices| !choices.has(Choice::NoSchemas));
+    let mut fleet = start_fleet(addresses, has_schemas.then_some(&registries));
     let mut members = Vec::from_iter(wave.iter().map(|choices| Member {
-        migration: Migration::new(choices, brokers, fleet.addresses().join(",")),
+        migration: Migration::new(choices, brokers, &registries, fleet.addresses().join(",")),
         steps: steps::of(choices),
     }));
     let next_fault = |steps: &[Step]| steps.iter().position(|step| step.fault().is_some()).expect("a fault");
@@ -85,7 +88,7 @@ fn advance(members: &mut [Member<'_>], count: impl Fn(&[Step]) -> usize) {
     });
 }
 
-fn start_fleet(addresses: [&str; 3]) -> Fleet {
+fn start_fleet(addresses: [&str; 3], registries: Option<&Registries>) -> Fleet {
     let mut fleet = Fleet::prepare(1, 1);
     // A busy machine must not look like a lost worker.
     fleet.controllers[0].set_environment("REPLISOME_TIMING_LEASE", "60s");
@@ -93,7 +96,9 @@ fn start_fleet(addresses: [&str; 3]) -> Fleet {
     fleet.workers[0].set_environment("REPLISOME_LANES", "1");
     fleet.start_all();
     for (site, address) in Site::ALL.iter().zip(addresses) {
-        fleet.ok(&["cluster", "add", &site.to_string(), "--bootstrap", address, "--timeout", "50s"]);
+        let add = ["cluster", "add", &site.to_string(), "--bootstrap", address, "--timeout", "50s"];
+        let registry = registries.map(|registries| format!("--schema-registry={}", registries[*site as usize].url()));
+        fleet.ok(&[&add, registry.as_deref().as_slice()].concat());
     }
     fleet
 }

@@ -22,12 +22,17 @@ const FETCH_BYTES_MAX: i32 = 8 << 20;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
 
+/// Returns the text of a key or a value.
+type Deserializer<'a> = dyn FnMut(&[u8]) -> String + 'a;
+
 impl Client {
     /// All records, ordered by partition and offset.
-    pub fn read(&self, topic: &str) -> Vec<Record> {
+    pub fn read(&self, topic: &str, deserialize: &mut Deserializer<'_>) -> Vec<Record> {
         let mut log = Vec::new();
         for (partition, end) in self.end_offsets(topic) {
-            log.extend(wait::until("a partition is read", TIMEOUT, || self.read_partition(topic, partition, end)));
+            log.extend(wait::until("a partition is read", TIMEOUT, || {
+                self.read_partition(topic, partition, end, deserialize)
+            }));
         }
         log
     }
@@ -64,7 +69,13 @@ impl Client {
     }
 
     /// `None` if retention overtakes the reader, or a response is empty.
-    fn read_partition(&self, topic: &str, partition: i32, end: i64) -> Option<Vec<Record>> {
+    fn read_partition(
+        &self,
+        topic: &str,
+        partition: i32,
+        end: i64,
+        deserialize: &mut Deserializer<'_>,
+    ) -> Option<Vec<Record>> {
         let mut log = Vec::new();
         let mut next = self.list_offset(topic, partition, EARLIEST, READ_COMMITTED);
         while next < end {
@@ -79,14 +90,14 @@ impl Client {
                     code if code == ResponseError::OffsetOutOfRange.code() => 0,
                     code => code,
                 });
-            next = decode(response.responses[0].partitions.remove(0), next, &mut log)?;
+            next = decode(response.responses[0].partitions.remove(0), next, deserialize, &mut log)?;
         }
         Some(log)
     }
 }
 
 /// Appends the committed records from offset `first` on. Returns the offset after the last batch.
-fn decode(data: PartitionData, first: i64, log: &mut Vec<Record>) -> Option<i64> {
+fn decode(data: PartitionData, first: i64, deserialize: &mut Deserializer<'_>, log: &mut Vec<Record>) -> Option<i64> {
     let string = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let mut aborted = data.aborted_transactions.unwrap_or_default();
     let mut bytes = data.records?;
@@ -108,8 +119,8 @@ fn decode(data: PartitionData, first: i64, log: &mut Vec<Record>) -> Option<i64>
             let id = record.headers.get(ID_HEADER.as_bytes()).and_then(|id| string(id.as_ref()?).parse().ok());
             log.push(Record {
                 id: id.unwrap_or(RecordId::MAX),
-                key: record.key.as_ref().map(string).unwrap_or_default(),
-                value: record.value.as_ref().map(string),
+                key: record.key.as_deref().map(&mut *deserialize).unwrap_or_default(),
+                value: record.value.as_deref().map(&mut *deserialize),
                 timestamp: if record.timestamp_type == TimestampType::LogAppend {
                     max_timestamp
                 } else {

@@ -11,7 +11,11 @@ use kafka_protocol::messages::{
 use kafka_protocol::records::{self, Compression, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
 
 use super::{Client, ID_HEADER, TIMEOUT_MS, text};
+use crate::migrations::filter::{self, REGION_HEADER};
 use crate::migrations::model::Record;
+
+/// Returns the bytes of the key and of the value.
+type Serializer<'a> = dyn Fn(&Record) -> (Vec<u8>, Option<Vec<u8>>) + 'a;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Transaction {
@@ -23,13 +27,19 @@ pub enum Transaction {
 impl Client {
     /// Writes one batch to each partition, and sets the offsets and timestamps that the records get. Returns whether
     /// the timestamps are the broker's. The topic's name is the transactional id.
-    pub fn produce(&self, topic: &str, records: &mut [Record], transaction: Transaction) -> bool {
+    pub fn produce(
+        &self,
+        topic: &str,
+        records: &mut [Record],
+        serialize: &Serializer<'_>,
+        transaction: Transaction,
+    ) -> bool {
         let partitions: BTreeSet<i32> = records.iter().map(|record| record.partition).collect();
         let producer = (transaction != Transaction::None).then(|| self.begin(topic, &partitions));
         let mut has_broker_time = false;
         for partition in partitions {
             let batch = Vec::from_iter(records.iter_mut().filter(|record| record.partition == partition));
-            let bytes = encode(&batch, producer.as_ref()).freeze();
+            let bytes = encode(&batch, serialize, producer.as_ref()).freeze();
             let data = PartitionProduceData::default().with_index(partition).with_records(Some(bytes));
             let request = ProduceRequest::default()
                 .with_transactional_id(producer.as_ref().map(|_| text(topic)))
@@ -80,22 +90,27 @@ impl Client {
     }
 }
 
-fn encode(batch: &[&mut Record], producer: Option<&InitProducerIdResponse>) -> BytesMut {
+fn encode(batch: &[&mut Record], serialize: &Serializer<'_>, producer: Option<&InitProducerIdResponse>) -> BytesMut {
     let base_sequence = if producer.is_some() { 0 } else { records::NO_SEQUENCE };
-    let records = batch.iter().zip(0..).map(|(record, index)| records::Record {
-        transactional: producer.is_some(),
-        control: false,
-        delete_horizon: false,
-        partition_leader_epoch: records::NO_PARTITION_LEADER_EPOCH,
-        producer_id: producer.map_or(records::NO_PRODUCER_ID, |producer| producer.producer_id.0),
-        producer_epoch: producer.map_or(records::NO_PRODUCER_EPOCH, |producer| producer.producer_epoch),
-        timestamp_type: TimestampType::Creation,
-        offset: i64::from(index),
-        sequence: base_sequence + index,
-        timestamp: record.timestamp,
-        key: Some(record.key.clone().into()),
-        value: record.value.clone().map(Into::into),
-        headers: [(text(ID_HEADER), Some(record.id.to_string().into()))].into(),
+    let records = batch.iter().zip(0..).map(|(record, index)| {
+        let (key, value) = serialize(record);
+        let id = (text(ID_HEADER), Some(record.id.to_string().into()));
+        let region = filter::region(record).map(|region| (text(REGION_HEADER), Some(region.into())));
+        records::Record {
+            transactional: producer.is_some(),
+            control: false,
+            delete_horizon: false,
+            partition_leader_epoch: records::NO_PARTITION_LEADER_EPOCH,
+            producer_id: producer.map_or(records::NO_PRODUCER_ID, |producer| producer.producer_id.0),
+            producer_epoch: producer.map_or(records::NO_PRODUCER_EPOCH, |producer| producer.producer_epoch),
+            timestamp_type: TimestampType::Creation,
+            offset: i64::from(index),
+            sequence: base_sequence + index,
+            timestamp: record.timestamp,
+            key: Some(key.into()),
+            value: value.map(Into::into),
+            headers: [id].into_iter().chain(region).collect(),
+        }
     });
     let mut bytes = BytesMut::new();
     let options = RecordEncodeOptions { version: 2, compression: Compression::None };
