@@ -139,7 +139,7 @@ pub struct Progress {
     /// How many records this worker has copied again under this epoch, or has found a second time at the target. Only
     /// the worker's metrics use it; it is not sent to the leader.
     pub repeated: u64,
-    /// How many records the filter has dropped under this epoch; `None` without a filter. It is not sent to the leader.
+    /// How many records the filter has dropped under this epoch; `None` without a filter. Only a mirror's leader gets it.
     pub dropped: Option<u64>,
     /// Records that other producers have written to the target partition.
     pub foreign: Option<Incident>,

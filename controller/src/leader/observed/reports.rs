@@ -43,6 +43,7 @@ struct CompactProgress {
     lag_ms: u64,
     records: u64,
     bytes: u64,
+    dropped: u64,
     offsets_to_fill: u64,
     /// In seconds since the Unix epoch; 0 for none.
     transaction_since: u32,
@@ -199,6 +200,7 @@ impl From<&Progress> for CompactProgress {
             lag_ms: u64::try_from(progress.lag_time.as_millis()).unwrap_or(u64::MAX),
             records: progress.records,
             bytes: progress.bytes,
+            dropped: progress.dropped.unwrap_or(0),
             offsets_to_fill: progress.offsets_to_fill,
             transaction_since: progress.transaction_since_ms.map_or(0, |ms| u32::try_from(ms / 1_000).unwrap_or(0)),
             source_silent: progress.source_silent,
@@ -224,11 +226,11 @@ impl CompactProgress {
             lag_time: Duration::from_millis(self.lag_ms),
             records: self.records,
             bytes: self.bytes,
+            dropped: (self.dropped > 0).then_some(self.dropped),
             offsets_to_fill: self.offsets_to_fill,
             // Not kept here: few partitions have them.
             copied_again: None,
             repeated: 0,
-            dropped: None,
             foreign: None,
             lost: None,
             offsets_event: None,
