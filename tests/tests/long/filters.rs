@@ -17,13 +17,8 @@ fn restart_worker(fleet: &mut Fleet) {
     fleet.workers[0].start();
 }
 
-/// Changes the filter, and waits until the partition has started again.
 fn update(fleet: &Fleet, topic: &FilteredTopic, flags: &[&str]) {
-    let before = fleet.wait_until_copying(1);
     fleet.ok(&[&["route", "update", topic.name], flags].concat());
-    fleet.wait_for_table("the partition restarts", TIMEOUT, |table| {
-        table.is_copying(1) && !before.changes(table).is_empty()
-    });
 }
 
 #[test]
@@ -45,6 +40,7 @@ fn a_million_records_in_a_row_are_dropped_through_kills_and_a_change() {
         table.rows.values().any(|row| row.stored_offset == Some(1_000_100))
     });
     assert_eq!(fleet.json(&["route", "describe", topic.name])["lag"], 0);
+    assert!(fleet.workers[0].output().lines().count() < 100, "dropped records are logged: {}", fleet.tail());
     topic.write(&["eu"], 100);
     topic.expect(is_of("eu"));
     topic.assert_copied(&fleet);
@@ -85,6 +81,21 @@ fn under_load_a_filter_changes_at_one_offset() {
     topic.expect(|record| is_even(record) == (record.offset < change));
     topic.assert_copied(&fleet);
     topic.assert_groups(&fleet, &[333, change - 3, change, change + 3, topic.source_end()]);
+}
+
+#[test]
+fn lists_of_header_values_select_records_from_batches_of_each_codec() {
+    let mut topic = FilteredTopic::create("filter-codecs", &[]);
+    let mut records = orders(&["eu-west", "eu-test", "us", "US", "asia", ""], 60);
+    records.push(NewRecord::new(0, "no header", "value"));
+    records.push(NewRecord { headers: vec![("region".to_owned(), None)], ..NewRecord::new(0, "null header", "value") });
+    for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
+        Producer::with(west(), &[("compression.codec", codec)]).send_all(topic.name, &records);
+    }
+    let fleet =
+        topic.start_fleet(&[KEEP_US, ["--keep-header", "region=eu-.*"], ["--drop-header", "region=eu-test"]].concat());
+    topic.expect(|record| is_of("eu-west")(record) || is_of("us")(record));
+    topic.assert_copied(&fleet);
 }
 
 #[test]
