@@ -12,9 +12,9 @@ use common::ids::{Revision, RouteName};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use kafka::client::Clients;
 use kafka::client::batches::RequestId;
-use kafka::client::schemas::{SchemaResolver, TopicPair};
+use kafka::client::schemas::{Resolved, SchemaResolver, TopicPair};
 use kafka::error::Error;
-use kafka::transform::{SchemaId, SchemaUse};
+use kafka::transform::SchemaUse;
 
 use crate::host::{Turn, Work, receive};
 use crate::offsets::request::Assignment;
@@ -47,7 +47,7 @@ pub struct LookupResponse {
 #[derive(Debug)]
 pub struct Resolution {
     pub schema: SchemaUse,
-    pub target_id: Result<SchemaId, Error>,
+    pub result: Result<Resolved, Error>,
 }
 
 /// The loop that serves a `SchemaQueue`. It ends when the queue is dropped.
@@ -100,12 +100,12 @@ impl<C: Clients> SchemaThread<C> {
         let mut resolutions = Vec::new();
         for schema in schemas {
             let Some(assignment) = assignment.upgrade() else { break };
-            resolutions.push(Resolution { schema, target_id: self.resolve(&assignment, schema) });
+            resolutions.push(Resolution { schema, result: self.resolve(&assignment, schema) });
         }
         LookupResponse { id, resolutions }
     }
 
-    fn resolve(&mut self, Assignment { route, grant }: &Assignment, schema: SchemaUse) -> Result<SchemaId, Error> {
+    fn resolve(&mut self, Assignment { route, grant }: &Assignment, schema: SchemaUse) -> Result<Resolved, Error> {
         let key = (route.name.clone(), route.incarnation);
         if !self.resolvers.contains_key(&key) {
             let resolver = self.clients.schema_resolver(&route.source, &route.target, &route.options)?;

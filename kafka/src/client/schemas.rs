@@ -16,13 +16,20 @@ pub trait SchemaResolver: Send {
     ///
     /// # Errors
     /// Why the record cannot be copied now, with the remedy.
-    fn resolve(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<SchemaId, Error>;
+    fn resolve(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Resolved, Error>;
 
     /// Like `resolve`, but it writes nothing. Returns `None` if a registry responds that it lacks the schema.
     ///
     /// # Errors
     /// If the result is unknown.
     fn find(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Option<SchemaId>, Error>;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Resolved {
+    Id(SchemaId),
+    /// The keys of the topic only look as if they had ids, each like another one. They are copied unchanged.
+    BinaryKeys,
 }
 
 /// The names of a topic in both clusters.

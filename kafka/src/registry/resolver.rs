@@ -15,7 +15,7 @@ use super::registries::Registries;
 use super::replication::{IdState, Outcome, Replication};
 use super::report::describe;
 use super::schema::Version;
-use crate::client::schemas::{SchemaResolver, TopicPair};
+use crate::client::schemas::{Resolved, SchemaResolver, TopicPair};
 use crate::error::{Error, ErrorKind};
 use crate::transform::{Field, SchemaId, SchemaUse};
 
@@ -200,7 +200,7 @@ fn resolution(
 }
 
 impl SchemaResolver for Resolver {
-    fn resolve(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<SchemaId, Error> {
+    fn resolve(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolved, Error> {
         let mut resolution = self.look_up(topics, used)?;
         if matches!(resolution, Resolution::Missing) {
             if used.mode == IdMode::Translate {
@@ -212,8 +212,9 @@ impl SchemaResolver for Resolver {
             resolution = result?;
         }
         match resolution {
-            Resolution::Present(id, _) => Ok(id),
-            Resolution::NoSchema => Ok(used.id),
+            Resolution::Present(id, _) => Ok(Resolved::Id(id)),
+            Resolution::NoSchema if self.has_binary_keys(topics) => Ok(Resolved::BinaryKeys),
+            Resolution::NoSchema => Ok(Resolved::Id(used.id)),
             Resolution::Impossible(why) => Err(Error::new(ErrorKind::InvalidRecord, printable::line(&why))),
             Resolution::Missing => unreachable!("schema id {} could be written", used.id),
         }

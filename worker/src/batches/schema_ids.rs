@@ -9,11 +9,13 @@
 //!
 //! Known ids are looked up again while the partition copies, because a registry can lose its schemas.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::reason::Reason;
 use kafka::client::batches::RequestId;
+use kafka::client::schemas::Resolved;
 use kafka::transform::{SchemaId, SchemaUse};
 use tokio::time::Instant;
 
@@ -32,6 +34,8 @@ const KNOWN_MAX: usize = 100_000;
 pub(super) struct SchemaIds {
     known: BTreeMap<SchemaUse, SchemaId>,
     awaited: Option<Box<Awaited>>,
+    /// Set while the keys are binary data: what the latest one looked like. Only that one is confirmed.
+    binary_key: Cell<Option<SchemaUse>>,
     /// The lookup that is in flight.
     lookup: Option<RequestId>,
     /// When the known ids are confirmed next.
@@ -51,6 +55,10 @@ struct Awaited {
 
 impl SchemaIds {
     pub(super) fn get(&self, schema: SchemaUse) -> Option<SchemaId> {
+        if self.binary_key.get().is_some_and(|key| is_same_field(key, schema)) {
+            self.binary_key.set(Some(schema));
+            return Some(schema.id);
+        }
         self.known.get(&schema).copied()
     }
 
@@ -101,7 +109,7 @@ impl SchemaIds {
             Some(awaited) => [awaited.schema].into_iter().chain(awaited.expected.drain(..)).collect(),
             None => {
                 self.confirm_at.take()?;
-                self.known.keys().copied().collect()
+                self.known.keys().copied().chain(self.binary_key.get()).collect()
             }
         };
         self.lookup = Some(id);
@@ -117,10 +125,16 @@ impl SchemaIds {
         if self.known.len() > KNOWN_MAX {
             self.known.clear();
         }
-        for Resolution { schema, target_id } in resolutions {
-            match target_id {
-                Ok(target_id) => {
+        for Resolution { schema, result } in resolutions {
+            match result {
+                Ok(Resolved::Id(target_id)) => {
                     self.known.insert(schema, target_id);
+                    self.binary_key.get_mut().take_if(|key| is_same_field(*key, schema));
+                    self.awaited.take_if(|awaited| awaited.schema == schema);
+                }
+                Ok(Resolved::BinaryKeys) => {
+                    self.known.retain(|known, _| !is_same_field(*known, schema));
+                    self.binary_key.set(Some(schema));
                     self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
                 Err(error) => {
@@ -133,5 +147,62 @@ impl SchemaIds {
                 }
             }
         }
+    }
+}
+
+fn is_same_field(one: SchemaUse, other: SchemaUse) -> bool {
+    (one.field, one.mode) == (other.field, other.mode)
+}
+
+#[cfg(test)]
+mod tests {
+    use common::record_rules::IdMode;
+    use kafka::error::{Error, ErrorKind};
+    use kafka::transform::Field;
+
+    use super::*;
+
+    fn key(id: i32) -> SchemaUse {
+        SchemaUse { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep }
+    }
+
+    /// Responds to the lookup that is due, which must be for this schema.
+    fn respond(ids: &mut SchemaIds, schema: SchemaUse, result: Result<Resolved, Error>, now: Instant) {
+        let id = RequestId(1);
+        assert_eq!(ids.next_lookup(id, now), Some(vec![schema]));
+        ids.on_response(LookupResponse { id, resolutions: vec![Resolution { schema, result }] }, now);
+    }
+
+    #[test]
+    fn a_failed_lookup_holds_until_a_later_one_succeeds_and_a_lost_id_is_forgotten() {
+        let failure = || Err(Error::new(ErrorKind::Other, "it is gone"));
+        let now = Instant::now();
+        let mut ids = SchemaIds::default();
+        ids.wait_for(key(1), 7);
+        respond(&mut ids, key(1), failure(), now);
+        assert!(
+            ids.hold_reason().unwrap().to_string().contains("the key at offset 7 waits for its schema: it is gone")
+        );
+        assert_eq!(ids.next_lookup(RequestId(2), now), None);
+
+        respond(&mut ids, key(1), Ok(Resolved::Id(key(1).id)), now + RETRY_BACKOFF);
+        assert!(!ids.is_waiting());
+        assert_eq!(ids.get(key(1)), Some(key(1).id));
+
+        respond(&mut ids, key(1), failure(), now + CONFIRM_INTERVAL);
+        assert_eq!(ids.get(key(1)), None);
+    }
+
+    #[test]
+    fn binary_keys_need_no_lookups_until_the_latest_one_has_a_schema() {
+        let now = Instant::now();
+        let mut ids = SchemaIds::default();
+        ids.wait_for(key(1), 0);
+        respond(&mut ids, key(1), Ok(Resolved::BinaryKeys), now);
+        assert_eq!(ids.get(key(2)), Some(key(2).id));
+        assert_eq!(ids.get(SchemaUse { field: Field::Value, ..key(3) }), None);
+
+        respond(&mut ids, key(2), Ok(Resolved::Id(key(2).id)), now + CONFIRM_INTERVAL);
+        assert_eq!(ids.get(key(3)), None);
     }
 }
