@@ -49,6 +49,22 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
     request
 }
 
+/// Completes the request of an older client, which does not know the options for schemas. Without them, records would
+/// return with ids that mean nothing there.
+pub fn inherit_schemas(request: &mut v1::AddRouteRequest, switched: &RouteOptions) {
+    if switched.schemas == Schemas::None || request.options.as_ref().is_some_and(|options| options.schemas.is_some()) {
+        return;
+    }
+    let reversed = v1::RouteOptions::from(with_reversed_schemas(switched.clone(), &[]));
+    let options = request.options.get_or_insert_default();
+    options.schemas = reversed.schemas;
+    options.schema_context = reversed.schema_context;
+    options.translate_keys = reversed.translate_keys;
+    options.subjects = reversed.subjects;
+    options.schemaless_topics = reversed.schemaless_topics;
+    options.ignore_schema_id = reversed.ignore_schema_id;
+}
+
 /// The options for schemas name contexts, ids and topics of the source.
 fn with_reversed_schemas(mut options: RouteOptions, topics: &[v1::Topic]) -> RouteOptions {
     options.schema_context = Contexts::reversed(&options.schema_context);
@@ -74,6 +90,19 @@ pub fn note_on_patterns(request: &v1::AddRouteRequest) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reverse_route_of_an_older_client_gets_the_options_for_schemas() {
+        let switched = RouteOptions { schemas: Schemas::Copy, schema_context: ".west".into(), ..Default::default() };
+        let mut request = v1::AddRouteRequest::default();
+        inherit_schemas(&mut request, &switched);
+        assert_eq!(
+            RouteOptions::from(request.options.unwrap()),
+            RouteOptions { schema_context: ".west:.".into(), ..switched }
+        );
+    }
+
     #[test]
     fn the_reverse_of_the_reverse_route_has_the_first_name() {
         assert_eq!(["a", "a-back"].map(super::default_name), ["a-back", "a"]);

@@ -25,6 +25,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
 use crate::state::{Command, Route, State, Switch, Topic};
+use crate::switch::reverse;
 
 /// Adds a route. Clusters that do not respond are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
@@ -80,13 +81,18 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
 pub async fn check_new(
     api: &Api,
     route: &RouteName,
-    asked: v1::AddRouteRequest,
+    mut asked: v1::AddRouteRequest,
 ) -> Result<(RouteSettings, Vec<String>), ApiError> {
     let wanted = engines::wanted(asked.engine, asked.delivery)?;
     let is_exact = engines::is_exact(asked.delivery);
     let leading = api.leading().await?;
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
+        if let Some(switched) =
+            parse::filter::<RouteName>(&asked.way_back_of)?.and_then(|name| state.routes().get(&name))
+        {
+            reverse::inherit_schemas(&mut asked, &switched.settings.options);
+        }
         let settings = route_settings::added(route, state.fleet(), asked)?;
         record_options::check_paths(&state, route, &settings)?;
         let clusters = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);

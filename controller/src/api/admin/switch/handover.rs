@@ -9,7 +9,7 @@ use common::plural::listed;
 use common::route_options::{Offsets, RouteOptions, Schemas};
 use proto::{Malformed, v1};
 
-use crate::api::admin::{lookup, route_settings, route_start, routes};
+use crate::api::admin::{lookup, record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
 use crate::state::{Command, State};
@@ -153,6 +153,7 @@ fn add_needs(
     if !is_paused {
         notes.extend(add_identical_offsets(back, known, proposed));
         route_settings::check_engine(back, known)?;
+        record_options::check(&known.options)?;
     }
     Ok(notes)
 }
