@@ -128,11 +128,14 @@ pub struct ClusterRow {
 impl From<ClusterStatus> for ClusterRow {
     fn from(status: ClusterStatus) -> Self {
         let Cluster { name, properties } = status.cluster.unwrap_or_default();
-        let properties = ClientProperties(properties.into_iter().collect());
+        let mut properties = ClientProperties(properties.into_iter().collect());
+        let schema_registry = registry::shown_url(&properties);
+        // Earlier releases have stored addresses with credentials.
+        properties.0.retain(|key, value| !(registry::is_property(key) && kafka::properties::holds_secret(key, value)));
         Self {
             name,
             bootstrap: shown_bootstrap(&properties),
-            schema_registry: registry::shown_url(&properties),
+            schema_registry,
             reachable: status.reachable,
             kafka_id: units::given(status.kafka_id),
             error: units::given(status.error),

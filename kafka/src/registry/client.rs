@@ -143,6 +143,7 @@ impl Registry {
     /// Also finds a soft-deleted one.
     pub(super) fn version(&self, subject: &str, number: i32) -> Result<Option<Version>, Error> {
         let found = self.get(&format!("/subjects/{}/versions/{number}?deleted=true", self.encoded(subject)))?;
+        let found = found.filter(|version| self.is_in_context(version));
         Ok(found.map(|version: Version| Version { schema: self.with_local_references(version.schema), ..version }))
     }
 
@@ -154,17 +155,32 @@ impl Registry {
 
     pub(super) fn schema(&self, id: SchemaId) -> Result<Option<Schema>, Error> {
         let found = match id {
-            SchemaId::Number(id) => self.get(&format!("/schemas/ids/{id}{}", self.context_parameter('?')))?,
+            SchemaId::Number(id) => self.schema_by_number(id)?,
             SchemaId::Guid(guid) => self.get_if_supported(&format!("/schemas/guids/{guid}"))?,
             SchemaId::ApicurioHeader => None,
         };
         Ok(found.map(|schema| self.with_local_references(schema)))
     }
 
-    /// Only a hint: not every registry has this call.
+    /// A context is named in the path, as consumers do. Not every registry with contexts has that path.
+    fn schema_by_number(&self, id: i32) -> Result<Option<Schema>, Error> {
+        let context = self.context_prefix.trim_matches(':');
+        if !context.is_empty() {
+            match self.get(&format!("/contexts/{context}/schemas/ids/{id}")) {
+                Err(error) if error.kind == ErrorKind::Unsupported => {}
+                result => return result,
+            }
+        }
+        self.get(&format!("/schemas/ids/{id}{}", self.context_parameter('?')))
+    }
+
+    /// Only a hint: not every registry has this call, or permits it.
     pub(super) fn subjects_with(&self, id: i32) -> Result<BTreeSet<String>, Error> {
         let path = format!("/schemas/ids/{id}/versions?deleted=true{}", self.context_parameter('&'));
-        let found: Vec<WithSubject> = self.get_if_supported(&path)?.unwrap_or_default();
+        let found: Vec<WithSubject> = match self.get(&path) {
+            Err(error) if is_outage(&error) => return Err(error),
+            result => result.ok().flatten().unwrap_or_default(),
+        };
         Ok(found.iter().filter_map(|version| self.unqualified(&version.subject)).collect())
     }
 
@@ -172,7 +188,11 @@ impl Registry {
     pub(super) fn look_up(&self, subject: &str, schema: &Schema) -> Result<Option<i32>, Error> {
         let path = format!("/subjects/{}?deleted=true", self.encoded(subject));
         let response = self.send("POST", &path, Some(json!(schema)))?;
-        if response.is_refusal() { Ok(None) } else { Ok(Some(self.decode::<Version>(&response)?.number)) }
+        if response.is_refusal() {
+            return Ok(None);
+        }
+        let version: Version = self.decode(&response)?;
+        Ok(self.is_in_context(&version).then_some(version.number))
     }
 
     /// With `original`, it requests the id and the number of that version.
@@ -221,7 +241,7 @@ impl Registry {
     }
 
     pub(super) fn default_level(&self) -> Result<Option<String>, Error> {
-        Ok(self.get("/config")?.and_then(|found: WithLevel| found.compatibility_level))
+        Ok(self.get_if_supported("/config")?.and_then(|found: WithLevel| found.compatibility_level))
     }
 
     /// The subject's compatibility level.
@@ -277,6 +297,14 @@ impl Registry {
         } else {
             format!("{separator}subject={}", self.context_prefix)
         }
+    }
+
+    /// A registry can respond with a version of another context if the default one lacks the subject.
+    fn is_in_context(&self, version: &Version) -> bool {
+        version
+            .subject
+            .as_deref()
+            .is_none_or(|subject| !subject.starts_with(":.") || self.unqualified(subject).is_some())
     }
 
     /// `None` for a subject of another context.

@@ -30,11 +30,12 @@ impl Replication<'_> {
             Ok(schema) => known_schema.unwrap_or(schema),
             Err(outcome) => return Ok(outcome),
         };
-        if !(self.may_write)() {
-            return Ok(Outcome::Missing);
-        }
         let mut outcome = Outcome::Missing;
         for _ in 0..WRITE_ATTEMPTS_MAX {
+            // A failover may have ended the IMPORT mode since the last attempt.
+            if !(self.may_write)() {
+                return Ok(Outcome::Missing);
+            }
             outcome = self.write_in_import_mode(subject, version, &schema)?;
             if !matches!(outcome, Outcome::Refused(_)) {
                 break;
@@ -68,7 +69,7 @@ impl Replication<'_> {
             // Also after an earlier writer that did not get this far.
             was_writable || modes::has_own_import_mode(&registries.target, &subject.target)?
         } else {
-            was_writable && !matches!(outcome, Ok(Outcome::Present(_)))
+            was_writable && !(matches!(outcome, Ok(Outcome::Present(_))) && (self.may_write)())
         };
         if ends_import {
             modes::end_import(&registries.target, &subject.target)?;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use common::ids::TopicName;
 
 use super::client::Registry;
-use super::names::topic_of;
+use super::names::{is_key_or_value, topic_of};
 use super::registries::Registries;
 use super::report::Report;
 use super::threads;
@@ -53,7 +53,8 @@ pub fn make_writable(
     let mut subjects = target.subjects()?.names;
     subjects.retain(|subject| {
         let topic = topic_of(subject).and_then(|topic| topic.parse::<TopicName>().ok());
-        topic.is_some_and(|topic| topics.contains(&topic)) || registries.patterns.matches(subject)
+        topic.is_some_and(|topic| topics.contains(&topic))
+            || (registries.patterns.matches(subject) && !is_key_or_value(subject))
     });
     // A writer that was killed can have left a shared subject in that mode, or one without a version.
     let shared = report.subjects.iter().filter(|(_, found)| found.topic.is_none());

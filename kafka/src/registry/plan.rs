@@ -86,7 +86,15 @@ mod tests {
             let schema = Schema { text: text.trim_end_matches('!').to_owned(), ..Schema::default() };
             let meaning = schema.meaning(&[]);
             let is_deleted = text.ends_with('!');
-            Rc::new(Version { number: index + 1, id: first_id + index, guid: None, schema, is_deleted, meaning })
+            Rc::new(Version {
+                number: index + 1,
+                id: first_id + index,
+                subject: None,
+                guid: None,
+                schema,
+                is_deleted,
+                meaning,
+            })
         };
         (0..).zip(texts).map(version).collect()
     }

@@ -19,7 +19,7 @@ use crate::client::schemas::{Resolved, SchemaResolver, TopicPair};
 use crate::error::{Error, ErrorKind};
 use crate::transform::{Field, SchemaId, SchemaUse};
 
-/// After this time, the target is asked whether an id still has its schema. Its registry may have been wiped.
+/// After this time, both registries are asked whether an id still has its schema. They may have been wiped.
 const CONFIRM_AFTER: Duration = Duration::from_secs(30);
 /// For how long a failure is returned to all partitions that retry. If it took longer to find, that time applies.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(1);
@@ -33,6 +33,8 @@ const FALSE_IDS_MAX: usize = 16;
 pub struct Resolver {
     registries: Registries,
     cache: BTreeMap<(TopicPair, SchemaUse), Entry>,
+    /// The `Schema::text_hash` that each id had at the source when it was first resolved.
+    source_hashes: BTreeMap<SchemaId, u64>,
     /// By source topic.
     false_key_ids: BTreeMap<TopicName, FalseIds>,
 }
@@ -62,7 +64,7 @@ enum Resolution {
 
 impl Resolver {
     pub fn new(registries: Registries) -> Self {
-        Self { registries, cache: BTreeMap::new(), false_key_ids: BTreeMap::new() }
+        Self { registries, cache: BTreeMap::new(), source_hashes: BTreeMap::new(), false_key_ids: BTreeMap::new() }
     }
 
     /// Writes nothing.
@@ -70,6 +72,11 @@ impl Resolver {
         let started_at = Instant::now();
         let result = match self.cache.get(&(topics.clone(), used)).cloned() {
             Some(entry) if started_at < entry.expires_at => return entry.result,
+            _ if self.is_reassigned(used.id) => Ok(Resolution::Impossible(format!(
+                "{} has given id {} to another schema, so the latest copies may be misread; restore the registry, or \
+                 restart the workers to accept the new schema",
+                self.registries.source, used.id
+            ))),
             Some(Entry { result: Ok(Resolution::Present(id, hash)), .. }) if !self.is_gone(id, hash) => {
                 Ok(Resolution::Present(id, hash))
             }
@@ -110,6 +117,12 @@ impl Resolver {
         self.false_key_ids.get(&topics.source).is_some_and(|known| known.count >= FALSE_IDS_MAX)
     }
 
+    /// Whether the source responds with another schema than before, as a registry that was rebuilt can.
+    fn is_reassigned(&self, id: SchemaId) -> bool {
+        let Some(known) = self.source_hashes.get(&id) else { return false };
+        matches!(self.registries.source.schema(id), Ok(Some(schema)) if schema.text_hash() != *known)
+    }
+
     /// Only a response of the target takes an id away.
     fn is_gone(&self, id: SchemaId, text_hash: u64) -> bool {
         self.registries.target.schema(id).is_ok_and(|found| found.is_none_or(|schema| schema.text_hash() != text_hash))
@@ -146,9 +159,12 @@ impl Resolver {
             Location::Unknown(why) => return Ok(Resolution::Impossible(why)),
         };
         let resolution = resolution(&mut replication, used, &subject, &version)?;
-        // The other ids of the subject then cost one request each, and not a reading of all versions.
+        // The other ids of the subject then cost two requests each, and not a reading of all versions.
         let histories = replication.histories(&subject)?;
         for original in &histories.source {
+            if self.source_hashes.len() < CACHE_ENTRIES_MAX {
+                self.source_hashes.entry(SchemaId::Number(original.id)).or_insert(original.schema.text_hash());
+            }
             if let Some(copy) = histories.copy_of(original) {
                 let result = Ok(Resolution::Present(SchemaId::Number(copy.id), copy.schema.text_hash()));
                 let key = (topics.clone(), SchemaUse { id: SchemaId::Number(original.id), ..used });

@@ -37,6 +37,8 @@ pub struct Version {
     #[serde(rename = "version")]
     pub number: i32,
     pub id: i32,
+    /// With its context.
+    pub subject: Option<String>,
     pub guid: Option<Uuid>,
     #[serde(flatten)]
     pub schema: Schema,

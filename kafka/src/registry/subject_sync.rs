@@ -40,6 +40,9 @@ impl SubjectSync<'_> {
         if options.schemas == Schemas::Translate && !options.translate_keys && self.subject.source.ends_with("-key") {
             versions.iter().try_for_each(|version| self.compare_key_id(version))?;
         }
+        if !self.report.deletions.is_empty() && !self.replication.is_replica(self.subject)? {
+            self.report.deletions.clear();
+        }
         self.sync_level()
     }
 

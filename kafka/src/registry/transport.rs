@@ -111,6 +111,10 @@ impl HttpTransport {
 
 impl RegistryTransport for HttpTransport {
     fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error> {
+        if matches!(method, "PUT" | "DELETE") {
+            // It may restore a mode or a level after a failed write, so it is tried even during an outage.
+            self.session.lock().take_if(|(session, _)| session.is_err());
+        }
         let session = self.session()?;
         let started_at = Instant::now();
         let mut result = self.send_to_any(&session, method, path, &body);

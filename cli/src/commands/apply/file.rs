@@ -160,7 +160,11 @@ impl FleetFile {
         for (name, Properties(properties)) in &file.clusters {
             let place = format!("clusters.{name}");
             wrong.extend(ClusterName::new(name).err().map(|error| format!("{place}: {error}")));
-            let properties = ClientProperties(properties.clone());
+            let mut properties = ClientProperties(properties.clone());
+            // Earlier releases accepted these with secrets. `apply` leaves them out instead of refusing the file.
+            properties
+                .0
+                .retain(|key, _| ![properties::registry::URL, "schema.registry.ssl.key.pem"].contains(&key.as_str()));
             wrong.extend(properties::check_for_table(&properties).err().map(|error| format!("{place}: {error}")));
         }
         for (name, route) in &file.routes {

@@ -104,8 +104,12 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
     let in_file =
         |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{}: {text}", path.display())));
     let mut wanted = FleetFile::parse(text, &clusters).map_err(in_file)?;
-    for Properties(properties) in wanted.clusters.values_mut() {
-        properties.retain(|key, value| !is_needless_secret(key, value));
+    for (name, Properties(properties)) in &mut wanted.clusters {
+        for (key, _) in properties.extract_if(.., |key, value| is_needless_secret(key, value)) {
+            output::note(format!(
+                "note: cluster {name}: property {key} is not stored, because it may contain a secret"
+            ));
+        }
     }
     let (steps, left) =
         plan(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;

@@ -198,3 +198,37 @@ fn compressed_records(cluster: &KafkaCluster, topic: &str) -> Vec<u8> {
     let mut segment = std::fs::read(&cluster.segments(topic, 0)[0]).expect("read the segment");
     segment.split_off(BATCH_HEADER_BYTES)
 }
+
+#[test]
+fn a_switched_topic_and_a_removed_route_end_only_their_own_import_mode() {
+    let setup = Setup::start("schemas-release");
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    let staying = "schemas-release.other-value";
+    west.admin().create_topic("schemas-release.other", 1, &[]);
+    west.registry.register(staying, &avro("Staying"));
+    setup.evolve(west, "Moving");
+    setup.add_route("copy", &["--subjects", ".*"]);
+    setup.wait_until_copied();
+    wait::until_true("the other subject is imported", TIMEOUT, || east.registry.mode(staying) == "IMPORT");
+
+    fleet.ok(&["route", "switch", topic, "--topic", topic]);
+    assert_eq!([east.registry.mode(subject), east.registry.mode(staying)], ["READWRITE", "IMPORT"]);
+    fleet.ok(&["route", "recover", topic]);
+    fleet.ok(&["route", "remove", topic]);
+    wait::until_true("the other subject is writable", TIMEOUT, || east.registry.mode(staying) == "READWRITE");
+}
+
+#[test]
+fn stranded_records_are_recovered_with_their_schema_although_its_id_is_taken() {
+    let setup = Setup::start("schemas-stranded");
+    let Setup { topic, fleet, west, east, .. } = &setup;
+    setup.evolve(west, "Copied");
+    setup.add_route("copy", &[]);
+    setup.wait_until_copied();
+    fleet.ok(&["route", "switch", topic, "--now"]);
+    assert_eq!(setup.evolve(west, "Stranded"), east.registry.register("unrelated-value", &avro("Unrelated")));
+
+    fleet.ok(&["route", "recover", topic, "--to", "{topic}.recovered"]);
+    let values = |records: Vec<Record>| Vec::from_iter(records.into_iter().map(|record| record.value));
+    assert_eq!(values(east.decode(&format!("{topic}.recovered"))), values(west.decode(topic))[10..]);
+}

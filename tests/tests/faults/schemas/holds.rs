@@ -71,3 +71,20 @@ fn binary_data_that_looks_like_an_id_is_never_rewritten() {
     assert_equal(&west.read(topic), &east.read(topic));
     assert_eq!(east.registry.writes(), [""; 0]);
 }
+
+#[test]
+fn an_id_that_the_source_gives_to_another_schema_holds_its_partition() {
+    let setup = Setup::start("schemas-reassigned").with_conflicting_ids();
+    let Setup { topic, subject, fleet, west, .. } = &setup;
+    let id = setup.evolve(west, "First");
+    setup.add_route("translate", &[]);
+    setup.wait_until_copied();
+    west.registry.ok("DELETE", &format!("/subjects/{subject}/versions/1"), &Value::Null);
+    west.registry.ok("DELETE", &format!("/subjects/{subject}/versions/1?permanent=true"), &Value::Null);
+    west.registry.ok("PUT", "/mode?force=true", &json!({"mode": "IMPORT"}));
+    west.registry.register_json(subject, &json!({"schema": avro("Other"), "id": id, "version": 1}));
+    wait::until_true("the worker notices it", 2 * TIMEOUT, || {
+        west.send(topic, &records(0, &[id]));
+        fleet.cli(&["status"]).stdout.contains(&format!("has given id {id} to another schema"))
+    });
+}

@@ -207,6 +207,12 @@ fn add_schemas(back: &RouteName, known: &mut RouteSettings, proposed: &v1::AddRo
     let flag = match (known.options.schemas, needed.schemas) {
         (Schemas::None | Schemas::Check, Schemas::Copy) => "--schemas copy",
         (Schemas::None | Schemas::Check | Schemas::Copy, Schemas::Translate) => "--schemas translate",
+        (Schemas::Translate, Schemas::Translate) if needed.translate_keys && !known.options.translate_keys => {
+            "--translate-keys on"
+        }
+        (Schemas::Copy, Schemas::Copy) if needed.schema_context != known.options.schema_context => {
+            "the new --schema-context"
+        }
         _ => return None,
     };
     let mut changed = known.clone();
