@@ -150,7 +150,7 @@ pub struct Progress {
     /// With identical offsets: the number of offsets that must be filled at the target before the next record. Short
     /// gaps are not reported.
     pub offsets_to_fill: u64,
-    /// With identical offsets: a description of the latest event that affected them.
+    /// A description of the latest event that affected identical offsets or schema ids.
     pub offsets_event: Option<String>,
 }
 

@@ -94,6 +94,8 @@ pub struct RouteSettings {
     pub way_back_of: Option<RouteName>,
     /// Whether an update has replaced or removed a record filter. The target still lacks the records that it dropped.
     pub had_record_filter: bool,
+    /// Whether an update has begun the translation of schema ids. Earlier copies have the ids of the source.
+    pub translates_since_update: bool,
 }
 
 /// The place of the name in `RouteSettings::rename`.
@@ -122,6 +124,7 @@ impl RouteSettings {
             options: RouteOptions::default(),
             way_back_of: None,
             had_record_filter: false,
+            translates_since_update: false,
         }
     }
 

@@ -28,6 +28,7 @@ pub struct Observation {
     pub(super) is_route_paused: bool,
     pub(super) filter: RecordFilter,
     pub(super) had_filter: bool,
+    pub(super) translates_since_update: bool,
     /// Whether the source can have topics that the route has not found.
     pub(super) may_lack_topics: bool,
     /// What the target lacks, and as of when.
@@ -95,6 +96,7 @@ impl Observation {
             may_lack_topics: !matches!(state, Some(RouteState::Running | RouteState::Paused)),
             filter: route.spec().options.record_filter(),
             had_filter: route.had_record_filter,
+            translates_since_update: route.translates_since_update,
             lag: Lag::ZERO,
             source_seen_ms: route.source_seen_ms,
             estimates_loss: route.estimates_loss(),

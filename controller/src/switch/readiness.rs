@@ -16,6 +16,10 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
         [split(observed), records(observed, plan), offsets(observed, plan), groups(observed), vec![writers(observed)]]
             .concat();
     checks.extend(filter(observed));
+    if observed.translates_since_update {
+        let detail = "copies from before --schemas translate have the ids of the source, so consumers can misread them";
+        checks.push(Check::new("schema-ids", Verdict::Warning, detail));
+    }
     // What the clusters say about a subject is more recent than a good result from the lists.
     checks.retain(|check| check.result != Verdict::Ok || clusters.iter().all(|found| found.subject != check.check));
     checks.extend(clusters.iter().cloned().map(of_cluster));

@@ -67,7 +67,7 @@ impl Replication<'_> {
         }
         Ok(Outcome::Refused(format!(
             "it is incompatible with subject {} at the target: {incompatibility}; set the compatibility level there \
-             to NONE until it is copied, or give the topic another name with --rename",
+             to NONE until it is copied, which makes it the latest version, or use a new route with --rename",
             subject.target
         )))
     }

@@ -65,8 +65,8 @@ impl Filter {
         Ok(Self {
             keep_headers: parse_all("--keep-header", &options.keep_header, HeaderPattern::parse)?,
             drop_headers: parse_all("--drop-header", &options.drop_header, HeaderPattern::parse)?,
-            keep_keys: parse_all("--keep-key", &options.keep_key, whole_match)?,
-            drop_keys: parse_all("--drop-key", &options.drop_key, whole_match)?,
+            keep_keys: parse_all("--keep-key", &options.keep_key, key_pattern)?,
+            drop_keys: parse_all("--drop-key", &options.drop_key, key_pattern)?,
             drops_tombstones: options.drop_tombstones,
         })
     }
@@ -103,6 +103,9 @@ impl HeaderPattern {
         if name.is_empty() {
             return Err("the name of the header is missing; give NAME or NAME=REGEX".to_owned());
         }
+        if value.is_some() && name.ends_with('!') {
+            return Err("there is no operator !=; use the opposite one of --keep-header and --drop-header".to_owned());
+        }
         Ok(Self { name: name.into(), value })
     }
 
@@ -113,6 +116,14 @@ impl HeaderPattern {
             None => true,
         })
     }
+}
+
+/// An empty pattern is more likely an unset variable of a shell than a choice.
+fn key_pattern(pattern: &str) -> Result<Regex, String> {
+    if pattern.is_empty() {
+        return Err("the pattern is empty; to match an empty key, give '^$'".to_owned());
+    }
+    whole_match(pattern)
 }
 
 pub(super) fn parse_all<T>(
@@ -132,6 +143,8 @@ pub(crate) fn whole_match(pattern: &str) -> Result<Regex, String> {
     compile(pattern).and_then(|_| compile(&format!(r"\A(?:{pattern})\z"))).map_err(|error| {
         let error = error.to_string();
         let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-        format!("{cause}; give a regular expression such as 'eu-.*'")
+        let is_unicode = compile(&format!("(?u){pattern}")).is_ok();
+        let remedy = if is_unicode { "begin it with (?u)" } else { "give a regular expression such as 'eu-.*'" };
+        format!("{cause}; {remedy}")
     })
 }

@@ -132,6 +132,9 @@ fn an_invalid_option_is_named_with_its_value() {
         (RouteOptions { keep_key: list(&["a)(b"]), ..Default::default() }, r#"--keep-key "a)(b": unopened group"#),
         (RouteOptions { drop_header: list(&["=a"]), ..Default::default() }, r#"--drop-header "=a": the name"#),
         (RouteOptions { drop_key: list(&["(a{999}){999}"]), ..Default::default() }, "size limit"),
+        (RouteOptions { keep_header: list(&["a!=b"]), ..Default::default() }, "no operator !="),
+        (RouteOptions { keep_key: list(&[""]), ..Default::default() }, "the pattern is empty"),
+        (RouteOptions { keep_key: list(&["[äö]"]), ..Default::default() }, "begin it with (?u)"),
         (RouteOptions { drop_key: vec!["a".repeat(2_000)], ..Default::default() }, "has room for 1600"),
         (RouteOptions { ignore_schema_id: list(&["0"]), ..translating() }, r#"--ignore-schema-id "0": give"#),
     ] {

@@ -27,9 +27,9 @@ impl v1::Route {
         })
     }
 
-    /// Whether copies since the last checkpoint count as missing.
+    /// Whether copies since the last checkpoint, or records that a filter would drop, count as missing.
     pub fn estimates_loss(&self) -> bool {
-        self.engine() == v1::Engine::Records
+        self.engine() == v1::Engine::Records || !self.spec().options.record_filter().is_empty()
     }
 
     pub fn is_leaving(&self) -> bool {

@@ -261,7 +261,7 @@ impl Partition {
         match event {
             Event::Client(response) => self.on_response(response, cx),
             Event::Claim(event) => self.on_claim_event(event, cx.now),
-            Event::SchemasResolved(response) => self.transformer.schema_ids.on_response(response, cx.now.instant),
+            Event::SchemasResolved(response) => self.on_schemas_resolved(response, cx.now),
             Event::Pause => self.is_paused = true,
             Event::Evict => self.stop(cx),
             Event::CancelFetch if !self.reads_target() => cx.cancel(self.fetch.take()),
@@ -269,7 +269,7 @@ impl Partition {
         }
         self.advance(cx);
         if !was_diverged && let Some(from) = self.diverged_from() {
-            self.claim.report.log_offsets_event(format!("offsets are not identical from offset {from} on"), cx.now);
+            self.claim.report.log_event(format!("offsets are not identical from offset {from} on"), cx.now);
         }
     }
 
@@ -878,7 +878,7 @@ impl Partition {
             }
             Outcome::Denied(text) => self.claim.hold(Reason::Waiting { text }, None, self.state(), cx.now),
             Outcome::GivenUp(cause) => {
-                self.claim.report.log_offsets_event(cause, cx.now);
+                self.claim.report.log_event(cause, cx.now);
                 // A new producer id shows the next owner that the following records may not have their source offsets.
                 self.writer.retire_producer();
             }
@@ -900,7 +900,7 @@ impl Partition {
                  markers for a while, on which kafka-go and aiokafka fail; to prevent that, raise delete.retention.ms \
                  of the topic from {retention_ms} to {expiry_ms}"
             );
-            self.claim.report.log_offsets_event(text, now);
+            self.claim.report.log_event(text, now);
         }
     }
 

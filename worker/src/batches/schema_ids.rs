@@ -7,7 +7,7 @@
 //!     └────────────────────────────┴──────── the lookup succeeds ───────┘
 //! ```
 //!
-//! Known ids are looked up again while the partition copies, because a registry can lose its schemas.
+//! A registry can lose its schemas. So the ids in use are confirmed while the partition copies, and the others expire.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ const KNOWN_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub(super) struct SchemaIds {
-    known: BTreeMap<SchemaUse, SchemaId>,
+    known: BTreeMap<SchemaUse, Known>,
     awaited: Option<Box<Awaited>>,
     /// Set while the keys are binary data: what the latest one looked like. Only that one is confirmed.
     binary_key: Cell<Option<SchemaUse>>,
@@ -40,6 +40,15 @@ pub(super) struct SchemaIds {
     lookup: Option<RequestId>,
     /// When the known ids are confirmed next.
     confirm_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Known {
+    target_id: SchemaId,
+    /// Whether a record has needed it since its last lookup.
+    is_used: Cell<bool>,
+    /// An expired id is only kept to notice if it changes.
+    is_expired: bool,
 }
 
 /// The schema of the next record.
@@ -59,7 +68,9 @@ impl SchemaIds {
             self.binary_key.set(Some(schema));
             return Some(schema.id);
         }
-        self.known.get(&schema).copied()
+        let known = self.known.get(&schema).filter(|known| !known.is_expired)?;
+        known.is_used.set(true);
+        Some(known.target_id)
     }
 
     pub(super) fn wait_for(&mut self, schema: SchemaUse, offset: i64) {
@@ -105,21 +116,34 @@ impl SchemaIds {
         if self.lookup.is_some() || self.timer().is_some_and(|due_at| now < due_at) {
             return None;
         }
-        let schemas = match &mut self.awaited {
+        let schemas: Vec<SchemaUse> = match &mut self.awaited {
             Some(awaited) => [awaited.schema].into_iter().chain(awaited.expected.drain(..)).collect(),
             None => {
                 self.confirm_at.take()?;
-                self.known.keys().copied().chain(self.binary_key.get()).collect()
+                for known in self.known.values_mut() {
+                    known.is_expired |= !known.is_used.get();
+                }
+                let in_use = self.known.iter().filter(|(_, known)| !known.is_expired).map(|(schema, _)| *schema);
+                in_use.chain(self.binary_key.get()).collect()
             }
         };
+        if schemas.is_empty() {
+            return None;
+        }
         self.lookup = Some(id);
         Some(schemas)
     }
 
-    pub(super) fn on_response(&mut self, LookupResponse { id, resolutions }: LookupResponse, now: Instant) {
+    /// Returns a warning if a schema has got another id at the target.
+    pub(super) fn on_response(
+        &mut self,
+        LookupResponse { id, resolutions }: LookupResponse,
+        now: Instant,
+    ) -> Option<String> {
         if self.lookup != Some(id) {
-            return;
+            return None;
         }
+        let mut warning = None;
         self.lookup = None;
         self.confirm_at.get_or_insert(now + CONFIRM_INTERVAL);
         if self.known.len() > KNOWN_MAX {
@@ -128,7 +152,15 @@ impl SchemaIds {
         for Resolution { schema, result } in resolutions {
             match result {
                 Ok(Resolved::Id(target_id)) => {
-                    self.known.insert(schema, target_id);
+                    let earlier =
+                        self.known.insert(schema, Known { target_id, is_used: Cell::new(false), is_expired: false });
+                    if let Some(earlier) = earlier.filter(|earlier| earlier.target_id != target_id) {
+                        warning = Some(format!(
+                            "the target's schema registry has lost id {}, so consumers cannot decode earlier copies with \
+                             it, or misread them; its schema now has id {target_id}; copy the topic again",
+                            earlier.target_id
+                        ));
+                    }
                     self.binary_key.get_mut().take_if(|key| is_same_field(*key, schema));
                     self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
@@ -138,7 +170,7 @@ impl SchemaIds {
                     self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
                 Err(error) => {
-                    self.known.remove(&schema);
+                    self.known.entry(schema).and_modify(|known| known.is_expired = true);
                     if let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.schema == schema) {
                         let text =
                             format!("the {} at offset {} waits for its schema: {error}", schema.field, awaited.offset);
@@ -147,6 +179,7 @@ impl SchemaIds {
                 }
             }
         }
+        warning
     }
 }
 
@@ -167,10 +200,15 @@ mod tests {
     }
 
     /// Responds to the lookup that is due, which must be for this schema.
-    fn respond(ids: &mut SchemaIds, schema: SchemaUse, result: Result<Resolved, Error>, now: Instant) {
+    fn respond(
+        ids: &mut SchemaIds,
+        schema: SchemaUse,
+        result: Result<Resolved, Error>,
+        now: Instant,
+    ) -> Option<String> {
         let id = RequestId(1);
         assert_eq!(ids.next_lookup(id, now), Some(vec![schema]));
-        ids.on_response(LookupResponse { id, resolutions: vec![Resolution { schema, result }] }, now);
+        ids.on_response(LookupResponse { id, resolutions: vec![Resolution { schema, result }] }, now)
     }
 
     #[test]
@@ -191,6 +229,20 @@ mod tests {
 
         respond(&mut ids, key(1), failure(), now + CONFIRM_INTERVAL);
         assert_eq!(ids.get(key(1)), None);
+    }
+
+    #[test]
+    fn an_unused_id_expires_without_a_request_and_a_changed_one_is_reported() {
+        let now = Instant::now();
+        let mut ids = SchemaIds::default();
+        ids.wait_for(key(1), 0);
+        assert_eq!(respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(6))), now), None);
+        assert_eq!(ids.next_lookup(RequestId(2), now + CONFIRM_INTERVAL), None);
+        assert_eq!((ids.get(key(1)), ids.timer()), (None, None));
+
+        ids.wait_for(key(1), 1);
+        let warning = respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(2))), now + CONFIRM_INTERVAL);
+        assert!(warning.unwrap().contains("has lost id 6"));
     }
 
     #[test]

@@ -121,7 +121,7 @@ pub struct Report {
     last_timestamp_ms: Option<i64>,
     /// When and why records were last copied again.
     copied_again: Option<Event>,
-    /// The last event that affects whether target offsets equal source offsets.
+    /// The last event that affects the offsets or the schema ids of copies.
     offsets_event: Option<Event>,
     /// Whether the last report showed the partition as held for lack of progress.
     was_stalled: bool,
@@ -177,9 +177,9 @@ impl Report {
         self.foreign_writes.repeated += from.lag_to(acked_offset);
     }
 
-    /// Logs and reports an event that affects whether target offsets equal source offsets. An earlier event of the same
+    /// Logs and reports an event that affects the offsets or the schema ids of copies. An earlier event of the same
     /// turn is appended as its cause.
-    pub fn log_offsets_event(&mut self, text: String, now: Now) {
+    pub fn log_event(&mut self, text: String, now: Now) {
         self.log(Level::WARN, text.clone(), None);
         let text = match &self.offsets_event {
             Some(cause) if cause.occurred_at == now.instant => format!("{text}: {}", cause.text),

@@ -31,9 +31,8 @@ pub async fn propose(
     let deadline = Instant::now() + TIMEOUT;
     while uses_old_paths(&handle, Revision(reply.revision)) {
         if Instant::now() >= deadline {
-            let note = "some workers have not confirmed the change, so records that are produced now can be copied by \
-                        the old settings, and with a provenance header twice or not at all; \
-                        wait until all partitions are copying: `replisome assignment list`";
+            let note = "some workers have not confirmed the change, so records that are produced now can be copied by the \
+                        old settings or the new ones; wait until all partitions are copying: `replisome assignment list`";
             reply.notes.push(note.to_owned());
             break;
         }

@@ -6,7 +6,7 @@ use common::config::{Engine, NameFilter, RouteSettings, TOPIC};
 use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
 use common::plural::listed;
-use common::route_options::{GivenOptions, OnDelete, Value};
+use common::route_options::{GivenOptions, OnDelete, Schemas, Value};
 use common::{command, shell};
 use kafka::engines::Wanted;
 use proto::{Malformed, v1};
@@ -149,6 +149,8 @@ pub fn updated(
     to = with_options(to, asked.options.unwrap_or_default())?;
     let old_filter = from.options.record_filter();
     to.had_record_filter |= !old_filter.is_empty() && old_filter != to.options.record_filter();
+    let has_source_ids = from.translates_since_update || matches!(from.options.schemas, Schemas::None | Schemas::Check);
+    to.translates_since_update = has_source_ids && to.options.schemas == Schemas::Translate;
     checked(to)
 }
 

@@ -427,6 +427,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
         options: Some(settings.options.into()),
         had_record_filter: settings.had_record_filter,
+        translates_since_update: settings.translates_since_update,
         switched: route.switched,
         recovers: route.recovers.as_ref().map(|recovers| recovers.route.to_string()).unwrap_or_default(),
         switches: route.switches.iter().map(switch_row).collect(),

@@ -164,6 +164,7 @@ fn settings(settings: &RouteSettings) -> Value {
         commit_interval: _,
         way_back_of: _,
         had_record_filter: _,
+        translates_since_update: _,
     } = settings;
     let mut audited = json!({
         "source": source.as_str(),

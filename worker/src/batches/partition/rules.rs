@@ -15,6 +15,7 @@ use tracing::Level;
 
 use super::{Context, Partition, Request, Stage};
 use crate::clock::Now;
+use crate::schemas::LookupResponse;
 
 /// The state of a partition just before its rules changed.
 #[derive(Debug)]
@@ -92,6 +93,12 @@ impl Partition {
     pub(super) fn send_schema_lookup(&mut self, cx: &mut Context<'_>) {
         if let Some(schemas) = self.transformer.schema_ids.next_lookup(cx.next_id(), cx.now.instant) {
             cx.send(Request::ResolveSchemas(cx.next_id(), schemas));
+        }
+    }
+
+    pub(super) fn on_schemas_resolved(&mut self, response: LookupResponse, now: Now) {
+        if let Some(warning) = self.transformer.schema_ids.on_response(response, now.instant) {
+            self.claim.report.log_event(warning, now);
         }
     }
 

@@ -80,7 +80,7 @@ impl Partition {
         if let Some(start) = prefix.deleted_until().filter(|start| *start <= next_offset) {
             self.move_first_record(start, cx.now);
             let text = format!("the target has deleted its records before offset {start}; they are not copied again");
-            self.claim.report.log_offsets_event(text, cx.now);
+            self.claim.report.log_event(text, cx.now);
         }
         if unconfirmed_offsets.is_empty() {
             self.claim.report.log(
@@ -94,7 +94,7 @@ impl Partition {
                  from source offset {next_offset} on are copied behind them, and can be there twice",
                 unconfirmed_offsets.end - 1
             );
-            self.claim.report.log_offsets_event(text, cx.now);
+            self.claim.report.log_event(text, cx.now);
             self.notify_gaps(Observation::Mismatch(unconfirmed_offsets.clone()), cx.now);
         }
         self.start_at(next_offset, unconfirmed_offsets.end, cx);
@@ -145,10 +145,9 @@ impl Partition {
                 // In the middle of a log, sequence 0 can also mean that the other route has changed its producer id.
                 // Real records may then have been deleted, so this is reported as an event.
                 if (1..fetched.log_start_offset).contains(&next_offset) {
-                    self.claim.report.log_offsets_event(
-                        format!("the source has deleted offsets from {next_offset} on; {text}"),
-                        cx.now,
-                    );
+                    self.claim
+                        .report
+                        .log_event(format!("the source has deleted offsets from {next_offset} on; {text}"), cx.now);
                 } else {
                     self.claim.report.log(Level::INFO, text, None);
                 }
@@ -158,7 +157,7 @@ impl Partition {
                 let last = fetched.log_start_offset - 1;
                 let text =
                     format!("the source has deleted offsets {next_offset} to {last} while the target was prepared");
-                self.claim.report.log_offsets_event(text, cx.now);
+                self.claim.report.log_event(text, cx.now);
                 fetched.log_start_offset
             }
             Verdict::Deleted | Verdict::Empty => {

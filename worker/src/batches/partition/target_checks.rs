@@ -55,7 +55,7 @@ impl Partition {
                     Err(error) => format!("they cannot be deleted: {error}; use kafka-delete-records"),
                 };
                 let text = format!("the target has brought back the fillers before offset {end}; {result}");
-                self.claim.report.log_offsets_event(text, now);
+                self.claim.report.log_event(text, now);
             }
             (None, Event::Fetched { outcome, .. }) => {
                 let Some(markers) = &mut self.foreign_markers else { return };

@@ -68,6 +68,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             options,
             way_back_of,
             had_record_filter,
+            translates_since_update,
         } = self;
         let RouteOptions {
             provenance,
@@ -107,6 +108,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             rename: rename.store(),
             way_back_of: way_back_of.store(),
             had_record_filter: *had_record_filter,
+            translates_since_update: *translates_since_update,
             provenance: provenance == Provenance::Header,
             on_delete: on_delete.store(),
             on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
@@ -151,6 +153,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             rename: message.rename,
             way_back_of: Stored::load(message.way_back_of)?,
             had_record_filter: message.had_record_filter,
+            translates_since_update: message.translates_since_update,
             options: RouteOptions::default().with(GivenOptions {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
