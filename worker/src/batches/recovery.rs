@@ -260,6 +260,11 @@ impl Recovery {
         self.offset_syncs = offset_syncs;
     }
 
+    /// Whether `copy_again` was called since the last acknowledgement.
+    pub(super) fn is_copying_again(&self) -> bool {
+        self.recopies > 0
+    }
+
     pub(super) fn take_recopy_reason(&mut self) -> Option<String> {
         self.recopy_reason.take()
     }

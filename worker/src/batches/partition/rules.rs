@@ -62,8 +62,11 @@ impl Partition {
         let text = format!("the new filter and schema options apply from offset {} on", acked_offset.next_offset);
         self.claim.report.log(Level::INFO, text, None);
         self.commit_rules(history.changed_at(acked_offset.next_offset.0, *rules), cx);
-        let offset_syncs = self.recovery.offset_syncs();
-        self.before_rule_change = Some(Box::new(BeforeChange { history, offset_syncs, acked_offset }));
+        // If the old rules did not explain a mismatch either, going back to them again would never end.
+        if !self.recovery.is_copying_again() {
+            let offset_syncs = self.recovery.offset_syncs();
+            self.before_rule_change = Some(Box::new(BeforeChange { history, offset_syncs, acked_offset }));
+        }
     }
 
     /// Called when the records that a search has found are not those of the source.
