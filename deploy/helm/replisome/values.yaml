@@ -80,6 +80,8 @@ pools: {}
 #   west:
 #     bootstrap.servers: west-kafka:9093
 #     sasl.password: {secretKeyRef: {name: west, key: password}}
+#     schema.registry.url: https://west-registry:8081
+#     basic.auth.user.info: {secretKeyRef: {name: west, key: registry-login}}
 clusters: {}
 
 kerberos:
@@ -89,6 +91,7 @@ kerberos:
 
 # Routes, with the keys of a file for `replisome apply`.
 #   west-east: {source: west, target: east, include: ["orders.*"]}
+#   europe: {source: west, target: east, include: [users], keep-header: ["region=eu"], schemas: translate}
 routes: {}
 
 # The Job that applies `clusters` and `routes` after each install, upgrade and rollback. It runs on the nodes for controllers.

@@ -46,6 +46,7 @@ fn the_api_server_accepts_each_variant_and_helm_refuses_mistakes() {
             (&format!("{cert_manager},tls.certManager.issuerRef.name=vault"), "name: vault"),
             (&format!("{route},apply.prune=true {secret}"), "location = \"/etc/replisome/secrets/a/ca.crt\""),
             ("--set pools.eu.totalMemoryMiB=960,pools.eu.nodeSelector.zone=eu", "memory: 1120Mi"),
+            (&secret.replace("ssl.ca.location", "basic.auth.user.info"), "info = \"${file:/etc/replisome/secrets/a/"),
             ("--set kerberos.configMap=realms", "KRB5_CONFIG"),
             (&secret.replace("ssl.ca.location", "sasl.kerberos.keytab"), "keytab = \"/etc/replisome/secrets/a/"),
             ("--set prometheusRule.enabled=true", "- alert: ReplisomeNoLeader"),
@@ -70,6 +71,7 @@ fn the_api_server_accepts_each_variant_and_helm_refuses_mistakes() {
             ("--set worker.replica=2", "replica"),
             (&format!("{cert_manager},tls.insecure=true"), "tls.insecure turns TLS off"),
             ("--set clusters.a.sasl.password=canary", "clusters.a.sasl.password is a secret"),
+            ("--set clusters.a.basic.auth.user.info=user:canary", "clusters.a.basic.auth.user.info is a secret"),
         ] {
             cluster.fails(&format!("helm template x CHART {flags}"), text);
         }

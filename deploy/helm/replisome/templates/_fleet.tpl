@@ -16,7 +16,7 @@ to the content. Properties can be nested, because `--set` splits names at their 
 {{- range $key, $value := $properties -}}
   {{- $name := printf "%s.%s" $prefix $key -}}
   {{- if not (kindIs "map" $value) -}}
-    {{- if and (regexMatch `\.(password|secret|key|key\.pem|jaas\.config)$` $name) (not (contains "${" (toString $value))) -}}
+    {{- if and (regexMatch `\.(password|secret|key|key\.pem|jaas\.config|user\.info|auth\.token)$` $name) (not (contains "${" (toString $value))) -}}
       {{- fail (printf "%s is a secret: put it in a Secret, and write {secretKeyRef: {name: NAME, key: KEY}}" $name) -}}
     {{- end -}}
   {{- else if $value.secretKeyRef -}}
