@@ -65,10 +65,11 @@ impl LastPass {
 }
 
 async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous: Arc<Report>) -> LastPassResult {
-    let mut topics = view.scope.unwrap_or_default().topics;
-    topics.retain(|pair| plan.covers(&pair.source));
-    let targets = topics.iter().map(|pair| pair.target.clone()).collect();
-    let scope = Scope { writable: topics.clone(), topics, writes_selected: true };
+    // The other topics stay in the scope. Otherwise their subjects could count as shared ones, whose IMPORT mode ends.
+    let Scope { topics, writable, .. } = view.scope.unwrap_or_default();
+    let moving = BTreeSet::from_iter(topics.iter().filter(|pair| plan.covers(&pair.source)).cloned());
+    let targets = moving.iter().map(|pair| pair.target.clone()).collect();
+    let scope = Scope { writable: &writable | &moving, topics, writes_selected: true };
     let passing = pass(access, &view.setup, scope, previous.clone());
     let report = match &previous.error {
         Some(error) if plan.now => Err(error.clone()),
