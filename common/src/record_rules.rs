@@ -26,7 +26,7 @@ pub const RULES_BYTES_MAX: usize = 1_600;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RuleHistory(Arc<[Period]>);
 
-/// The rules for the source offsets from `from` up to the next period.
+/// The rules for the source offsets from `from` up to the next period. That range can be empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Period {
@@ -86,7 +86,7 @@ pub enum IdMode {
 impl RuleHistory {
     /// The history of a partition that has always had these rules.
     pub fn constant(rules: RecordRules) -> Self {
-        Self::default().changed_at(0, rules)
+        Self::of(vec![Period { from: 0, rules }])
     }
 
     /// The history of a partition whose rules before this offset are unknown.
@@ -97,13 +97,23 @@ impl RuleHistory {
     /// Returns the history in which `rules` apply from this offset on. If it gets too long, it loses its oldest periods.
     pub fn changed_at(&self, from: i64, rules: RecordRules) -> Self {
         let mut periods = if self.is_empty() { vec![Period::default()] } else { self.0.to_vec() };
-        periods.retain(|period| period.from < from);
+        periods.retain(|period| period.from <= from);
         if periods.last().is_none_or(|last| last.rules != rules) {
             periods.push(Period { from, rules });
         }
         while periods.len() > 1 && encode(&periods).len() > HISTORY_BYTES_MAX {
             periods.remove(0);
         }
+        Self::of(periods)
+    }
+
+    /// Returns the offset of the last change, and the history before it.
+    pub fn before_last_change(&self) -> Option<(i64, Self)> {
+        let (last, earlier) = self.0.split_last()?;
+        (!earlier.is_empty()).then(|| (last.from, Self::of(earlier.to_vec())))
+    }
+
+    fn of(periods: Vec<Period>) -> Self {
         if periods == [Period::default()] { Self::default() } else { Self(periods.into()) }
     }
 
@@ -146,7 +156,7 @@ impl RuleHistory {
             return None;
         }
         let periods: Vec<Period> = serde_json::from_str(text).ok()?;
-        periods.is_sorted_by(|earlier, later| earlier.from < later.from).then(|| Self(periods.into()))
+        periods.is_sorted_by(|earlier, later| earlier.from <= later.from).then(|| Self(periods.into()))
     }
 }
 
@@ -210,13 +220,14 @@ mod tests {
         assert_eq!(history.to_text(), text);
         assert_eq!(RuleHistory::parse(text), Some(history));
         assert_eq!(RuleHistory::parse(&text.replace("drop_key", "drop_value")), None);
-        assert_eq!(RuleHistory::parse(&text.replace('5', "0")), None);
+        assert_eq!(RuleHistory::parse(&text.replace('5', "-1")), None);
     }
 
     #[test]
-    fn rules_that_applied_to_no_offset_leave_no_trace() {
+    fn a_change_can_be_undone_and_replaces_later_ones() {
         let changed = RuleHistory::default().changed_at(5, dropping("a"));
-        assert!(changed.changed_at(5, RecordRules::default()).is_empty());
+        assert_eq!(changed.before_last_change(), Some((5, RuleHistory::default())));
+        assert_eq!(changed.changed_at(5, dropping("b")).before_last_change(), Some((5, changed.clone())));
         assert_eq!(changed.changed_at(9, dropping("b")).changed_at(7, dropping("a")), changed);
     }
 

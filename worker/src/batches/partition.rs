@@ -90,7 +90,7 @@ pub struct Partition {
     source: TopicPartition,
     target: TopicPartition,
     transformer: Transformer,
-    /// Set from a change of the record rules until the target acknowledges a batch.
+    /// Set from a change of the record rules until this owner has a batch acknowledged.
     before_rule_change: Option<Box<rules::BeforeChange>>,
     stage: Stage,
     /// The target has acknowledged all records below this source offset. This is the offset to commit.
@@ -312,7 +312,7 @@ impl Partition {
             self.returned_fillers = Some(ReturnedFillers::new(offset_syncs.identical_from(), now));
         }
         self.begin_comparison(false);
-        self.load_rules(now);
+        self.on_rules_claimed(now);
         if offset_syncs.hides_sequences {
             self.set_sequence_visibility(SequenceVisibility::Hidden, now);
         }

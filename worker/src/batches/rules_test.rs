@@ -70,6 +70,15 @@ fn nothing_is_written_by_a_filter_that_is_not_committed() {
 
 #[test]
 fn late_copies_of_the_previous_owner_move_the_change_behind_them() {
+    change_before_late_copies(|_| {});
+}
+
+#[test]
+fn a_third_owner_also_moves_the_change_behind_late_copies() {
+    change_before_late_copies(|world| world.start(1));
+}
+
+fn change_before_late_copies(after_late_copies: impl FnOnce(&mut BatchWorld)) {
     let mut world = BatchWorld::new(1);
     append(&world, 2);
     restart_dropping(&mut world, "3");
@@ -86,6 +95,7 @@ fn late_copies_of_the_previous_owner_move_the_change_behind_them() {
     world.run_until("it copies", |world| copies(world).len() == 5);
     world.process = previous;
     world.now = clock;
+    after_late_copies(&mut world);
 
     append(&world, 3);
     finish(&mut world);

@@ -27,8 +27,20 @@ pub(super) struct BeforeChange {
 
 /// Changing the rules.
 impl Partition {
+    /// Takes over the committed rules. The previous owner may have changed them, and ended before its second search.
+    pub(super) fn on_rules_claimed(&mut self, now: Now) {
+        let offset_syncs = self.recovery.offset_syncs();
+        if let Some((changed_at, history)) = self.claim.rules().before_last_change()
+            && offset_syncs.newest().source <= changed_at
+        {
+            self.before_rule_change =
+                Some(Box::new(BeforeChange { history, offset_syncs, acked_offset: self.acked_offset }));
+        }
+        self.load_rules(now);
+    }
+
     /// Compiles the history that the claim has.
-    pub(super) fn load_rules(&mut self, now: Now) {
+    fn load_rules(&mut self, now: Now) {
         let claim = &self.claim;
         if let Err(error) =
             self.transformer.set_history(&claim.assignment, claim.rules(), self.acked_offset.next_offset.0)
