@@ -19,6 +19,7 @@
 
 pub mod api;
 pub mod compare;
+pub mod condition;
 pub mod leader;
 pub mod metrics;
 pub mod name_matcher;

@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::{RouteName, TopicName};
 use parking_lot::Mutex;
 
+use crate::condition::Condition;
+
 /// The notes on one route, by source topic.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Notes {
@@ -17,6 +19,8 @@ pub struct Notes {
     pub acls: Vec<(String, String)>,
     /// The same for the settings of target topics.
     pub settings: Vec<(String, String)>,
+    /// What is wrong or unknown, each with its route and its topics.
+    pub conditions: Vec<Condition>,
 }
 
 /// The notes on all routes.

@@ -1,0 +1,82 @@
+//! The columns of the table of codes.
+
+use common::states::Severity;
+
+use crate::state::Risk;
+
+/// What follows from a condition that is not ok.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Rule {
+    pub area: Area,
+    /// If it has failed. An unknown state is at most a warning.
+    pub severity: Severity,
+    pub if_failed: Effect,
+    pub if_unknown: Effect,
+    /// The value of `--accept` that lets a switch pass.
+    pub risk: Option<Risk>,
+    /// The name of its line in a switch. Several codes can share one.
+    pub check: &'static str,
+    /// The action of its row in a plan.
+    pub action: &'static str,
+}
+
+common::named_enums! {
+    /// What a condition does to a planned switch.
+    Effect {
+        Stop = "stops",
+        Wait = "waits",
+        Warn = "warns",
+        /// It is not about the applications, or another code has its effect on them.
+        None = "",
+    }
+
+    /// The label `kind` of the metrics of problems.
+    Area {
+        Controllers = "controllers",
+        Workers = "workers",
+        Routes = "routes",
+        Partitions = "partitions",
+        Topics = "topics",
+        Quotas = "quotas",
+        Balancing = "balancing",
+        Groups = "groups",
+        Clusters = "clusters",
+        Versions = "versions",
+        Certificates = "certificates",
+    }
+}
+
+impl Rule {
+    pub const fn new(area: Area, severity: Severity) -> Self {
+        Self {
+            area,
+            severity,
+            if_failed: Effect::None,
+            if_unknown: Effect::None,
+            risk: None,
+            check: "",
+            action: "warning",
+        }
+    }
+
+    pub const fn warns(self, check: &'static str) -> Self {
+        Self { check, if_failed: Effect::Warn, if_unknown: Effect::Warn, ..self }
+    }
+
+    pub const fn waits(self, check: &'static str) -> Self {
+        Self { check, if_failed: Effect::Wait, if_unknown: Effect::Wait, ..self }
+    }
+
+    /// The switch waits while the state is unknown.
+    pub const fn stops(self, check: &'static str, risk: Risk) -> Self {
+        Self { if_failed: Effect::Stop, risk: Some(risk), ..self.waits(check) }
+    }
+
+    pub const fn if_unknown(self, effect: Effect) -> Self {
+        Self { if_unknown: effect, ..self }
+    }
+
+    pub const fn action(self, action: &'static str) -> Self {
+        Self { action, ..self }
+    }
+}
