@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! State, [Envelope] ──> format 7, if it can express the value ──> bytes
-//!                  └──> format 8 to 13, otherwise ──────────────> bytes
+//!                  └──> format 8 to 15, otherwise ──────────────> bytes
 //! ```
 //!
 //! - `format_7`: what release 7017ef2 wrote. Copies of its types, serialised with postcard. It never changes.
-//! - `format_8`: protobuf messages, which only grow. Formats 8 to 13 differ in what they contain.
+//! - `format_8`: protobuf messages, which only grow. Formats 8 to 15 differ in what they contain.
 //!
 //! Each value is written in the oldest format that can express it. So an upgraded controller changes nothing in its data
 //! directory until a command needs the newer format, and controllers of both releases can run together. See
@@ -27,7 +27,7 @@ use super::types::event::EventKind;
 use super::types::switch::{Risk, SwitchPlan};
 
 pub use super::types::format::{
-    FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, RECORD_RULES, SWITCHES, TOKENS, TOPOLOGIES, Unreadable,
+    FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, RECORD_RULES, SWITCHES, TARGETS, TOKENS, TOPOLOGIES, Unreadable,
 };
 
 /// The size of a stored item, for the size limit of log entries.
@@ -98,6 +98,7 @@ fn format_of_settings(settings: &RouteSettings) -> u8 {
 /// The first format that has all accepted risks.
 fn format_of_plan(plan: &SwitchPlan) -> u8 {
     match plan.accepted.last() {
+        Some(risk) if *risk > Risk::MissingSchemas => TARGETS,
         Some(risk) if *risk > Risk::StaleKeys => RECORD_RULES,
         Some(risk) if *risk > Risk::StrandedRecords => TOPOLOGIES,
         _ => FAILOVER,

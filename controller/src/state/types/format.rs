@@ -21,8 +21,10 @@ pub const FAILOVER: u8 = 12;
 pub const TOPOLOGIES: u8 = 13;
 /// Routes have record filters or options for schemas.
 pub const RECORD_RULES: u8 = 14;
+/// Routes have options for what their target topics keep, and switches accept further risks.
+pub const TARGETS: u8 = 15;
 /// The newest format that this release reads and writes.
-pub const NEWEST: u8 = RECORD_RULES;
+pub const NEWEST: u8 = TARGETS;
 
 const _: () = {
     let mut index = 0;
