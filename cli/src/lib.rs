@@ -108,7 +108,7 @@ pub fn main() -> ExitCode {
         }
     };
     outcome.unwrap_or_else(|failure| {
-        output::failure("error", &failure);
+        output::failure(failure.label, &failure);
         failure.exit_code()
     })
 }

@@ -15,6 +15,8 @@ pub struct FailoverLoss {
     /// The recovery point: the partition that is furthest behind lacks the writes of so many seconds.
     pub rpo_seconds: Option<f64>,
     pub groups: GroupLoss,
+    /// Whether the target has lost copies, or does not keep them. The lag does not count those.
+    pub lacks_copies: bool,
     /// When the source last responded, in milliseconds since the Unix epoch.
     pub source_seen_ms: Option<i64>,
     /// Whether a route has the engine `records`. See [`qualifier`].
@@ -70,6 +72,7 @@ impl Add for FailoverLoss {
             lag: self.lag + other.lag,
             rpo_seconds: self.rpo_seconds.zip(other.rpo_seconds).map(|(one, other)| one.max(other)),
             groups,
+            lacks_copies: self.lacks_copies || other.lacks_copies,
             source_seen_ms: self.source_seen_ms.into_iter().chain(other.source_seen_ms).min(),
             is_estimate: self.is_estimate || other.is_estimate,
         }
@@ -79,6 +82,9 @@ impl Add for FailoverLoss {
 /// Continues "a failover would lose".
 impl fmt::Display for FailoverLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.lacks_copies {
+            write!(f, "the copies that the target does not keep, plus ")?;
+        }
         match self.records() {
             None => write!(f, "an unknown number of records")?,
             Some(records) if self.is_lower_bound() => {
@@ -116,6 +122,7 @@ mod tests {
         lag: Lag::new(1, Basis::Current),
         rpo_seconds: Some(0.5),
         groups: GroupLoss::NotKept,
+        lacks_copies: false,
         source_seen_ms: Some(1_700_000_060_000),
         is_estimate: false,
     };
@@ -123,6 +130,7 @@ mod tests {
         lag: Lag::new(250, Basis::LastKnown),
         rpo_seconds: Some(4.2),
         groups: GroupLoss::NotCurrent(2),
+        lacks_copies: false,
         source_seen_ms: Some(1_700_000_000_123),
         is_estimate: false,
     };
@@ -130,6 +138,7 @@ mod tests {
         lag: Lag::UNKNOWN,
         rpo_seconds: None,
         groups: GroupLoss::Unknown,
+        lacks_copies: false,
         source_seen_ms: None,
         is_estimate: false,
     };

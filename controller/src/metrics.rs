@@ -65,6 +65,8 @@ common::families! {
     PROBLEMS = gauge("replisome_problems");
     /// Problems that `replisome status` lists, by kind and severity
     PROBLEMS_BY_SEVERITY = gauge("replisome_problems_by_severity");
+    /// 1 for each code and route among the problems that `replisome status` lists
+    CONDITION = gauge("replisome_condition");
     /// 1 if the voting controller responds to the leader, works and has the whole log, else 0
     VOTER_AVAILABLE = gauge("replisome_voter_available");
     /// 1 if the leader reaches all brokers of the cluster, else 0

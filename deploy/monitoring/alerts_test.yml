@@ -363,3 +363,15 @@ tests:
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="ReplisomeCriticalProblems", severity="critical"}', value: 1}
+
+  - name: a critical problem with a code is one alert, which names its route
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x5'}
+      - {series: 'replisome_problems_by_severity{kind="topics", severity="critical"}', values: '1x20'}
+      - {series: 'replisome_condition{code="stale-keys", route="r", kind="topics", severity="critical"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, code, route) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeCriticalProblems", code="stale-keys", route="r"}', value: 1}

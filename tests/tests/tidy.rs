@@ -32,6 +32,7 @@ const NOT_IN_ISLANDS: &[&str] = &[
 /// Further pure modules. They get the time as a value, and return what to send and to log.
 const PURE: &[&str] = &[
     "common/src/continuation.rs",
+    "controller/src/condition/",
     "controller/src/leader/last_copy/search.rs",
     "controller/src/leader/tombstones/topic.rs",
     "controller/src/leader/tombstones/window.rs",

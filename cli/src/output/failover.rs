@@ -2,9 +2,8 @@
 
 use std::fmt;
 
-use common::failover::FailoverLoss;
 use common::plural::counted;
-use proto::v1::SwitchInProgress;
+use proto::v1::{Route, SwitchInProgress};
 use serde::Serialize;
 
 use super::units;
@@ -16,16 +15,19 @@ pub struct LossFields {
     seconds: Option<f64>,
     groups: Option<u32>,
     lower_bound: bool,
+    codes: Vec<String>,
 }
 
-impl From<FailoverLoss> for LossFields {
-    fn from(loss: FailoverLoss) -> Self {
-        Self {
+impl LossFields {
+    pub fn of(route: &Route) -> Option<Self> {
+        let loss = route.failover_loss()?;
+        Some(Self {
             records: loss.records(),
             seconds: loss.rpo_seconds,
             groups: loss.groups.count(),
-            lower_bound: loss.is_lower_bound(),
-        }
+            lower_bound: loss.is_lower_bound() || loss.lacks_copies,
+            codes: route.failover_codes.clone(),
+        })
     }
 }
 

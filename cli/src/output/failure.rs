@@ -35,11 +35,13 @@ pub struct Failure {
     pub exit: Exit,
     /// For people. Only [`Failure::with_lines`] adds line breaks.
     pub text: String,
+    /// What precedes the text: `error`, unless the exit code is the expected result of a check.
+    pub label: &'static str,
 }
 
 impl Failure {
     pub fn new(exit: Exit, text: impl fmt::Display) -> Self {
-        Self { exit, text: printable::line(&text.to_string()).into_owned() }
+        Self { exit, text: printable::line(&text.to_string()).into_owned(), label: "error" }
     }
 
     /// A failed operation.

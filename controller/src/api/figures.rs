@@ -10,12 +10,15 @@ use common::states::{self, RouteState, Severity};
 use kafka::error::ErrorKind;
 use proto::v1;
 
-use super::admin::status::{self, Kind, Survey};
-use super::admin::{clusters, groups, schemas, stranded, tokens};
+use super::admin::status::{self, Survey};
+use super::admin::{clusters, groups, tokens};
 use super::base::reachability::{Answers, Reachability};
-use super::base::view::{Condition, Sum};
+use super::base::view::{PartitionState, Sum};
 use super::base::{Api, Leadership};
+use super::checks::{schemas, stranded};
+use crate::condition::{Area, Condition};
 use crate::leader::groups::SyncResult;
+use crate::leader::now_ms;
 use crate::leader::observed::incidents;
 use crate::metrics::*;
 
@@ -26,8 +29,9 @@ const GROUPS_MAX: usize = 1_000;
 #[derive(Default)]
 pub struct Metrics {
     pub page: v1::GetStatusReply,
-    /// A kind is missing until all its requests are answered.
-    problems: BTreeMap<Kind, Vec<Severity>>,
+    conditions: Vec<Condition>,
+    /// An area is missing until all its requests have a response.
+    observed: Vec<Area>,
     controllers: Vec<v1::Controller>,
     routes: BTreeMap<RouteName, Sum>,
     lags: BTreeMap<(RouteName, TopicName), Lag>,
@@ -46,20 +50,19 @@ impl Metrics {
     /// Visits each partition of the table.
     pub fn of(api: &Api, leading: &Leadership) -> Self {
         let Answers { controllers, clusters: answered } = leading.answers.borrow().clone();
-        let Survey { page, problems, topics, throttled, unused } = status::survey(leading);
+        let Survey { page, conditions, topics, throttled, unused } = status::survey(leading);
         let has_all_clusters = leading.handle.state().clusters().keys().all(|name| answered.contains_key(name));
-        let mut severities = BTreeMap::<Kind, Vec<Severity>>::new();
         let misconfigured = unused.iter().filter_map(|cluster| answered.get(&cluster.name)?.error().cloned());
         let misconfigured = misconfigured.filter(|error| error.kind == ErrorKind::Config).collect();
         let known = controllers.as_deref().unwrap_or_default();
-        for (kind, problems) in status::all_problems(api, &page, problems, known, misconfigured) {
-            severities.entry(kind).or_default().extend(problems.iter().filter_map(v1::Problem::severity));
-        }
-        severities.retain(|kind, _| match kind {
-            Kind::Controllers | Kind::Versions => controllers.is_some(),
-            Kind::Clusters => has_all_clusters,
+        let mut conditions = status::all_conditions(api, &page, conditions, known, misconfigured);
+        let mut observed = Area::ALL.to_vec();
+        observed.retain(|area| match area {
+            Area::Controllers | Area::Versions => controllers.is_some(),
+            Area::Clusters => has_all_clusters,
             _ => true,
         });
+        leading.onsets.lock().update(&mut conditions, &observed, now_ms());
 
         let (handle, mut routes) = (&leading.handle, BTreeMap::<RouteName, Sum>::new());
         topics.iter().for_each(|((route, _), sum)| routes.entry(route.clone()).or_default().add(*sum));
@@ -75,7 +78,8 @@ impl Metrics {
         let reachable = |name: &ClusterName| Some((name.clone(), *answered.get(name)? == Reachability::AllBrokers));
         Self {
             page,
-            problems: severities,
+            conditions,
+            observed,
             controllers: controllers.unwrap_or_default(),
             routes,
             lags,
@@ -92,13 +96,7 @@ impl Metrics {
 
     /// Adds all series.
     pub fn write(&self, scrape: &mut Scrape) {
-        for (kind, severities) in &self.problems {
-            scrape.add(PROBLEMS, &[("kind", &kind.name())], severities.len() as f64);
-            for severity in Severity::ALL {
-                let count = severities.iter().filter(|other| *other == severity).count();
-                scrape.add(PROBLEMS_BY_SEVERITY, &[("kind", &kind.name()), ("severity", severity)], count as f64);
-            }
-        }
+        self.write_conditions(scrape);
         for voter in self.controllers.iter().filter(|controller| controller.votes) {
             let is_available = voter.role != "unreachable" && voter.trouble.is_empty() && voter.entries_behind == 0;
             scrape.add(VOTER_AVAILABLE, &[("controller", &voter.id)], is_available);
@@ -117,9 +115,36 @@ impl Metrics {
         self.write_groups(scrape);
     }
 
+    fn write_conditions(&self, scrape: &mut Scrape) {
+        for area in &self.observed {
+            let conditions = self.conditions.iter().filter(|condition| condition.code.rule().area == *area);
+            let severities = Vec::from_iter(conditions.filter_map(Condition::severity));
+            scrape.add(PROBLEMS, &[("kind", area)], severities.len() as f64);
+            for severity in Severity::ALL {
+                let count = severities.iter().filter(|other| *other == severity).count();
+                scrape.add(PROBLEMS_BY_SEVERITY, &[("kind", area), ("severity", severity)], count as f64);
+            }
+        }
+        let mut series = BTreeSet::new();
+        for condition in &self.conditions {
+            let Some(severity) = condition.severity() else { continue };
+            let mut routes = Vec::from_iter(condition.scope.routes().map(String::as_str));
+            if routes.is_empty() {
+                routes.push("");
+            }
+            series.extend(routes.into_iter().map(|route| (condition.code, route, condition.state, severity)));
+        }
+        for (code, route, state, severity) in &series {
+            let area = code.rule().area;
+            let labels: [Label<'_>; 5] =
+                [("code", code), ("route", route), ("kind", &area), ("state", state), ("severity", severity)];
+            scrape.add(CONDITION, &labels, 1);
+        }
+    }
+
     fn write_topics(&self, scrape: &mut Scrape) {
         for (route, sum) in &self.routes {
-            for condition in Condition::ALL {
+            for condition in PartitionState::ALL {
                 scrape.add(ROUTE_PARTITIONS, &[("route", route), ("state", &condition.name())], sum.count(condition));
             }
         }
@@ -196,7 +221,7 @@ fn write_route(scrape: &mut Scrape, route: &v1::Route) {
 fn write_failover_loss(scrape: &mut Scrape, route: Label<'_>, loss: FailoverLoss) {
     // A gauge cannot say "at least", so it is 0 only if that is certain.
     let gauge = |value: Option<f64>| value.filter(|value| *value > 0.0 || !loss.is_lower_bound()).unwrap_or(f64::NAN);
-    scrape.add(FAILOVER_LOSS_RECORDS, &[route], loss.lag.gauge());
+    scrape.add(FAILOVER_LOSS_RECORDS, &[route], if loss.lacks_copies { f64::NAN } else { loss.lag.gauge() });
     scrape.add(FAILOVER_LOSS_SECONDS, &[route], gauge(loss.rpo_seconds));
     if loss.groups != GroupLoss::NotKept {
         scrape.add(FAILOVER_LOSS_GROUPS, &[route], gauge(loss.groups.count().map(f64::from)));
@@ -209,6 +234,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::condition::Code;
     use crate::leader::groups::{GroupState, GroupStatus};
 
     #[test]
@@ -242,11 +268,14 @@ mod tests {
             v1::Controller { entries_behind: 9, ..voter(4) },
             v1::Controller { votes: false, ..voter(5) },
         ];
-        let problems = [(Kind::Topics, vec![Severity::Info, Severity::Critical, Severity::Info])].into();
+        let codes = [Code::OffsetsPreparing, Code::StaleKeys, Code::OffsetsPreparing];
+        let conditions = codes.map(|code| Condition::failed(code, "", "").on_route("r")).into();
         let mut scrape = Scrape::default();
-        Metrics { problems, controllers, ..Metrics::default() }.write(&mut scrape);
+        Metrics { conditions, observed: vec![Area::Topics], controllers, ..Metrics::default() }.write(&mut scrape);
         let text = scrape.to_string();
         let expected = [
+            r#"replisome_condition{code="offsets-preparing",route="r",kind="topics",state="failed",severity="info"} 1"#,
+            r#"replisome_condition{code="stale-keys",route="r",kind="topics",state="failed",severity="critical"} 1"#,
             r#"replisome_problems{kind="topics"} 3"#,
             r#"replisome_problems_by_severity{kind="topics",severity="critical"} 1"#,
             r#"replisome_problems_by_severity{kind="topics",severity="warning"} 0"#,

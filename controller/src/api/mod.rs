@@ -22,6 +22,7 @@ pub(crate) mod answers;
 #[cfg(test)]
 mod api_test;
 pub(crate) mod base;
+pub(crate) mod checks;
 #[cfg(test)]
 mod controllers_test;
 pub(crate) mod figures;

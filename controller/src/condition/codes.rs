@@ -1,10 +1,13 @@
 //! The table of codes. The comment of a row is its text in `docs/reference/conditions.md`. Scripts and alerts compare
 //! the names, so a name never changes.
 
-use common::states::Severity::Warning;
+use common::states::Severity::{Critical, Info, Warning};
 
-use super::rule::Area::Topics;
-use super::rule::Rule;
+use super::rule::Area::{
+    Balancing, Certificates, Clusters, Controllers, Groups, Partitions, Quotas, Routes, Topics, Versions, Workers,
+};
+use super::rule::{Effect, Rule};
+use crate::state::Risk;
 
 macro_rules! codes {
     ($($(#[doc = $meaning:literal])+ $variant:ident = $name:literal => $rule:expr,)+) => {
@@ -26,6 +29,162 @@ macro_rules! codes {
 }
 
 codes! {
+    // Controllers
+
+    /// No controller leads. Workers continue to copy, but nothing can be changed.
+    NoLeader = "no-leader" => Rule::new(Controllers, Critical),
+    /// The controller that has responded does not lead, so the status is incomplete.
+    NotLeader = "not-leader" => Rule::new(Controllers, Warning),
+    /// The controllers of `initial-members` have not all started yet.
+    FleetNotCreated = "fleet-not-created" => Rule::new(Controllers, Warning),
+    /// A controller runs, but does not work.
+    ControllerFailed = "controller-failed" => Rule::new(Controllers, Warning),
+    /// A controller does not respond.
+    ControllerUnreachable = "controller-unreachable" => Rule::new(Controllers, Warning),
+    /// A voter stays behind the leader's log, so it cannot take over.
+    ControllerBehind = "controller-behind" => Rule::new(Controllers, Warning),
+    /// The disk of a controller is slow or nearly full.
+    ControllerDisk = "controller-disk" => Rule::new(Controllers, Warning),
+    /// A controller has no vote.
+    ControllerLearner = "controller-learner" => Rule::new(Controllers, Info),
+    /// An even number of controllers vote, which tolerates no more failures than one less.
+    EvenVoters = "even-voters" => Rule::new(Controllers, Info),
+    /// A controller or a worker runs an older release than others.
+    OlderRelease = "older-release" => Rule::new(Versions, Info),
+
+    // Workers
+
+    /// A pool has lost many workers at once, and their partitions wait for them.
+    MovesHeld = "moves-held" => Rule::new(Workers, Critical),
+    /// Partitions wait, and no worker of their pool takes work.
+    PoolUnserved = "pool-unserved" => Rule::new(Workers, Critical),
+    /// Workers are lost.
+    WorkersLost = "workers-lost" => Rule::new(Workers, Warning),
+    /// Workers do not respond, and still have their partitions.
+    WorkersUnreachable = "workers-unreachable" => Rule::new(Workers, Warning),
+    /// A connected worker does not release partitions.
+    ReleaseOverdue = "release-overdue" => Rule::new(Workers, Warning),
+    /// A worker restarts again and again.
+    WorkerFlapping = "worker-flapping" => Rule::new(Workers, Warning),
+    /// Workers of another fleet try to register.
+    ForeignWorkers = "foreign-workers" => Rule::new(Workers, Warning),
+    /// The certificate of a connected worker expires soon.
+    CertificateExpiring = "certificate-expiring" => Rule::new(Certificates, Warning),
+    /// An operator has frozen balancing.
+    BalancingFrozen = "balancing-frozen" => Rule::new(Balancing, Info),
+
+    // Clusters
+
+    /// Neither the leader nor a worker reaches a cluster that routes need.
+    ClusterLost = "cluster-lost" => Rule::new(Clusters, Critical),
+    /// The leader does not reach a cluster, and no route needs a failover because of that.
+    ClusterUnreachable = "cluster-unreachable" => Rule::new(Clusters, Warning),
+    /// A client property of an unused cluster is wrong.
+    ClusterMisconfigured = "cluster-misconfigured" => Rule::new(Clusters, Warning),
+    /// The source lacks topics that the route knew.
+    SourceReplaced = "source-replaced" =>
+        Rule::at_switch(Clusters).stops("source", Risk::OtherCluster).if_unknown(Effect::Stop),
+    /// The target lacks topics that the route knew. This also stops a failover.
+    TargetReplaced = "target-replaced" =>
+        Rule::at_switch(Clusters).stops("target", Risk::OtherCluster).if_unknown(Effect::Stop).in_failover(Effect::Stop),
+
+    // Copying
+
+    /// The leader cannot read the topics of a route.
+    InspectionFailed = "inspection-failed" => Rule::new(Routes, Warning).waits("records"),
+    /// Partitions have lost their worker and cannot be claimed.
+    ClaimsFailed = "claims-failed" => Rule::new(Routes, Warning),
+    /// The committed offsets of a removed route cannot be deleted.
+    OffsetsNotDeleted = "offsets-not-deleted" => Rule::new(Routes, Warning),
+    /// The target does not return producer ids, so records can be repeated after a failure.
+    AtLeastOnce = "at-least-once" => Rule::new(Routes, Info),
+    /// Topics or partitions are not copied until an operator decides.
+    CopyingFailed = "copying-failed" => Rule::new(Partitions, Critical).waits("records"),
+    /// Topics or partitions are not copied until the cause ends.
+    CopyingWaits = "copying-waits" => Rule::new(Partitions, Warning).waits("records"),
+    /// Workers are copying records that are not at the target yet.
+    RecordsInFlight = "records-in-flight" => Rule::at_switch(Partitions).waits("records"),
+    /// Records may be missing at the target, and not all partitions are being copied.
+    RecordsBehind = "records-behind" => Rule::at_switch(Partitions).waits("records"),
+    /// A route lags because of a cluster's quota.
+    Throttled = "throttled" => Rule::new(Quotas, Warning),
+    /// A route lags because of its own rate limit.
+    RateLimited = "rate-limited" => Rule::new(Quotas, Info),
+    /// Old records slow down the first copy, and a setting of the target would speed it up.
+    OldRecords = "old-records" => Rule::at_switch(Topics).action("slow"),
+
+    // Contents of the target
+
+    /// The target has lost records that it had acknowledged.
+    CopiesLost = "copies-lost" => Rule::new(Topics, Critical).stops("records", Risk::LostRecords),
+    /// The target has deleted records that the source still has, and its retention does not explain that.
+    CopiesDeleted = "copies-deleted" => Rule::new(Topics, Critical).stops("records", Risk::LostRecords),
+    /// The retention of the target has deleted records that the source still has.
+    CopiesExpired = "copies-expired" => Rule::at_switch(Topics).warns("records"),
+    /// A cluster refuses the requests that would show deleted copies.
+    ContentsUnreadable = "contents-unreadable" => Rule::at_switch(Topics).warns("records"),
+    /// Another producer writes to a target topic.
+    OtherProducer = "other-producer" => Rule::new(Topics, Warning).warns("writers"),
+    /// The target has keys whose tombstones the source removed before they were copied.
+    StaleKeys = "stale-keys" => Rule::new(Topics, Critical).stops("tombstones", Risk::StaleKeys),
+    /// The source may remove tombstones before they are copied.
+    TombstonesAtRisk = "tombstones-at-risk" => Rule::new(Topics, Warning).warns("tombstones"),
+    /// Offsets differ although the route has `--offsets identical`.
+    OffsetsDiffer = "offsets-differ" =>
+        Rule::new(Topics, Warning).stops("offsets", Risk::OffsetsDiffer).if_unknown(Effect::Stop),
+    /// Target partitions are being filled for identical offsets.
+    OffsetsPreparing = "offsets-preparing" => Rule::new(Topics, Info),
+    /// In a failover, an offset outside Kafka can be beyond the last copy.
+    OffsetsBeyondCopies = "offsets-beyond-copies" => Rule::at_switch(Topics).warns("offsets"),
+    /// For identical offsets, the target has transaction markers that the source lacks.
+    ExtraMarkers = "extra-markers" => Rule::at_switch(Topics).warns("markers").action("markers"),
+    /// The target takes no transaction markers, so offsets differ from the first gap on.
+    MarkersRefused = "markers-refused" => Rule::at_switch(Topics).action("lacks"),
+    /// A target topic replaces the timestamps of records.
+    TimestampsReplaced = "timestamps-replaced" => Rule::new(Topics, Warning),
+    /// A target topic lacks settings that its route would give it.
+    SettingsNotApplied = "settings-not-applied" => Rule::new(Topics, Warning),
+    /// A target topic is less strict than its source, because it must accept copies.
+    SettingsRelaxed = "settings-relaxed" => Rule::at_switch(Topics).warns("settings"),
+
+    // Consumer groups
+
+    /// The offsets of consumer groups do not reach the target.
+    GroupSyncFailed = "group-sync-failed" => Rule::new(Groups, Warning).waits("groups"),
+    /// The latest committed offsets of a group are not at the target yet.
+    GroupsBehind = "groups-behind" => Rule::at_switch(Groups).waits("groups"),
+    /// A group is further at the target than at the source, and would skip records.
+    GroupsAhead = "groups-ahead" => Rule::at_switch(Groups).stops("groups", Risk::GroupsAhead),
+    /// A group would miss records that it has not read.
+    UnreadRecords = "unread-records" => Rule::at_switch(Groups).stops("groups", Risk::UnreadRecords),
+    /// A group reads both topics that move and topics that stay.
+    SplitGroups = "split-groups" => Rule::at_switch(Groups).stops("groups", Risk::SplitGroups),
+    /// A group is in use at the target, so its offsets there are left alone.
+    GroupsInUse = "groups-in-use" => Rule::at_switch(Groups).warns("groups"),
+    /// A group can read records again.
+    GroupsRepeat = "groups-repeat" => Rule::at_switch(Groups).warns("groups"),
+    /// The route keeps no groups, or not all offsets of one.
+    GroupsLeftBehind = "groups-left-behind" => Rule::at_switch(Groups).warns("groups"),
+
+    // Other routes, and stranded records
+
+    /// A switch does not continue, and the route still copies.
+    SwitchInterrupted = "switch-interrupted" => Rule::new(Routes, Warning),
+    /// A switch does not continue, and its topics are copied in neither direction.
+    SwitchLeftPaused = "switch-left-paused" => Rule::new(Routes, Critical),
+    /// Other routes write the target, and the reverse route would copy their records.
+    SharedTarget = "shared-target" => Rule::at_switch(Routes).stops("routes", Risk::SharedTarget),
+    /// Another route still writes the source.
+    FedSource = "fed-source" => Rule::at_switch(Routes).stops("routes", Risk::FedSource),
+    /// Other routes read the source, and get nothing while it is lost. Only a failover warns.
+    SourceReaders = "source-readers" => Rule::at_switch(Routes).warns("readers").in_failover(Effect::Warn),
+    /// A failover has left records at the old source.
+    StrandedRecords = "stranded-records" => Rule::new(Topics, Critical).stops("stranded", Risk::StrandedRecords),
+    /// The old source has lost stranded records.
+    StrandedLost = "stranded-lost" => Rule::new(Topics, Critical),
+    /// The engine `records` cannot tell stranded records from its copies.
+    StrandedUncounted = "stranded-uncounted" => Rule::at_switch(Topics).warns("uncounted"),
+
     // Settings of target topics
 
     /// A target topic has more partitions than its source, so producers send keys to other partitions after a switch.
@@ -37,5 +196,35 @@ codes! {
 
     // Permissions and quotas
 
+    /// With `--acls on`, the ACLs of the target do not follow the source.
+    AclsNotSynced = "acls-not-synced" => Rule::new(Topics, Warning),
+    /// The target lacks ACLs that applications have at the source.
+    AclsMissing = "acls-missing" => Rule::at_switch(Clusters).warns("permissions").action("lacks"),
+    /// The target has ACLs that the source has withdrawn or never had.
+    AclsExtra = "acls-extra" => Rule::at_switch(Clusters).warns("withdrawn-permissions").action("extra"),
+    /// The target lacks SCRAM users of the source.
+    UsersMissing = "users-missing" => Rule::at_switch(Clusters).warns("users").action("lacks"),
+
     // Schemas and filters
+
+    /// A schema is in conflict with the target's registry.
+    SchemaConflict = "schema-conflict" =>
+        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs"),
+    /// The target's registry lacks schemas.
+    SchemasMissing = "schemas-missing" =>
+        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks"),
+    /// Schemas are not compared or copied yet.
+    SchemasPending = "schemas-pending" => Rule::new(Routes, Info).warns("schemas").action("schemas"),
+    /// The source lists no subject of the route's topics, or not all its subjects.
+    SubjectsNotFound = "subjects-not-found" => Rule::at_switch(Routes).warns("schemas"),
+    /// The schema ids in keys are not translated.
+    SchemaKeys = "schema-keys" => Rule::new(Routes, Warning).warns("schema-keys").action("differs"),
+    /// A setting of a subject is different at the target.
+    SchemaSettings = "schema-settings" => Rule::new(Routes, Info).warns("schema-settings").action("differs"),
+    /// Copies from before `--schemas translate` have the ids of the source.
+    SchemaIds = "schema-ids" => Rule::at_switch(Routes).warns("schema-ids"),
+    /// Subjects are still in IMPORT mode, so the target may refuse new schemas.
+    ImportMode = "import-mode" => Rule::new(Routes, Critical),
+    /// The target lacks the records that a filter has dropped.
+    RecordsFiltered = "records-filtered" => Rule::at_switch(Routes).warns("filter"),
 }

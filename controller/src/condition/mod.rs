@@ -11,15 +11,24 @@
 //! switch. Decisions read the code and the state; the texts are for people.
 
 mod codes;
+#[cfg(test)]
+mod condition_test;
+mod merge;
+mod onsets;
 mod rule;
+mod views;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use common::ids::TopicName;
+use common::ids::{RouteName, TopicName};
+use common::states::Severity;
 
 pub use codes::Code;
+pub use merge::{merge_topics, refresh};
+pub use onsets::Onsets;
 pub use rule::{Area, Effect, Rule};
+pub use views::{add_outlook, problems};
 
 /// How many names one condition keeps.
 const NAMES_MAX: usize = 1_000;
@@ -40,11 +49,15 @@ pub struct Condition {
 /// What a condition is about.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Scope {
-    /// Empty if it is about the fleet.
-    pub routes: BTreeSet<String>,
+    /// `None` if it is about the fleet, or about several routes.
+    pub route: Option<String>,
+    /// The routes that a condition without `route` affects.
+    pub affected_routes: BTreeSet<String>,
+    pub unreachable_cluster: Option<String>,
+    pub workers: Vec<String>,
     /// Source topics. Empty if it is about whole routes.
     pub topics: BTreeSet<TopicName>,
-    /// Groups, ACLs, users or other objects, for display.
+    /// The topics, groups, ACLs or users that the detail does not name, for display.
     pub names: Vec<String>,
 }
 
@@ -79,7 +92,17 @@ impl Condition {
     }
 
     pub fn on_route(mut self, route: impl Display) -> Self {
-        self.scope.routes.insert(route.to_string());
+        self.scope.route = Some(route.to_string());
+        self
+    }
+
+    pub fn affecting(mut self, routes: impl IntoIterator<Item = impl Display>) -> Self {
+        self.scope.affected_routes.extend(routes.into_iter().map(|route| route.to_string()));
+        self
+    }
+
+    pub fn on_workers(mut self, workers: impl IntoIterator<Item = impl Display>) -> Self {
+        self.scope.workers.extend(workers.into_iter().map(|worker| worker.to_string()));
         self
     }
 
@@ -95,5 +118,34 @@ impl Condition {
     pub fn about(mut self, names: impl IntoIterator<Item = impl Display>) -> Self {
         self.scope.names = names.into_iter().take(NAMES_MAX).map(|name| name.to_string()).collect();
         self
+    }
+
+    /// For topics that the detail does not name.
+    pub fn about_topics<'a>(self, topics: impl IntoIterator<Item = &'a TopicName> + Clone) -> Self {
+        self.on_topics(topics.clone()).about(topics)
+    }
+
+    /// `None` if it is no problem of `status`.
+    pub fn severity(&self) -> Option<Severity> {
+        match (self.state, self.code.rule().severity?) {
+            (ConditionState::Ok, _) => None,
+            (ConditionState::Unknown, Severity::Critical) => Some(Severity::Warning),
+            (_, severity) => Some(severity),
+        }
+    }
+
+    pub fn is_on_route(&self, route: &RouteName) -> bool {
+        self.scope.route.as_deref() == Some(route.as_str())
+    }
+
+    /// Whether it is about one of these topics. An empty set stands for the whole route.
+    pub fn covers_any(&self, topics: &BTreeSet<TopicName>) -> bool {
+        topics.is_empty() || self.scope.topics.is_empty() || !self.scope.topics.is_disjoint(topics)
+    }
+}
+
+impl Scope {
+    pub fn routes(&self) -> impl Iterator<Item = &String> {
+        self.route.iter().chain(&self.affected_routes)
     }
 }

@@ -2,16 +2,19 @@
 
 use common::states::Severity;
 
+use super::ConditionState;
 use crate::state::Risk;
 
 /// What follows from a condition that is not ok.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Rule {
     pub area: Area,
-    /// If it has failed. An unknown state is at most a warning.
-    pub severity: Severity,
+    /// If it has failed. An unknown state is at most a warning. `None` if it matters only when applications move.
+    pub severity: Option<Severity>,
     pub if_failed: Effect,
     pub if_unknown: Effect,
+    /// A failover accepts each obstacle unless this is `Stop`. With `Warn`, it warns even if the state is ok.
+    pub in_failover: Effect,
     /// The value of `--accept` that lets a switch pass.
     pub risk: Option<Risk>,
     /// The name of its line in a switch. Several codes can share one.
@@ -48,11 +51,17 @@ common::named_enums! {
 
 impl Rule {
     pub const fn new(area: Area, severity: Severity) -> Self {
+        Self { severity: Some(severity), ..Self::at_switch(area) }
+    }
+
+    /// For what is no problem while the applications use the source.
+    pub const fn at_switch(area: Area) -> Self {
         Self {
             area,
-            severity,
+            severity: None,
             if_failed: Effect::None,
             if_unknown: Effect::None,
+            in_failover: Effect::None,
             risk: None,
             check: "",
             action: "warning",
@@ -78,5 +87,25 @@ impl Rule {
 
     pub const fn action(self, action: &'static str) -> Self {
         Self { action, ..self }
+    }
+
+    pub const fn in_failover(self, effect: Effect) -> Self {
+        Self { in_failover: effect, ..self }
+    }
+
+    pub fn effect(self, state: ConditionState) -> Effect {
+        match state {
+            ConditionState::Failed => self.if_failed,
+            ConditionState::Unknown => self.if_unknown,
+            ConditionState::Ok => Effect::None,
+        }
+    }
+
+    /// The risk, if there is something to accept in this state.
+    pub fn risk_in(self, state: ConditionState) -> Option<Risk> {
+        match self.effect(state) {
+            Effect::Stop | Effect::Wait => self.risk,
+            Effect::Warn | Effect::None => None,
+        }
     }
 }

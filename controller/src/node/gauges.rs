@@ -11,7 +11,8 @@ use metrics::gauge;
 use tokio::time::{Instant, sleep};
 
 use crate::api::answers;
-use crate::api::base::view::{Condition, NEVER_SEEN};
+use crate::api::base::view::{NEVER_SEEN, PartitionState};
+use crate::api::checks::regular;
 use crate::api::figures::Metrics;
 use crate::api::{Api, CurrentLeader, Leadership};
 use crate::leader::{LeaderHandle, now_ms};
@@ -67,6 +68,7 @@ async fn of_leaderships(current_leader: &CurrentLeader, api: &Api) -> Infallible
             tokio::select! {
                 never = of_fleet(api, &leading) => never,
                 never = answers::ask(api, &leading) => never,
+                never = regular::run(api, &leading) => never,
             }
         };
         tokio::select! {
@@ -93,7 +95,7 @@ async fn of_fleet(api: &Api, leading: &Leadership) -> Infallible {
 }
 
 fn publish_partitions(count: impl Fn(&str) -> u32) {
-    for state in Condition::ALL.map(Condition::name).into_iter().chain([NEVER_SEEN]) {
+    for state in PartitionState::ALL.map(PartitionState::name).into_iter().chain([NEVER_SEEN]) {
         gauge!(PARTITIONS, "state" => state).set(count(state));
     }
 }

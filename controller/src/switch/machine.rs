@@ -17,8 +17,9 @@ use common::states::SwitchState;
 use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{self, RouteCheck};
 
+use super::check::{Verdict, refusal};
 use super::observation::Observation;
-use super::readiness::{Verdict, readiness, refusal};
+use super::readiness::readiness;
 use crate::state::{Risk, SwitchPlan};
 
 /// For how long nothing may change before the producers count as stopped. Offsets are committed and read every few seconds.

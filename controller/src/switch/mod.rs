@@ -11,6 +11,7 @@
 //! The input is what the admin API lists. So `--dry-run` and the console come to the same result, and the CLI can execute
 //! the steps itself while a fleet lacks data format 12.
 
+mod check;
 mod machine;
 #[cfg(test)]
 mod machine_test;
@@ -22,7 +23,8 @@ mod readiness_test;
 pub mod request;
 pub mod reverse;
 
+pub use check::{Check, Verdict, refusal, refusal_by};
 pub use machine::{Machine, QUIET, Stage, Step};
 pub use neighbours::Neighbours;
 pub use observation::{Listing, Observation};
-pub use readiness::{Check, Verdict, readiness, refusal, refusal_by};
+pub use readiness::readiness;

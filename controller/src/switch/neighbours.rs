@@ -11,14 +11,9 @@ use std::collections::BTreeSet;
 
 use common::ids::{RouteName, TopicName};
 use common::plural::listed;
-use proto::v1::{CheckOutcome, RouteCheck};
 
-use super::readiness::Subject;
-use crate::state::Risk;
+use crate::condition::{Code, Condition};
 use crate::topology::{FlowState, Link, Relation, Topology};
-
-/// The limit of `RouteCheck.findings`.
-const FINDINGS_MAX: usize = 1_000;
 
 /// The flows of other routes that a switch affects.
 pub struct Neighbours {
@@ -56,7 +51,7 @@ impl Neighbours {
     }
 
     /// Empty for a route that shares no topic.
-    pub fn checks(&self) -> Vec<RouteCheck> {
+    pub fn conditions(&self) -> Vec<Condition> {
         [self.shared_target(), self.fed_source(), self.readers()].into_iter().flatten().collect()
     }
 
@@ -65,7 +60,7 @@ impl Neighbours {
         self.target_writers.iter().map(|link| link.own.source.topic.clone()).collect()
     }
 
-    fn shared_target(&self) -> Option<RouteCheck> {
+    fn shared_target(&self) -> Option<Condition> {
         let links = &self.target_writers;
         let own = &links.first()?.own;
         let summary = format!(
@@ -75,10 +70,10 @@ impl Neighbours {
         );
         let remedy = "to move without a reverse route, pause this route when it has no lag, and remove it when its \
                       groups have read its copies";
-        Some(failed(Risk::SharedTarget, links, summary, remedy))
+        Some(Condition::failed(Code::SharedTarget, summary, remedy).about_topics(own_topics(links)))
     }
 
-    fn fed_source(&self) -> Option<RouteCheck> {
+    fn fed_source(&self) -> Option<Condition> {
         let links = &self.source_writers;
         let own = &links.first()?.own;
         let summary = format!(
@@ -86,34 +81,25 @@ impl Neighbours {
             other_routes(links),
             own.source.cluster
         );
-        Some(failed(Risk::FedSource, links, summary, "switch each such route first, or remove it when it has no lag"))
+        Some(
+            Condition::failed(
+                Code::FedSource,
+                summary,
+                "switch each such route first, or remove it when it has no lag",
+            )
+            .about_topics(own_topics(links)),
+        )
     }
 
-    fn readers(&self) -> Option<RouteCheck> {
+    fn readers(&self) -> Option<Condition> {
         let links = &self.source_readers;
         let own = &links.first()?.own;
-        Some(RouteCheck {
-            subject: Subject::Readers.to_string(),
-            outcome: CheckOutcome::Passed.into(),
-            summary: format!(
-                "new records reach {} over the reverse route, and only while cluster {} runs",
-                other_routes(links),
-                own.source.cluster
-            ),
-            findings: own_topics(links),
-            ..RouteCheck::default()
-        })
-    }
-}
-
-fn failed(risk: Risk, links: &[Link], summary: String, remedy: &str) -> RouteCheck {
-    RouteCheck {
-        subject: "routes".to_owned(),
-        outcome: CheckOutcome::Failed.into(),
-        summary,
-        findings: own_topics(links),
-        remedy: remedy.to_owned(),
-        risk: risk.to_string(),
+        let detail = format!(
+            "new records reach {} over the reverse route, and only while cluster {} runs",
+            other_routes(links),
+            own.source.cluster
+        );
+        Some(Condition::ok(Code::SourceReaders, detail).about_topics(own_topics(links)))
     }
 }
 
@@ -123,9 +109,8 @@ fn other_routes(links: &[Link]) -> String {
     format!("{noun} {}", listed(routes))
 }
 
-fn own_topics(links: &[Link]) -> Vec<String> {
-    let topics: BTreeSet<&TopicName> = links.iter().map(|link| &link.own.source.topic).collect();
-    topics.into_iter().take(FINDINGS_MAX).map(ToString::to_string).collect()
+fn own_topics(links: &[Link]) -> BTreeSet<&TopicName> {
+    links.iter().map(|link| &link.own.source.topic).collect()
 }
 
 #[cfg(test)]
@@ -136,8 +121,12 @@ mod tests {
     /// The risk and the topics of each check.
     fn checks(table: &Table, route: &str, topics: &[&str]) -> Vec<String> {
         let topics = topics.iter().map(|topic| name(topic)).collect();
-        let checks = Neighbours::of(&table.topology(), &name(route), &topics).checks();
-        checks.iter().map(|check| format!("{}/{}: {}", check.subject, check.risk, check.findings.join(" "))).collect()
+        let checks = Neighbours::of(&table.topology(), &name(route), &topics).conditions();
+        checks
+            .iter()
+            .filter_map(Condition::check)
+            .map(|check| format!("{}/{}: {}", check.subject, check.risk, check.findings.join(" ")))
+            .collect()
     }
 
     #[test]

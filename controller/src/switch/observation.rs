@@ -38,6 +38,8 @@ pub struct Observation {
     /// How far each partition is copied at least.
     pub positions: Vec<v1::SourcePosition>,
     pub has_workers: bool,
+    /// Whether a partition has no worker, or its worker does not copy it.
+    pub(super) has_stalls: bool,
     /// Whether a worker fills a target for identical offsets, or has not reported yet whether it must.
     pub is_preparing: bool,
     pub(super) topics: Topics,
@@ -102,6 +104,7 @@ impl Observation {
             estimates_loss: route.estimates_loss(),
             positions: Vec::new(),
             has_workers: false,
+            has_stalls: false,
             is_preparing: false,
             topics: Topics::default(),
             groups: (!route.groups.is_empty()).then(|| Groups::of(listing, plan)),
@@ -144,6 +147,7 @@ impl Observation {
 
     fn add_partition(&mut self, partition: &v1::RoutePartition, row: &v1::Assignment) {
         self.has_workers |= !row.worker.is_empty();
+        self.has_stalls |= row.worker.is_empty() || row.reason.is_some();
         if row.offsets_to_fill > 0 {
             self.is_preparing = true;
             self.topics.behind.insert(partition.topic.clone());

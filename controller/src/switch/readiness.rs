@@ -1,140 +1,41 @@
 //! What a switch would leave behind, as one list of checks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use common::failover::qualifier;
 use common::plural::{counted, counted_with, grouped, listed};
 use common::states::{GroupState, OffsetsState};
-use proto::v1::{self, CheckOutcome, GroupOffset, RouteCheck};
+use proto::v1::{CheckOutcome, GroupOffset, RouteCheck};
 
+use super::check::Check;
 use super::observation::{Group, Observation};
-use crate::state::{Risk, SwitchPlan};
+use crate::condition::{Code, Condition, Effect};
+use crate::state::SwitchPlan;
 
 /// All checks. `clusters` is the response to `CheckRoute`.
 pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchPlan) -> Vec<Check> {
-    let mut checks =
-        [split(observed), records(observed, plan), offsets(observed, plan), groups(observed), vec![writers(observed)]]
-            .concat();
-    checks.extend(filter(observed));
+    let lacks_source = clusters.iter().any(|found| {
+        Code::parse(&found.code) == Some(Code::SourceReplaced) && found.outcome() == CheckOutcome::Unknown
+    });
+    let mut conditions = split(observed);
+    conditions.extend(records(observed, plan));
+    conditions.extend(offsets(observed, plan));
+    conditions.extend(groups(observed, lacks_source));
+    conditions.push(writers(observed));
+    conditions.extend(filter(observed));
     if observed.translates_since_update {
         let detail = "copies from before --schemas translate have the ids of the source, so consumers can misread them";
-        checks.push(Check::new("schema-ids", Verdict::Warning, detail));
+        conditions.push(Condition::failed(Code::SchemaIds, detail, ""));
     }
     // What the clusters say about a subject is more recent than a good result from the lists.
-    checks.retain(|check| check.result != Verdict::Ok || clusters.iter().all(|found| found.subject != check.check));
-    checks.extend(clusters.iter().cloned().map(of_cluster));
-    with_plan(checks, plan)
+    let is_outdated = |listed: &RouteCheck| {
+        listed.outcome() == CheckOutcome::Passed && clusters.iter().any(|found| found.subject == listed.subject)
+    };
+    let of_lists = conditions.iter().filter_map(Condition::check).filter(|listed| !is_outdated(listed));
+    of_lists.chain(clusters.iter().cloned()).map(|found| Check::judge(found, plan)).collect()
 }
 
-/// Why these checks alone refuse a switch.
-pub fn refusal_by(found: Vec<RouteCheck>, plan: &SwitchPlan) -> Option<String> {
-    refusal(&with_plan(found.into_iter().map(of_cluster).collect(), plan))
-}
-
-/// Applies `--accept` and `--now`.
-fn with_plan(mut checks: Vec<Check>, plan: &SwitchPlan) -> Vec<Check> {
-    for check in &mut checks {
-        let subject = Subject::parse(&check.check);
-        let is_accepted = check.risk.is_some_and(|risk| plan.accepted.contains(&risk));
-        if check.is_obstacle() && (is_accepted || plan.now && subject != Some(Subject::Target)) {
-            check.result = Verdict::Accepted;
-        } else if plan.now && subject == Some(Subject::Readers) {
-            // Routes that read a lost source get nothing.
-            check.result = Verdict::Warning;
-        }
-    }
-    checks
-}
-
-common::named_enums! {
-    /// The most severe first.
-    Verdict {
-        /// The switch is refused, unless the risk is accepted.
-        Stop = "stop",
-        /// The switch waits until this has passed.
-        Wait = "wait",
-        /// One of the two above, with a flag against it.
-        Accepted = "accepted",
-        Warning = "warning",
-        Ok = "ok",
-    }
-
-    /// The subjects of `RouteCheck` that have rules of their own.
-    Subject {
-        Source = "source",
-        Target = "target",
-        Stranded = "stranded",
-        Readers = "readers",
-    }
-}
-
-/// A line of the list.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Check {
-    pub check: String,
-    pub result: Verdict,
-    pub detail: String,
-    /// The topics, groups, permissions or users that it is about.
-    pub names: Vec<String>,
-    risk: Option<Risk>,
-}
-
-impl From<Check> for v1::SwitchCheck {
-    fn from(Check { check, result, detail, names, risk }: Check) -> Self {
-        let risk = risk.map(|risk| risk.to_string()).unwrap_or_default();
-        Self { check, result: result.to_string(), detail, names, risk }
-    }
-}
-
-impl From<v1::SwitchCheck> for Check {
-    fn from(v1::SwitchCheck { check, result, detail, names, risk }: v1::SwitchCheck) -> Self {
-        Self {
-            check,
-            result: Verdict::parse(&result).unwrap_or(Verdict::Stop),
-            detail,
-            names,
-            risk: Risk::parse(&risk),
-        }
-    }
-}
-
-impl Check {
-    fn new(check: &str, result: Verdict, detail: impl Into<String>) -> Self {
-        Self { check: check.to_owned(), result, detail: detail.into(), names: Vec::new(), risk: None }
-    }
-
-    fn stop(check: &str, risk: Risk, detail: impl Into<String>) -> Self {
-        Self { risk: Some(risk), ..Self::new(check, Verdict::Stop, detail) }
-    }
-
-    fn about<'a>(self, names: impl IntoIterator<Item = &'a String>) -> Self {
-        Self { names: names.into_iter().cloned().collect(), ..self }
-    }
-
-    fn is_obstacle(&self) -> bool {
-        matches!(self.result, Verdict::Stop | Verdict::Wait)
-    }
-
-    pub fn text(&self) -> String {
-        if self.names.is_empty() { self.detail.clone() } else { format!("{}: {}", listed(&self.names), self.detail) }
-    }
-}
-
-/// Why the switch is refused. `None` if nothing stands in its way.
-pub fn refusal(checks: &[Check]) -> Option<String> {
-    /// The list above the message has all.
-    const NAMED_MAX: usize = 3;
-    let obstacles: Vec<&Check> = checks.iter().filter(|check| check.is_obstacle()).collect();
-    let mut texts: Vec<String> = obstacles.iter().take(NAMED_MAX).map(|check| check.text()).collect();
-    let risks: BTreeSet<&str> = obstacles.iter().filter_map(|check| check.risk).map(Risk::name).collect();
-    if !risks.is_empty() {
-        let names = Vec::from_iter(risks);
-        texts.push(format!("to switch although records can be lost or skipped, add --accept {}", names.join(",")));
-    }
-    (!texts.is_empty()).then(|| texts.join("; "))
-}
-
-fn filter(observed: &Observation) -> Option<Check> {
+fn filter(observed: &Observation) -> Option<Condition> {
     let cause = match (observed.filter.is_empty(), observed.had_filter) {
         (true, false) => return None,
         (true, true) => "an earlier filter".to_owned(),
@@ -145,12 +46,12 @@ fn filter(observed: &Observation) -> Option<Check> {
         "the target lacks the records that {cause} has dropped, and groups continue after them; a new reverse route \
          has no filter"
     );
-    Some(Check::new("filter", Verdict::Warning, detail))
+    Some(Condition::failed(Code::RecordsFiltered, detail, ""))
 }
 
-fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Check> {
+fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
     let topics = &observed.topics;
-    let mut checks = Vec::new();
+    let mut conditions = Vec::new();
     if !topics.behind.is_empty() || observed.lag.records() > 0 {
         let detail = match observed.lag.records() {
             0 => "it is not known whether all records are at the target".to_owned(),
@@ -159,151 +60,145 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Check> {
                 format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]))
             }
         };
-        checks.push(Check::new("records", Verdict::Wait, detail).about(&topics.behind));
+        let is_copying = observed.lag.current().is_some() && !observed.has_stalls && !observed.is_preparing;
+        let code = if is_copying { Code::RecordsInFlight } else { Code::RecordsBehind };
+        conditions.push(Condition::failed(code, detail, "").about(&topics.behind));
     }
     if observed.may_lack_topics {
-        let detail = "unknown: the topics of the source could not be read; see `replisome status`";
-        checks.push(Check::new("records", Verdict::Wait, detail));
+        let unread = Condition::unknown(Code::InspectionFailed, "the topics of the source could not be read");
+        conditions.push(unread.with_remedy("see `replisome status`"));
     }
     // Without its source, each topic waits.
     if !topics.waiting.is_empty() && !plan.now {
-        let detail = "waiting or paused; see `replisome topic list`";
-        checks.push(Check::new("records", Verdict::Wait, detail).about(&topics.waiting));
+        let waiting = Condition::failed(Code::CopyingWaits, "waiting or paused", "see `replisome topic list`");
+        conditions.push(waiting.about(&topics.waiting));
     }
     if !topics.damaged.is_empty() {
-        let detail = "the target has lost records, which are not copied again; see `replisome status`";
-        checks.push(Check::stop("records", Risk::LostRecords, detail).about(&topics.damaged));
+        let detail = "the target has lost records, which are not copied again";
+        conditions.push(Condition::failed(Code::CopiesLost, detail, "see `replisome status`").about(&topics.damaged));
     }
-    if checks.is_empty() {
-        checks.push(Check::new("records", Verdict::Ok, "all records are at the target"));
+    if conditions.is_empty() {
+        conditions.push(Condition::ok(Code::RecordsBehind, "all records are at the target"));
     }
-    checks
+    conditions
 }
 
-fn split(observed: &Observation) -> Vec<Check> {
+fn split(observed: &Observation) -> Vec<Condition> {
     let check = |group: &Group| {
-        let detail = format!("also reads topics that stay: {}; add them to --topic", listed(&group.staying));
-        Check::stop("groups", Risk::SplitGroups, detail).about([&group.name])
+        let detail = format!("also reads topics that stay: {}", listed(&group.staying));
+        Condition::failed(Code::SplitGroups, detail, "add them to --topic").about([&group.name])
     };
     observed.groups().filter(|group| !group.staying.is_empty()).map(check).collect()
 }
 
 /// A partition that is prepared counts as not copied.
-fn offsets(observed: &Observation, plan: &SwitchPlan) -> Vec<Check> {
-    let findings = [
-        (OffsetsState::Differ, "some offsets are not identical"),
-        (OffsetsState::Unknown, "unknown: no worker has reported the offsets"),
-    ];
-    let check = |(state, finding): (OffsetsState, &str)| {
-        let detail = format!("{finding}; use `replisome offset translate` for offsets outside Kafka");
-        Some(Check::stop("offsets", Risk::OffsetsDiffer, detail).about(observed.topics.offsets.get(&state)?))
-    };
-    let mut checks: Vec<Check> = findings.into_iter().filter_map(check).collect();
+fn offsets(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
+    let topics = &observed.topics.offsets;
+    let remedy = "use `replisome offset translate` for offsets outside Kafka";
+    let mut conditions = Vec::new();
+    if let Some(topics) = topics.get(&OffsetsState::Differ) {
+        conditions.push(Condition::failed(Code::OffsetsDiffer, "some offsets are not identical", remedy).about(topics));
+    }
+    if let Some(topics) = topics.get(&OffsetsState::Unknown) {
+        let unreported = Condition::unknown(Code::OffsetsDiffer, "no worker has reported the offsets");
+        conditions.push(unreported.with_remedy(remedy).about(topics));
+    }
     // Even without a known lag, an application can have read records after the last response of the source.
-    if plan.now && !observed.topics.offsets.is_empty() {
-        let detail = "an offset outside Kafka can be beyond the last copy, and would skip new records; use `replisome \
-                      offset translate` before producers start";
-        checks.push(Check::new("offsets", Verdict::Warning, detail));
+    if plan.now && !topics.is_empty() {
+        conditions.push(Condition::failed(
+            Code::OffsetsBeyondCopies,
+            "an offset outside Kafka can be beyond the last copy, and would skip new records",
+            "use `replisome offset translate` before producers start",
+        ));
     }
-    if checks.is_empty() && observed.topics.offsets.contains_key(&OffsetsState::Identical) {
-        checks.push(Check::new("offsets", Verdict::Ok, "the copied records have identical offsets"));
+    if conditions.is_empty() && topics.contains_key(&OffsetsState::Identical) {
+        conditions.push(Condition::ok(Code::OffsetsDiffer, "the copied records have identical offsets"));
     }
-    checks
+    conditions
 }
 
 /// One line for the groups with the same finding, the most severe ones first.
-fn groups(observed: &Observation) -> Vec<Check> {
+fn groups(observed: &Observation, lacks_source: bool) -> Vec<Condition> {
     let Some(groups) = &observed.groups else {
         let detail = "the route has no --groups, so consumers do not continue at the target where they stopped";
-        return vec![Check::new("groups", Verdict::Warning, detail)];
+        return vec![Condition::failed(Code::GroupsLeftBehind, detail, "")];
     };
-    let mut found: BTreeMap<(Verdict, String), Check> = BTreeMap::new();
+    // The check of the source has the details of its outage.
+    let outage = lacks_source.then_some("no response from the source");
+    let mut found: BTreeMap<(Effect, String), Condition> = BTreeMap::new();
     for group in &groups.all {
-        for check in findings(group) {
-            found.entry((check.result, check.detail.clone())).or_insert(check).names.push(group.name.clone());
+        for condition in findings(group, outage) {
+            let key = (condition.code.rule().effect(condition.state), condition.detail.clone());
+            found.entry(key).or_insert(condition).scope.names.push(group.name.clone());
         }
     }
-    let unread = groups.unread.iter().map(|why| Check::new("groups", Verdict::Wait, format!("unknown: {why}")));
-    let checks: Vec<Check> = unread.chain(found.into_values()).collect();
-    if checks.is_empty() {
-        return vec![Check::new(
-            "groups",
-            Verdict::Warning,
-            "no group matches --groups and reads a topic of the route",
-        )];
+    let unread = groups.unread.iter().map(|why| Condition::unknown(Code::GroupSyncFailed, outage.unwrap_or(why)));
+    let mut conditions: Vec<Condition> = unread.chain(found.into_values()).collect();
+    if conditions.is_empty() {
+        let detail = "no group matches --groups and reads a topic of the route";
+        conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
     }
-    checks
+    conditions
 }
 
-fn findings(group: &Group) -> Vec<Check> {
+fn findings(group: &Group, outage: Option<&str>) -> Vec<Condition> {
     if group.is_unsupported {
         let detail = format!("the offsets cannot move, so unread records can be skipped: {}", group.trouble);
-        return vec![Check::stop("groups", Risk::UnreadRecords, detail)];
+        return vec![Condition::failed(Code::UnreadRecords, detail, "")];
     }
-    let mut checks = Vec::new();
+    let mut conditions = Vec::new();
     let is_in_use = group.state == GroupState::InUse;
     let lead = |offset: &GroupOffset| {
         u64::try_from(offset.stored_offset? - offset.target_offset?).ok().filter(|lead| *lead > 0)
     };
     let ahead: u64 = group.offsets.iter().filter_map(lead).sum();
     if is_in_use {
-        checks.push(Check::new(
-            "groups",
-            Verdict::Warning,
+        conditions.push(Condition::failed(
+            Code::GroupsInUse,
             "in use at the target, so the offsets there are left alone",
+            "",
         ));
     } else if ahead > 0 || group.has_own_state(GroupState::Ahead) {
         let detail = format!("ahead at the target, and can skip {}", counted(grouped(ahead), "record"));
-        checks.push(Check::stop("groups", Risk::GroupsAhead, detail));
+        conditions.push(Condition::failed(Code::GroupsAhead, detail, ""));
     }
     // A group that has moved has read further than the source knows.
     let unmoved = group.offsets.iter().filter(|offset| !is_in_use || lead(offset).is_none());
     let missing: u64 = unmoved.map(|offset| offset.missing_records).sum();
     if missing > 0 {
         let detail = format!("{} not at the target", counted_with(grouped(missing), "unread record", ["is", "are"]));
-        checks.push(Check::stop("groups", Risk::UnreadRecords, detail));
+        conditions.push(Condition::failed(Code::UnreadRecords, detail, ""));
     }
     if group.state == GroupState::Failing {
-        checks.push(Check::new("groups", Verdict::Wait, format!("failing: {}", group.trouble)));
+        conditions.push(Condition::failed(
+            Code::GroupSyncFailed,
+            format!("failing: {}", outage.unwrap_or(&group.trouble)),
+            "",
+        ));
     } else if group.is_behind() {
-        checks.push(Check::new("groups", Verdict::Wait, "behind: the offsets are not at the target yet"));
+        conditions.push(Condition::failed(Code::GroupsBehind, "behind: the offsets are not at the target yet", ""));
     }
     if !is_in_use && let Some(offset) = group.offsets.iter().find(|offset| !offset.repeats.is_empty()) {
-        checks.push(Check::new("groups", Verdict::Warning, format!("can read records again: {}", offset.repeats)));
+        conditions.push(Condition::failed(
+            Code::GroupsRepeat,
+            format!("can read records again: {}", offset.repeats),
+            "",
+        ));
     }
     if !group.left_out.is_empty() {
         let detail = format!("offsets in topics that the route does not copy stay behind: {}", listed(&group.left_out));
-        checks.push(Check::new("groups", Verdict::Warning, detail));
+        conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
     }
-    if checks.is_empty() {
-        checks.push(Check::new("groups", Verdict::Ok, "synced"));
+    if conditions.is_empty() {
+        conditions.push(Condition::ok(Code::GroupsBehind, "synced"));
     }
-    checks
+    conditions
 }
 
-fn writers(observed: &Observation) -> Check {
+fn writers(observed: &Observation) -> Condition {
     if observed.topics.shared.is_empty() {
-        return Check::new("writers", Verdict::Ok, "no other producer was seen at the target");
+        return Condition::ok(Code::OtherProducer, "no other producer was seen at the target");
     }
     let detail = "other producers have written to the target; the reverse route may not copy those records";
-    Check::new("writers", Verdict::Warning, detail).about(&observed.topics.shared)
-}
-
-fn of_cluster(found: RouteCheck) -> Check {
-    let outcome = found.outcome();
-    let RouteCheck { subject, summary, findings, remedy, risk, .. } = found;
-    let summary = if outcome == CheckOutcome::Unknown { format!("unknown: {summary}") } else { summary };
-    let detail = if remedy.is_empty() { summary } else { format!("{summary}; {remedy}") };
-    let check = match (outcome, Subject::parse(&subject)) {
-        (CheckOutcome::Passed, _) => Check::new(&subject, Verdict::Ok, detail),
-        (_, Some(Subject::Source | Subject::Target)) => Check::stop(&subject, Risk::OtherCluster, detail),
-        (CheckOutcome::Failed, Some(Subject::Stranded)) => Check::stop(&subject, Risk::StrandedRecords, detail),
-        (_, Some(Subject::Stranded)) => {
-            Check { result: Verdict::Wait, ..Check::stop(&subject, Risk::StrandedRecords, detail) }
-        }
-        _ if risk.is_empty() => Check::new(&subject, Verdict::Warning, detail),
-        (CheckOutcome::Failed, _) => Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Stop, detail) },
-        (CheckOutcome::Unknown, _) => Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Wait, detail) },
-    };
-    check.about(&findings)
+    Condition::failed(Code::OtherProducer, detail, "").about(&observed.topics.shared)
 }

@@ -22,6 +22,7 @@ impl v1::Route {
             lag,
             rpo_seconds: self.rpo_seconds,
             groups,
+            lacks_copies: self.lacks_copies,
             source_seen_ms: self.source_seen_ms,
             is_estimate: self.estimates_loss(),
         })
@@ -30,6 +31,15 @@ impl v1::Route {
     /// Whether copies since the last checkpoint, or records that a filter would drop, count as missing.
     pub fn estimates_loss(&self) -> bool {
         self.engine() == v1::Engine::Records || !self.spec().options.record_filter().is_empty()
+    }
+
+    /// Continues "a failover".
+    pub fn failover_outlook(&self) -> Option<String> {
+        let loss = self.failover_loss()?;
+        Some(match self.failover_codes.join(", ") {
+            codes if codes.is_empty() => format!("would lose {loss}"),
+            codes => format!("would lose {loss}; problems: {codes}"),
+        })
     }
 
     pub fn is_leaving(&self) -> bool {

@@ -117,13 +117,13 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
     let details: Vec<Vec<String>> = steps.iter().map(|step| step.details(&current)).collect();
     for (number, step) in steps.into_iter().enumerate() {
         if !dry_run {
-            let reply = make(&fleet, step).await.map_err(|Failure { exit, text }| {
+            let reply = make(&fleet, step).await.map_err(|failure| {
                 let made = counted_with(number, "change", ["was", "were"]);
                 let rest = format!(
                     "{made} made, and {}: correct the cause and repeat the command",
                     counted_with(changes.len() - number, "change", ["remains", "remain"])
                 );
-                Failure { exit, text: format!("{}: {text}", changes[number]) }.with_lines([rest])
+                Failure { text: format!("{}: {failure}", changes[number]), ..failure }.with_lines([rest])
             })?;
             print::notes(&reply);
         }

@@ -210,7 +210,7 @@ pub struct RouteRow {
 impl From<Route> for RouteRow {
     fn from(route: Route) -> Self {
         Self {
-            failover_loss: route.failover_loss().map(LossFields::from),
+            failover_loss: LossFields::of(&route),
             source_seen_at: route.source_seen_ms.map(units::time),
             spec: route.spec(),
             name: route.name,
@@ -340,7 +340,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
     let reply = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?;
     let route = print::only(reply.routes, &format!("route {name}"))?;
     let request = ListTopicsRequest { route: name.to_string(), ..Default::default() };
-    let failover = route.failover_loss().map(|loss| format!("would lose {loss}"));
+    let failover = route.failover_outlook();
     let details = RouteDetails {
         engine_reason: route.engine_reason.clone(),
         route: route.into(),

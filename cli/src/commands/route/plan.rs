@@ -1,11 +1,18 @@
 //! `replisome route plan`: what a new or changed route would do at its target.
 
+use std::collections::BTreeMap;
+
+use common::plural::counted;
 use proto::v1::{PlanRouteRequest, TopicChange, UpdateRouteRequest};
 use serde::Serialize;
 
 use crate::client::{Fleet, check_options};
 use crate::output::failure::Failure;
-use crate::output::print::{self, Column, Row};
+use crate::output::print::{self, Column, Format, Row};
+use crate::output::{self, units};
+
+/// How many topics that are simply created or copied the table shows.
+const ORDINARY_MAX: usize = 10;
 
 /// A change in JSON output.
 #[derive(Serialize)]
@@ -14,6 +21,7 @@ struct ChangeRow {
     target_topic: String,
     action: String,
     detail: String,
+    code: Option<String>,
 }
 
 impl Row for ChangeRow {
@@ -29,7 +37,55 @@ pub async fn plan(fleet: Fleet, route: UpdateRouteRequest) -> Result<(), Failure
     check_options(&fleet, route.options.as_ref()).await?;
     let request = PlanRouteRequest { route: Some(route) };
     let reply = fleet.client.read(async |mut admin| admin.plan_route(request.clone()).await).await?;
-    let row = |TopicChange { topic, target_topic, action, detail }| ChangeRow { topic, target_topic, action, detail };
+    let row = |TopicChange { topic, target_topic, action, detail, code }| ChangeRow {
+        topic,
+        target_topic,
+        action,
+        detail,
+        code: units::given(code),
+    };
     let rows: Vec<ChangeRow> = reply.changes.into_iter().map(row).collect();
+    if fleet.format == Format::Table && !rows.is_empty() {
+        return output::result(page(rows));
+    }
     print::list(fleet.format, &rows, "no topic would change: the patterns match no further topic, and nothing differs")
+}
+
+/// A summary, all exceptions, and the first ordinary rows.
+fn page(rows: Vec<ChangeRow>) -> String {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for row in &rows {
+        *counts.entry(&row.action).or_default() += 1;
+    }
+    let summary = Vec::from_iter(counts.iter().map(|(action, count)| format!("{count} {action}"))).join(", ");
+    let (ordinary, mut shown): (Vec<_>, Vec<_>) =
+        rows.into_iter().partition(|row| matches!(row.action.as_str(), "create" | "copy"));
+    let omitted = ordinary.len().saturating_sub(ORDINARY_MAX);
+    shown.extend(ordinary.into_iter().take(ORDINARY_MAX));
+    let mut page = format!("Plan: {summary}\n\n{}", print::table(&shown, 0).trim_end());
+    if omitted > 0 {
+        page += &format!("\n\nand {} to create or copy; -o json lists all", counted(omitted, "more topic"));
+    }
+    page
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_plan_is_a_summary_with_the_exceptions_first() {
+        let row = |number| ChangeRow {
+            topic: format!("t{number}"),
+            target_topic: format!("t{number}"),
+            action: if number == 200 { "wait" } else { "create" }.to_owned(),
+            detail: "5 partitions".to_owned(),
+            code: None,
+        };
+        let page = page((0..240).map(row).collect());
+        let lines = Vec::from_iter(page.lines());
+        assert_eq!(lines[0], "Plan: 239 create, 1 wait");
+        assert!(lines[3].starts_with("t200"), "{page}");
+        assert_eq!(lines[15..], ["and 229 more topics to create or copy; -o json lists all"]);
+    }
 }

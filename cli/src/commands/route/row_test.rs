@@ -12,7 +12,7 @@ fn an_unknown_loss_is_null_and_a_last_known_one_has_its_time() {
     let unknown = json_of(Route::default());
     assert_eq!(
         unknown["failover_loss"],
-        json!({"records": null, "seconds": null, "groups": null, "lower_bound": true})
+        json!({"records": null, "seconds": null, "groups": null, "lower_bound": true, "codes": []})
     );
     assert_eq!(unknown.get("source_seen_at"), Some(&Value::Null));
 
@@ -25,7 +25,10 @@ fn an_unknown_loss_is_null_and_a_last_known_one_has_its_time() {
         ..Route::default()
     };
     let known = json_of(route.clone());
-    assert_eq!(known["failover_loss"], json!({"records": 250, "seconds": 4.5, "groups": 2, "lower_bound": true}));
+    assert_eq!(
+        known["failover_loss"],
+        json!({"records": 250, "seconds": 4.5, "groups": 2, "lower_bound": true, "codes": []})
+    );
     assert_eq!(known["source_seen_at"], "2023-11-14T22:13:20.123Z");
     assert_eq!(json_of(Route { switched: true, ..route })["failover_loss"], Value::Null);
 }

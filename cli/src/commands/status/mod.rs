@@ -69,15 +69,26 @@ struct Problem {
     /// `None` from an older leader.
     severity: Option<String>,
     routes: Vec<String>,
+    code: Option<String>,
+    state: Option<String>,
+    since: Option<String>,
+    topics: Vec<String>,
+    #[serde(skip)]
+    footer: String,
 }
 
 impl From<GetStatusReply> for Status {
     fn from(reply: GetStatusReply) -> Self {
         let problem = |problem: proto::v1::Problem| Problem {
+            footer: units::code_since(&problem),
             what: problem.what,
             remedy: problem.remedy,
             severity: units::given(problem.severity),
             routes: problem.routes,
+            code: units::given(problem.code),
+            state: units::given(problem.state),
+            since: problem.since_ms.map(units::time),
+            topics: problem.topics,
         };
         Self {
             fleet: units::given(reply.fleet),
@@ -170,11 +181,14 @@ impl Status {
         if self.problems.is_empty() {
             page.push_str("  none\n");
         }
-        for (index, Problem { what, remedy, severity, .. }) in self.problems.iter().enumerate() {
+        for (index, Problem { what, remedy, severity, footer, .. }) in self.problems.iter().enumerate() {
             let label = severity.as_ref().map(|severity| format!("{severity}: ")).unwrap_or_default();
             let what = prose::wrap(&format!("{label}{what}"), "     ", width);
             let remedy = prose::wrap(remedy, "     ", width);
             page.push_str(&format!("{:>3}. {}\n{remedy}\n", index + 1, what.trim_start()));
+            if !footer.is_empty() {
+                page.push_str(&format!("     [{footer}]\n"));
+            }
         }
         page
     }

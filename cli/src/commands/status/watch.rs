@@ -5,8 +5,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use common::printable;
+use controller::condition::{self, Code, Condition};
 use jiff::Timestamp;
-use proto::v1::{GetStatusReply, Problem};
+use proto::v1::GetStatusReply;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
@@ -115,7 +116,7 @@ fn unanswered(last: &GetStatusReply, failure: &Failure) -> GetStatusReply {
         fleet: last.fleet.clone(),
         revision: last.revision,
         controller_epoch: last.controller_epoch,
-        problems: vec![Problem::critical(what, remedy)],
+        problems: condition::problems(&[Condition::failed(Code::NoLeader, what, remedy)]),
         ..GetStatusReply::default()
     }
 }

@@ -48,20 +48,30 @@ pub fn print(format: Format, args: &SwitchArgs, reports: Vec<Report>) -> Result<
             print::json(&report.json())?;
         }
     }
+    let Some(failure) = combined_failure(args, &reports) else { return Ok(()) };
+    if !args.dry_run || reports.iter().all(|report| report.reply.is_none()) {
+        return Err(failure);
+    }
+    if reports.iter().filter(|report| report.failure().is_some()).all(Report::waits_only_for_traffic) {
+        let text = "only traffic is in the way, so the switch passes when the applications have stopped; nothing was \
+                    changed";
+        return Err(Failure { label: "would wait", ..Failure::new(failure.exit, text) });
+    }
+    Err(failure.with_lines(["more than traffic is in the way".to_owned()]))
+}
+
+fn combined_failure(args: &SwitchArgs, reports: &[Report]) -> Option<Failure> {
     let failures: Vec<_> =
         reports.iter().filter_map(|report| Some((&report.selected.route.name, report.failure()?))).collect();
-    match failures.first() {
-        None => Ok(()),
-        Some((_, only)) if !is_site => Err((*only).clone()),
-        Some((_, first)) => {
-            let verb = if args.dry_run { "would not switch" } else { "did not switch" };
-            let lines = failures.iter().flat_map(|(route, failure)| {
-                failure.text.lines().map(move |line| format!("route {route}: {}", line.trim()))
-            });
-            Err(Failure::new(first.exit, format!("{} of {} routes {verb}:", failures.len(), reports.len()))
-                .with_lines(lines))
-        }
+    let (_, first) = *failures.first()?;
+    if args.name.is_some() {
+        return Some(first.clone());
     }
+    let verb = if args.dry_run { "would not switch" } else { "did not switch" };
+    let lines = failures
+        .iter()
+        .flat_map(|(route, failure)| failure.text.lines().map(move |line| format!("route {route}: {}", line.trim())));
+    Some(Failure::new(first.exit, format!("{} of {} routes {verb}:", failures.len(), reports.len())).with_lines(lines))
 }
 
 pub fn lag_of(reply: &AdvanceSwitchReply) -> Lag {
@@ -75,6 +85,11 @@ impl Report {
 
     fn failure(&self) -> Option<&Failure> {
         if let Ending::Failed(failure) = &self.ending { Some(failure) } else { None }
+    }
+
+    fn waits_only_for_traffic(&self) -> bool {
+        let Some(reply) = &self.reply else { return false };
+        reply.checks.iter().cloned().map(Check::from).filter(Check::is_obstacle).all(|check| check.is_traffic())
     }
 
     /// The checks are the result of a dry run, and otherwise a note.
@@ -152,6 +167,7 @@ impl Report {
         let row = |check: Check| CheckRow {
             text: check.text(),
             check: check.check,
+            code: units::given(check.code),
             result: check.result.name(),
             detail: check.detail,
             names: check.names,
@@ -212,6 +228,7 @@ struct Copied {
 #[derive(Serialize)]
 struct CheckRow {
     check: String,
+    code: Option<String>,
     result: &'static str,
     detail: String,
     names: Vec<String>,

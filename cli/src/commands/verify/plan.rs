@@ -80,10 +80,10 @@ impl Plan {
         let left_out = left_out.collect();
         if partitions.is_empty() {
             let what = if topic.is_empty() { "no topic".to_owned() } else { format!("no topic {topic}") };
-            return Err(Failure {
-                exit: Exit::NotFound,
-                text: format!("route {name} copies {what}: see `replisome topic list`"),
-            });
+            return Err(Failure::new(
+                Exit::NotFound,
+                format!("route {name} copies {what}: see `replisome topic list`"),
+            ));
         }
         let provenance =
             route.options.as_ref().is_some_and(|options| options.provenance_header()).then(|| Provenance {

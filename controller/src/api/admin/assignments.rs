@@ -4,11 +4,11 @@ use common::ids::{RouteName, RoutePartition, TopicName, WorkerId};
 use proto::{Malformed, v1};
 
 use super::pauses::Pauses;
-use super::{identical, lookup};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::view::{Observed, Row};
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
+use crate::api::checks::identical;
 use crate::state::{Command, PartitionRow, State};
 
 /// Gives one partition to another worker.

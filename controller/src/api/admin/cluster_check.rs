@@ -12,9 +12,8 @@ use kafka::error::Error;
 use kafka::properties::registry;
 use proto::v1;
 
-use super::lookup;
 use crate::api::base::errors::ApiError;
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
 use crate::leader::clusters::ClusterAccess;
 
 /// Longer than a check with all its timeouts.

@@ -11,10 +11,10 @@ use kafka::error::{Error, ErrorKind};
 use kafka::properties::{self, registry};
 use proto::{Malformed, v1};
 
-use super::{lookup, schemas};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
+use crate::api::checks::schemas;
 use crate::state::{Command, State};
 
 /// Names a cluster. One that does not respond is named all the same: brokers may come later.

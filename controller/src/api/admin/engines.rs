@@ -13,10 +13,10 @@ use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obst
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
-use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
+use crate::api::checks::delivery::needs_sequences;
 use crate::leader::topics::NameMatcher;
 use crate::state::stored::MESSAGES;
 
@@ -157,32 +157,12 @@ pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The routes that copy whole batches, but not exactly once.
-pub fn problems(routes: &[v1::Route]) -> Vec<v1::Problem> {
-    let is_limited = |route: &&v1::Route| {
-        route.engine() == v1::Engine::Batches && route.delivery() == v1::Delivery::AtLeastOnce && !route.switched
-    };
-    let describe = |route: &v1::Route| {
-        let what = format!("route {} delivers at-least-once: {}", route.name, needs_sequences(&route.target));
-        let check = command!("replisome cluster check {}", route.target);
-        v1::Problem::info(what, format!("expect repeated records after a failure; for what else holds there: {check}"))
-            .on_route(&route.name)
-    };
-    routes.iter().filter(is_limited).map(describe).collect()
-}
-
 /// Whether any route has found that out about this cluster.
 async fn hides_sequences(api: &Api, cluster: &ClusterConfig) -> Result<bool, ApiError> {
     let leading = api.leading().await?;
     let state = leading.handle.state();
     let routes = leading.handle.routes_with_hidden_sequences(&state);
     Ok(routes.iter().filter_map(|name| state.routes().get(name)).any(|route| route.settings.target == cluster.name))
-}
-
-fn needs_sequences(target: &str) -> String {
-    format!(
-        "cluster {target} does not return the producer ids and sequences of batches, which exactly-once delivery needs"
-    )
 }
 
 fn needs_read(target: &ClusterConfig, topic: &TopicName) -> String {

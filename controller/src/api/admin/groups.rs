@@ -8,10 +8,9 @@ use common::states;
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
-use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
 use crate::leader::groups::{GroupState, GroupStatus, Position, RereadReason, SyncResult, other_copies};
 use crate::state::State;
 

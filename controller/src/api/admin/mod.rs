@@ -2,47 +2,30 @@
 
 mod assignments;
 mod backup;
-mod check_result;
 mod cluster_check;
 pub(super) mod clusters;
-mod controller_lag;
 pub(super) mod controllers;
-mod deleted_records;
 mod engines;
 mod events;
 mod failover_loss;
 mod format;
 pub(super) mod groups;
-mod identical;
-mod lookup;
-mod marker_check;
 mod offsets;
-mod outages;
 mod path_change;
 mod pauses;
-mod problems;
-#[cfg(test)]
-mod problems_test;
-mod quotas;
 mod rebalance;
 mod record_options;
-mod route_check;
 mod route_conflicts;
 mod route_plan;
 mod route_positions;
-mod route_preview;
 mod route_recover;
 mod route_settings;
 mod route_start;
 mod routes;
 mod same_cluster;
-pub(super) mod schemas;
-mod settings_check;
 pub(super) mod status;
-pub(super) mod stranded;
 pub(super) mod switch;
 pub(super) mod tokens;
-mod tombstones;
 mod topics;
 mod topology;
 mod workers;
@@ -52,6 +35,7 @@ use tls::Peer;
 use tonic::{Request, Response, Status};
 
 use crate::api::base::Api;
+use crate::api::checks::{route_check, stranded};
 
 pub use cluster_check::{REGISTRY_FINDING, check_cluster};
 pub use route_recover::check_recovery_template;

@@ -7,9 +7,8 @@ use std::time::Duration;
 use common::ids::{Partition, RouteName, RoutePartition, TopicName};
 use proto::v1;
 
-use super::lookup;
 use crate::api::base::errors::ApiError;
-use crate::api::base::{Api, Leadership, parse};
+use crate::api::base::{Api, Leadership, lookup, parse};
 use crate::leader::groups::lookup::{CopiedTopic, InexactReason, Lookup, TargetOffset};
 use crate::leader::groups::other_copies;
 

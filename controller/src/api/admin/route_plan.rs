@@ -1,18 +1,20 @@
 //! Shows what a new or changed route would do. The command is checked as usual, but applied to a copy of the table.
 
 use common::ids::{RouteName, TopicName};
-use proto::v1::{self, CheckOutcome, RouteCheck};
+use proto::v1;
 
-use super::marker_check::Markers;
-use super::route_check::{Access, compare};
-use super::route_preview::preview;
-use super::{routes, schemas};
+use super::routes;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
+use crate::api::base::route_preview::preview;
 use crate::api::base::{Api, parse};
+use crate::api::checks::access::{Access, compare};
+use crate::api::checks::marker_check::Markers;
+use crate::api::checks::{schemas, standing};
+use crate::condition::{Code, Condition, refresh};
 use crate::leader::now_ms;
 use crate::leader::topics::old_records;
-use crate::leader::topics::preview::Change;
+use crate::leader::topics::preview::{Change, Planned};
 use crate::leader::topics::view::RouteView;
 use crate::state::Command;
 
@@ -27,8 +29,14 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
             "there is no route {route}; to plan a new one, add --source and --target"
         )));
     } else {
-        Command::AddRoute { route: route.clone(), settings: routes::check_new(api, &route, as_new(asked)).await?.0 }
+        Command::AddRoute {
+            route: route.clone(),
+            settings: routes::check_new(api, &route, as_new(asked)).await?.settings,
+        }
     };
+    // A change may end what the leader has found.
+    let is_unchanged = matches!(&command, Command::UpdateRoute { from, to, .. } if from == to);
+    let earlier = if is_unchanged { standing_conditions(api, &route).await? } else { Vec::new() };
     let preview = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await??;
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let settings = preview.view.settings.clone();
@@ -39,51 +47,56 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
         api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
         async { Ok(tokio::join!(Access::of_both(api, &settings, clusters), markers)) }
     );
-    let ((mut changes, topics), (access, markers)) =
+    let (Planned { mut changes, mut conditions, topics }, (access, markers)) =
         responses.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
     if let Some(markers) = markers {
-        markers.add_to_plan(&mut changes);
+        markers.add_to_plan(&mut changes, &mut conditions);
     }
     let (advice, of_schemas) = tokio::join!(
         speed_advice(api, view, topics.keys().cloned().collect()),
         schemas::plan(api, registries, &topics)
     );
-    changes.extend(advice);
-    changes.extend(of_schemas);
-    let row = |Change { topics, action, detail }| {
-        let (topic, target_topic) = topics.map(|(topic, target)| (topic.into(), target.into())).unwrap_or_default();
-        v1::TopicChange { topic, target_topic, action: action.to_owned(), detail }
-    };
-    let of_access = compare(&settings, &topics, &access).into_iter().flat_map(rows);
-    Ok(v1::PlanRouteReply { changes: changes.into_iter().map(row).chain(of_access).collect() })
+    conditions.extend(advice);
+    conditions.extend(of_schemas);
+    conditions.extend(compare(&settings, &topics, &access));
+    let conditions = refresh(earlier, conditions);
+    Ok(v1::PlanRouteReply { changes: rows(Planned { changes, conditions, topics }) })
+}
+
+async fn standing_conditions(api: &Api, route: &RouteName) -> Result<Vec<Condition>, ApiError> {
+    let mut conditions = api.look(|leading| standing::all(leading, &leading.handle.state())).await?;
+    conditions.retain(|condition| condition.is_on_route(route));
+    Ok(conditions)
 }
 
 /// The row about old records. A cluster that refuses the requests for it gets none; other rows name that.
-async fn speed_advice(api: &Api, view: RouteView, topics: Vec<TopicName>) -> Option<Change> {
+async fn speed_advice(api: &Api, view: RouteView, topics: Vec<TopicName>) -> Option<Condition> {
     let clusters = (view.source.clone(), view.target.clone());
     let advice = api.probes.ask_both(clusters, TIMEOUT, move |source, target| {
         old_records::advice(&view, (source, target), &topics, now_ms())
     });
-    let (action, detail) = match advice.await {
-        Ok(advice) => ("slow", advice?),
-        Err(error) if error.is_retryable() => ("unknown", format!("old records may slow down the copy: {error}")),
-        Err(_) => return None,
-    };
-    Some(Change { topics: None, action, detail })
+    match advice.await {
+        Ok(advice) => Some(Condition::failed(Code::OldRecords, advice?, "")),
+        Err(error) if error.is_retryable() => {
+            Some(Condition::unknown(Code::OldRecords, format!("old records may slow down the copy: {error}")))
+        }
+        Err(_) => None,
+    }
 }
 
-/// A check of permissions or users as rows without a topic: the result, then each finding.
-fn rows(check: RouteCheck) -> Vec<v1::TopicChange> {
-    let (action, details) = match check.outcome() {
-        CheckOutcome::Passed => return Vec::new(),
-        CheckOutcome::Unknown => ("unknown", vec![check.summary]),
-        CheckOutcome::Failed => (
-            if check.subject == "withdrawn-permissions" { "extra" } else { "lacks" },
-            std::iter::once(format!("{}; {}", check.summary, check.remedy)).chain(check.findings).collect(),
-        ),
+/// Ordered by topic. A target without markers comes first, and the other rows without a topic last.
+fn rows(Planned { changes, conditions, topics }: Planned) -> Vec<v1::TopicChange> {
+    let row = |Change { topics, action, detail }| {
+        let (topic, target_topic) = topics.map(|(topic, target)| (topic.into(), target.into())).unwrap_or_default();
+        v1::TopicChange { topic, target_topic, action: action.to_owned(), detail, code: String::new() }
     };
-    let row = |detail| v1::TopicChange { action: action.to_owned(), detail, ..v1::TopicChange::default() };
-    details.into_iter().map(row).collect()
+    let mut rows = Vec::from_iter(changes.into_iter().map(row));
+    for row in conditions.iter().flat_map(Condition::plan_rows) {
+        let target = row.topic.parse::<TopicName>().ok().and_then(|topic| topics.get(&topic));
+        rows.push(v1::TopicChange { target_topic: target.map(ToString::to_string).unwrap_or_default(), ..row });
+    }
+    rows.sort_by_cached_key(|row| (row.code != Code::MarkersRefused.name(), row.topic.is_empty(), row.topic.clone()));
+    rows
 }
 
 fn as_new(asked: v1::UpdateRouteRequest) -> v1::AddRouteRequest {

@@ -9,10 +9,11 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::ErrorKind;
 use proto::v1;
 
-use super::{engines, lookup, stranded};
+use super::engines;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
+use crate::api::checks::stranded;
 use crate::leader::stranded::Cleanup;
 use crate::state::{Command, State, StrandedAction};
 use crate::topology::{ClusterTopic, Flow, Topology};

@@ -11,10 +11,9 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 
-use super::lookup;
-use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
+use crate::api::base::{Api, lookup};
 use crate::leader::topics::selection::describe;
 use crate::leader::topics::view::originals;
 

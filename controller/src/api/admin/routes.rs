@@ -12,18 +12,17 @@ use proto::v1;
 use tokio::time::Instant;
 
 use super::engines::{self, TargetTopics};
-use super::outages::without_address_advice;
 use super::pauses::Pauses;
-use super::problems::RouteErrors;
 use super::route_conflicts::{self, Topics};
 use super::same_cluster::{self, Comparison};
-use super::{
-    failover_loss, groups, lookup, marker_check, path_change, record_options, route_recover, route_settings,
-    route_start, schemas, stranded,
-};
+use super::{failover_loss, groups, path_change, record_options, route_recover, route_settings, route_start};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
+use crate::api::checks::outages::without_address_advice;
+use crate::api::checks::task_errors::RouteErrors;
+use crate::api::checks::{admission, identical, marker_check, schemas, standing, stranded};
+use crate::condition::add_outlook;
 use crate::state::{Command, Route, State, Switch, Topic};
 use crate::switch::reverse;
 
@@ -53,8 +52,9 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
         let notes = if group.is_empty() { Vec::new() } else { vec![note] };
         return api.change(context, Command::AddRoute { route, settings }, notes).await;
     }
-    let (settings, mut notes) = check_new(api, &route, asked).await?;
-    notes.extend(schemas::admit(api, &Command::AddRoute { route: route.clone(), settings: settings.clone() }).await?);
+    let NewRoute { settings, mut notes, has_responses } = check_new(api, &route, asked).await?;
+    let command = Command::AddRoute { route: route.clone(), settings: settings.clone() };
+    notes.extend(admit(api, &route, &command, has_responses && settings.way_back_of.is_none()).await?);
     let (source, exists) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
@@ -69,7 +69,6 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     }
     // An older CLI adds the reverse route during a failover, which must not wait for the lost cluster.
     let may_get_markers = settings.options.keeps_offsets() && settings.way_back_of.is_none();
-    let command = Command::AddRoute { route: route.clone(), settings };
     let mut reply = path_change::propose(api, context, command, notes).await?;
     if may_get_markers {
         reply.notes.extend(marker_check::notes(api, &route, received_at).await);
@@ -77,12 +76,24 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     Ok(reply)
 }
 
-/// The settings of a new route, and notes on it.
-pub async fn check_new(
-    api: &Api,
-    route: &RouteName,
-    mut asked: v1::AddRouteRequest,
-) -> Result<(RouteSettings, Vec<String>), ApiError> {
+/// Refuses a change that the registries do not allow. Returns notes on them, and on request on the target topics.
+async fn admit(api: &Api, route: &RouteName, command: &Command, with_topics: bool) -> Result<Vec<String>, ApiError> {
+    if !with_topics {
+        return schemas::admit(api, command).await;
+    }
+    let (of_schemas, of_topics) =
+        tokio::try_join!(schemas::admit(api, command), admission::notes(api, route, command.clone()))?;
+    Ok([of_schemas, of_topics].concat())
+}
+
+pub struct NewRoute {
+    pub settings: RouteSettings,
+    pub notes: Vec<String>,
+    /// Whether both clusters have responded.
+    has_responses: bool,
+}
+
+pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequest) -> Result<NewRoute, ApiError> {
     let wanted = engines::wanted(asked.engine, asked.delivery)?;
     let is_exact = engines::is_exact(asked.delivery);
     let leading = api.leading().await?;
@@ -107,6 +118,7 @@ pub async fn check_new(
         engines::find(api, wanted, &settings, (&source, &target), exact)
     );
     let (mut notes, topics) = compared?;
+    let has_responses = notes.is_empty();
     let (engine, more) = engine?;
     settings.engine = engine;
     notes.extend(more);
@@ -116,7 +128,7 @@ pub async fn check_new(
     if !is_served {
         notes.push(unserved(&settings.pool));
     }
-    Ok((settings, notes))
+    Ok(NewRoute { settings, notes, has_responses })
 }
 
 /// Refuses settings that the route's engine or a worker does not support.
@@ -140,7 +152,9 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
         return Ok(reply);
     }
     let (command, mut notes) = check_update(api, asked).await?;
-    notes.extend(schemas::admit(api, &command).await?);
+    if let Command::UpdateRoute { route, from, to, .. } = &command {
+        notes.extend(admit(api, route, &command, from.filter != to.filter).await?);
+    }
     let mut reply = path_change::propose(api, context, command.clone(), notes).await?;
     if let Command::UpdateRoute { route, from, to, .. } = command
         && to.options.keeps_offsets()
@@ -251,7 +265,8 @@ fn unmatched(
     Ok(topics.map(|(name, _)| name.clone()).collect())
 }
 
-/// Whether the two clusters are really two, as far as they answer, and which topics they have.
+/// Whether the two clusters are really two, as far as they answer, and which topics they have. Each note names a
+/// cluster that has not responded.
 async fn compare(
     api: &Api,
     route: &RouteName,
@@ -320,7 +335,11 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
         if let Some(only) = &only {
             lookup::route(&state, only)?;
         }
-        let mut routes = all(&state, &observed, &observed.sums(&state, |_| ()), &troubles);
+        let mut offsets = identical::Findings::default();
+        let sums = observed.sums(&state, |row| offsets.note(&row));
+        let mut routes = all(&state, &observed, &sums, &troubles);
+        add_outlook(&mut routes, &standing::all(leading, &state));
+        add_outlook(&mut routes, &offsets.conditions());
         routes.retain(|route| only.as_ref().is_none_or(|only| route.name == only.as_str()));
         Ok::<_, ApiError>(routes)
     });

@@ -9,12 +9,15 @@ use kafka::error::Error;
 use proto::v1;
 use tls::Role;
 
-use super::outages::{CopyingRoutes, Outages};
-use super::problems::{self, Stall};
-use super::quotas::{Quotas, of_rate_limits};
-use super::{clusters, controllers, format, identical, rebalance, routes, stranded, switch, tombstones, workers};
-use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
+use super::{clusters, controllers, format, rebalance, routes, workers};
+use crate::api::base::view::{NEVER_SEEN, Observed, PartitionState, Sum};
 use crate::api::base::{Api, Caller, Leadership};
+use crate::api::checks::outages::{CopyingRoutes, Outages};
+use crate::api::checks::quotas::{Quotas, of_rate_limits};
+use crate::api::checks::stalls::{self, Stall};
+use crate::api::checks::{delivery, identical, members, standing, switches, task_errors};
+use crate::condition::{self, Area, Condition};
+use crate::leader::now_ms;
 use crate::state::DesiredState;
 
 /// What the leader knows without a request. The page, the metrics and the history are made from it.
@@ -22,7 +25,8 @@ use crate::state::DesiredState;
 pub struct Survey {
     /// Without controllers and problems.
     pub page: v1::GetStatusReply,
-    pub problems: Problems,
+    /// Those of one severity are shown in this order.
+    pub conditions: Vec<Condition>,
     pub topics: BTreeMap<(RouteName, TopicName), Sum>,
     /// The clusters whose quotas cause lag.
     pub throttled: BTreeSet<ClusterName>,
@@ -30,41 +34,18 @@ pub struct Survey {
     pub unused: Vec<ClusterConfig>,
 }
 
-/// Problems of one severity are shown in this order. A kind can come more than once.
-pub type Problems = Vec<(Kind, Vec<v1::Problem>)>;
-
-/// What a problem concerns.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Kind {
-    Controllers,
-    Workers,
-    Routes,
-    Partitions,
-    Topics,
-    Quotas,
-    Balancing,
-    Groups,
-    Clusters,
-    Versions,
-    Certificates,
-}
-
-impl Kind {
-    /// Its name in metrics.
-    pub fn name(self) -> String {
-        format!("{self:?}").to_lowercase()
-    }
-}
-
 /// The page.
 pub async fn get(api: &Api) -> v1::GetStatusReply {
-    let (controllers, led) = tokio::join!(controllers::all(api), api.look(survey));
-    let Survey { mut page, problems, unused, .. } =
-        led.unwrap_or_else(|_| Survey { page: unled(api), ..Survey::default() });
+    let led = api.look(|leading| (survey(leading), Some(leading.onsets.clone())));
+    let (controllers, led) = tokio::join!(controllers::all(api), led);
+    let (Survey { mut page, conditions, unused, .. }, onsets) =
+        led.unwrap_or_else(|_| (Survey { page: unled(api), ..Survey::default() }, None));
     let misconfigured = clusters::misconfigured(api, unused).await;
-    let problems = all_problems(api, &page, problems, &controllers, misconfigured);
-    page.problems = problems.into_iter().flat_map(|(_, problems)| problems).collect();
-    problems::sort(&mut page.problems);
+    let mut conditions = all_conditions(api, &page, conditions, &controllers, misconfigured);
+    if let Some(onsets) = onsets {
+        onsets.lock().update(&mut conditions, Area::ALL, now_ms());
+    }
+    page.problems = condition::problems(&conditions);
     page.controllers = controllers;
     if let Some(Caller { member, .. }) = &api.caller {
         (page.caller, page.read_only) = (member.to_string(), member.role != Role::Operator);
@@ -72,22 +53,20 @@ pub async fn get(api: &Api) -> v1::GetStatusReply {
     page
 }
 
-/// The problems of a survey, and those that the answers of controllers and clusters show.
-pub fn all_problems(
+/// The conditions of a survey, and those that the responses of controllers and clusters show.
+pub fn all_conditions(
     api: &Api,
     page: &v1::GetStatusReply,
-    mut problems: Problems,
+    surveyed: Vec<Condition>,
     controllers: &[v1::Controller],
     misconfigured: Vec<Error>,
-) -> Problems {
-    problems
-        .insert(0, (Kind::Controllers, problems::of_controllers(controllers, &api.raft_status(), api.node, page.led)));
-    problems.extend([
-        (Kind::Clusters, problems::of_clusters(misconfigured).collect()),
-        (Kind::Versions, problems::of_old_versions(controllers, &page.workers)),
-        (Kind::Certificates, api.certificates.problems(SystemTime::now())),
-    ]);
-    problems
+) -> Vec<Condition> {
+    let mut conditions = members::of_controllers(controllers, &api.raft_status(), api.node, page.led);
+    conditions.extend(surveyed);
+    conditions.extend(task_errors::of_clusters(misconfigured));
+    conditions.extend(members::of_old_versions(controllers, &page.workers));
+    conditions.extend(api.certificates.conditions(SystemTime::now()));
+    conditions
 }
 
 /// Visits each partition of the table.
@@ -96,7 +75,7 @@ pub fn survey(leading: &Leadership) -> Survey {
     let state = leading.handle.state();
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
-    let mut stalls: Vec<Stall> = problems::standing_topics(&state, &notes).collect();
+    let mut stalls: Vec<Stall> = stalls::standing_topics(&state, &notes).collect();
     let (mut quotas, mut offsets) = (Quotas::default(), identical::Findings::default());
     let mut copying = CopyingRoutes::default();
     leading.handle.prune_reached(&state);
@@ -104,7 +83,8 @@ pub fn survey(leading: &Leadership) -> Survey {
         row.progress.iter().for_each(|progress| quotas.note(progress));
         offsets.note(&row);
         copying.note(&row);
-        if row.condition == Condition::Unassigned && state.desired_state_in(row.topic, row.id) == DesiredState::Run {
+        if row.condition == PartitionState::Unassigned && state.desired_state_in(row.topic, row.id) == DesiredState::Run
+        {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
         }
         if let Some(reason) = row.standstill().cloned() {
@@ -113,42 +93,34 @@ pub fn survey(leading: &Leadership) -> Survey {
         }
     });
     let workers = workers::all(&state, &observed);
-    let routes = routes::all(&state, &observed, &sums, &troubles);
+    let mut of_targets = standing::all(leading, &state);
+    of_targets.extend(offsets.conditions());
+    let mut routes = routes::all(&state, &observed, &sums, &troubles);
+    condition::add_outlook(&mut routes, &of_targets);
     let is_there = |session| observed.liveness.get(&session).is_some_and(|heard| heard.connected);
     let throttled = quotas.clusters(&state);
     let reachability = leading.answers.borrow().clusters.clone();
     let outages = Outages::new(&reachability, &routes, &copying);
     let troubles = outages.unexplained(troubles);
     stalls.retain(|stall| !outages.explains(stall));
-    let problems = vec![
-        (Kind::Clusters, outages.problems()),
-        (Kind::Workers, problems::of_holds(&state, &workers)),
-        (Kind::Workers, problems::of_pools(&state, &unassigned, &workers)),
-        (Kind::Workers, problems::of_workers(&workers, state.holds())),
-        (Kind::Workers, problems::of_releases(&state, is_there, leading.handle.overdue_releases())),
-        (Kind::Workers, problems::of_flapping(leading.handle.flapping()).collect()),
-        (Kind::Workers, Vec::from_iter(problems::of_foreign_workers(&state, &leading.handle.foreign_workers()))),
-        (Kind::Routes, switch::problems(&state, &leading.switches)),
-        (Kind::Routes, problems::of_routes(&state, &troubles)),
-        (Kind::Partitions, problems::of_stalls(stalls)),
-        (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),
-        (Kind::Topics, tombstones::problems(&state, &leading.handle)),
-        (Kind::Topics, stranded::problems(&state, leading.handle.stranded())),
-        (Kind::Topics, offsets.problems()),
-        (Kind::Routes, super::engines::problems(&routes)),
-        (Kind::Routes, super::schemas::problems(&state, leading.handle.schemas())),
-        (Kind::Quotas, quotas.problems(&state)),
-        (Kind::Quotas, of_rate_limits(&routes, &leading.handle.rate_limited())),
-        (Kind::Topics, Vec::from_iter(problems::of_timestamps(&state, &notes))),
-        (Kind::Topics, super::settings_check::problems(&notes)),
-        (Kind::Topics, problems::of_acls(&notes).collect()),
-        (Kind::Routes, problems::of_retired(&state, &troubles)),
-        (Kind::Balancing, Vec::from_iter(problems::of_balance(state.balance()))),
-        (Kind::Routes, problems::of_claims(&state, &outages.unexplained(leading.handle.claim_errors()))),
-        (Kind::Groups, problems::of_groups(&outages.unexplained(leading.handle.group_errors())).collect()),
-    ];
+    let mut conditions = outages.conditions();
+    conditions.extend(members::of_pools(&state, &unassigned, &workers));
+    conditions.extend(members::of_releases(&state, is_there, leading.handle.overdue_releases()));
+    conditions.extend(members::of_flapping(leading.handle.flapping()));
+    conditions.extend(members::of_foreign_workers(&state, &leading.handle.foreign_workers()));
+    conditions.extend(switches::conditions(&state, &leading.switches));
+    conditions.extend(task_errors::of_routes(&state, &troubles));
+    conditions.extend(stalls::of_stalls(stalls));
+    conditions.extend(condition::merge_topics(of_targets));
+    conditions.extend(delivery::conditions(&routes));
+    conditions.extend(quotas.conditions(&state));
+    conditions.extend(of_rate_limits(&routes, &leading.handle.rate_limited()));
+    conditions.extend(task_errors::of_retired(&state, &troubles));
+    conditions.extend(members::of_balance(state.balance()));
+    conditions.extend(task_errors::of_claims(&state, &outages.unexplained(leading.handle.claim_errors())));
+    conditions.extend(task_errors::of_groups(&outages.unexplained(leading.handle.group_errors())));
     let count =
-        |condition: Condition| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
+        |condition: PartitionState| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
     let page = v1::GetStatusReply {
         fleet: state.fleet().to_string(),
         led: true,
@@ -156,12 +128,12 @@ pub fn survey(leading: &Leadership) -> Survey {
         controller_epoch: state.controller_epoch().0,
         workers,
         routes,
-        partitions: Condition::ALL.map(count).into_iter().chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
+        partitions: PartitionState::ALL.map(count).into_iter().chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
         rebalance: Some(rebalance::state(&state)),
         notes: Vec::from_iter(format::note(&state)),
         ..v1::GetStatusReply::default()
     };
-    Survey { page, problems, topics: sums, throttled, unused: clusters::unused(&state) }
+    Survey { page, conditions, topics: sums, throttled, unused: clusters::unused(&state) }
 }
 
 /// What any controller knows: its own table, which may be old.

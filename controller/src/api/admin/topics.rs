@@ -9,12 +9,12 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::pauses::Pauses;
-use super::{groups, lookup, route_conflicts, route_settings, route_start};
+use super::{groups, route_conflicts, route_settings, route_start};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::probes::BRIEFLY;
 use crate::api::base::view::{Observed, Sum};
-use crate::api::base::{Api, Leadership, parse};
+use crate::api::base::{Api, Leadership, lookup, parse};
 use crate::leader::observed::incidents::Kind;
 use crate::leader::topics::notes;
 use crate::state::{Command, State, Topic, TopicState};

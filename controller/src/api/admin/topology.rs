@@ -3,9 +3,8 @@
 use common::ids::RouteName;
 use proto::v1;
 
-use super::lookup;
 use crate::api::base::errors::ApiError;
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
 use crate::state::State;
 use crate::topology::{Link, Relation, Topology};
 

@@ -6,8 +6,9 @@ use std::time::SystemTime;
 
 use common::command;
 use parking_lot::{Mutex, MutexGuard};
-use proto::v1::Problem;
 use tls::{Member, Peer, Validity, Who};
+
+use crate::condition::{Code, Condition};
 
 type All = BTreeMap<u64, (Member, Validity)>;
 
@@ -32,12 +33,12 @@ impl Certificates {
     }
 
     /// The workers whose certificates expire soon.
-    pub fn problems(&self, now: SystemTime) -> Vec<Problem> {
+    pub fn conditions(&self, now: SystemTime) -> Vec<Condition> {
         let problem = |(member, life): &(Member, Validity)| {
             let what = format!("the certificate of {member} {}", tls::expiry(*life, now)?);
             let issue = command!("replisome tls issue DIR {}", member);
             let remedy = format!("replace tls.crt and tls.key there, for example with: {issue}");
-            Some(Problem::warning(what, remedy))
+            Some(Condition::failed(Code::CertificateExpiring, what, remedy))
         };
         // Workers can share a certificate.
         BTreeSet::from_iter(self.all().values()).into_iter().filter_map(problem).collect()
@@ -71,11 +72,11 @@ mod tests {
         let _new = certificates.note(Some(&peer("worker/w1", 60)));
         let old = [(); 2].map(|()| certificates.note(Some(&peer("worker/eu-*", 3))));
         assert!(certificates.note(Some(&Peer::new(None, Who::Anyone))).is_none());
-        let problems = certificates.problems(now);
+        let problems = certificates.conditions(now);
         assert_eq!(problems.len(), 1);
-        assert_eq!(problems[0].what, "the certificate of worker/eu-* expires in 3 days");
+        assert_eq!(problems[0].detail, "the certificate of worker/eu-* expires in 3 days");
         assert!(problems[0].remedy.contains("DIR 'worker/eu-*'"), "{}", problems[0].remedy);
         drop(old);
-        assert!(certificates.problems(now).is_empty());
+        assert!(certificates.conditions(now).is_empty());
     }
 }

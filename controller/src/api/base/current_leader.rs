@@ -1,14 +1,18 @@
 //! The current leadership on this node. The leadership loop sets and clears it. The services read it, and close their
 //! streams when it ends.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use common::ids::RouteName;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::history::History;
 use super::reachability::Answers;
 use super::switches::SwitchRuns;
+use crate::condition::{Condition, Onsets};
 use crate::leader::LeaderHandle;
 use crate::leader::net::Dialer;
 
@@ -26,6 +30,9 @@ pub struct Leadership {
     pub(crate) history: History,
     pub(crate) switches: SwitchRuns,
     pub(crate) answers: watch::Sender<Answers>,
+    /// The failures that checks with requests have found.
+    pub(crate) checked: Arc<Mutex<BTreeMap<RouteName, Vec<Condition>>>>,
+    pub(crate) onsets: Arc<Mutex<Onsets>>,
     /// Cancelled when the leadership ends.
     pub over: CancellationToken,
 }
@@ -39,10 +46,17 @@ impl Default for CurrentLeader {
 impl CurrentLeader {
     /// Sets the current leadership. Its barrier entry must be committed.
     pub fn set(&self, term: u64, handle: LeaderHandle, dialer: Dialer) {
-        let (history, over) = (History::default(), CancellationToken::new());
-        let switches = SwitchRuns::default();
-        let answers = watch::Sender::default();
-        self.0.send_replace(Some(Leadership { term, handle, dialer, history, switches, answers, over }));
+        self.0.send_replace(Some(Leadership {
+            term,
+            handle,
+            dialer,
+            history: History::default(),
+            switches: SwitchRuns::default(),
+            answers: watch::Sender::default(),
+            checked: Arc::default(),
+            onsets: Arc::default(),
+            over: CancellationToken::new(),
+        }));
     }
 
     /// Ends the current leadership, if any, and all its streams.

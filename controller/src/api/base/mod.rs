@@ -4,11 +4,13 @@ mod certificates;
 pub mod current_leader;
 pub mod errors;
 mod history;
+pub mod lookup;
 pub mod page;
 pub mod parse;
 pub mod probes;
 pub mod reachability;
 pub mod releases;
+pub mod route_preview;
 pub mod switches;
 pub mod view;
 

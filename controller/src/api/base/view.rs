@@ -17,7 +17,7 @@ use crate::state::{AssignmentState, Cause, DesiredState, PartitionRow, State, To
 
 /// The state of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Condition {
+pub enum PartitionState {
     /// It has no owner.
     Unassigned,
     /// Its owner copies it, or is about to.
@@ -32,7 +32,7 @@ pub enum Condition {
     Failed,
 }
 
-impl Condition {
+impl PartitionState {
     /// All conditions, in the order above.
     pub const ALL: [Self; 6] =
         [Self::Unassigned, Self::Assigned, Self::Releasing, Self::Waiting, Self::Paused, Self::Failed];
@@ -72,7 +72,7 @@ pub struct Row<'a> {
     pub id: &'a RoutePartition,
     pub slot: &'a PartitionRow,
     pub topic: &'a Topic,
-    pub condition: Condition,
+    pub condition: PartitionState,
     /// Why it is not being copied, or may not be.
     pub reason: Option<Reason>,
     /// The last report of its owner.
@@ -91,8 +91,8 @@ pub struct Sum {
     pub partitions: u32,
     /// Source records not yet at the target, including partitions that the table does not contain.
     pub lag: Lag,
-    /// How many partitions are in each of `Condition::ALL`.
-    conditions: [u32; Condition::ALL.len()],
+    /// How many partitions are in each of `PartitionState::ALL`.
+    conditions: [u32; PartitionState::ALL.len()],
     /// The greatest lag in time that a worker reports.
     lag_time: Duration,
     /// Whether a worker has one of its partitions, and whether such a worker is heard.
@@ -173,7 +173,7 @@ impl Observed {
             sum.add(Sum {
                 partitions: 1,
                 lag: row.lag,
-                conditions: Condition::ALL.map(|condition| u32::from(condition == row.condition)),
+                conditions: PartitionState::ALL.map(|condition| u32::from(condition == row.condition)),
                 lag_time: row.progress.as_ref().map(|progress| progress.lag_time).unwrap_or_default(),
                 is_owned: owner.is_some(),
                 is_heard: owner.is_some_and(|(owner, _)| self.is_heard(owner)),
@@ -291,7 +291,7 @@ impl Row<'_> {
     /// those that are being released.
     pub fn standstill(&self) -> Option<&Reason> {
         let reason = self.reason.as_ref().filter(|_| self.slot.life.owner().is_some())?;
-        let stands_still = matches!(self.condition, Condition::Waiting | Condition::Failed)
+        let stands_still = matches!(self.condition, PartitionState::Waiting | PartitionState::Failed)
             || matches!(reason, Reason::OpenTransaction { .. });
         stands_still.then_some(reason)
     }
@@ -299,7 +299,7 @@ impl Row<'_> {
 
 impl Sum {
     /// How many of its partitions are in this condition.
-    pub fn count(&self, condition: Condition) -> u32 {
+    pub fn count(&self, condition: PartitionState) -> u32 {
         self.conditions[condition as usize]
     }
 
@@ -320,21 +320,21 @@ fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
 }
 
 /// The state of a partition, and the reason if it is stalled.
-fn condition(life: AssignmentState, desired: DesiredState, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
+fn condition(life: AssignmentState, desired: DesiredState, phase: Option<&Phase>) -> (PartitionState, Option<Reason>) {
     match (life, desired) {
-        (AssignmentState::Releasing { .. }, _) => (Condition::Releasing, None),
+        (AssignmentState::Releasing { .. }, _) => (PartitionState::Releasing, None),
         (AssignmentState::Assigned { .. }, _) => match phase {
-            Some(Phase::Held(reason)) => (Condition::standing_still(reason), Some((**reason).clone())),
-            _ => (Condition::Assigned, None),
+            Some(Phase::Held(reason)) => (PartitionState::standing_still(reason), Some((**reason).clone())),
+            _ => (PartitionState::Assigned, None),
         },
         (AssignmentState::Unassigned(_), DesiredState::Stop(Cause::Paused, reason)) => {
-            (Condition::Paused, Some(*reason))
+            (PartitionState::Paused, Some(*reason))
         }
-        (AssignmentState::Unassigned(_), DesiredState::Stop(_, reason)) => (Condition::Unassigned, Some(*reason)),
+        (AssignmentState::Unassigned(_), DesiredState::Stop(_, reason)) => (PartitionState::Unassigned, Some(*reason)),
         (AssignmentState::Unassigned(_), DesiredState::Stay(reason)) => {
-            (Condition::standing_still(&reason), Some(*reason))
+            (PartitionState::standing_still(&reason), Some(*reason))
         }
-        (AssignmentState::Unassigned(_), DesiredState::Run) => (Condition::Unassigned, None),
+        (AssignmentState::Unassigned(_), DesiredState::Run) => (PartitionState::Unassigned, None),
     }
 }
 
@@ -367,17 +367,17 @@ mod tests {
         let fails = || Reason::ForeignOffset { text: String::new() };
         let paused = || DesiredState::stop(Cause::Paused, Reason::Paused);
         for (life, desired, phase, expected) in [
-            (assigned, DesiredState::Run, None, (Condition::Assigned, None)),
-            (assigned, DesiredState::Run, Some(Phase::Claiming), (Condition::Assigned, None)),
-            (assigned, DesiredState::Run, Some(Phase::held(heals())), (Condition::Waiting, Some(heals()))),
-            (assigned, DesiredState::Run, Some(Phase::held(fails())), (Condition::Failed, Some(fails()))),
-            (assigned, DesiredState::stay(heals()), Some(Phase::Copying), (Condition::Assigned, None)),
-            (assigned, paused(), Some(Phase::Copying), (Condition::Assigned, None)),
-            (releasing, paused(), Some(Phase::Draining), (Condition::Releasing, None)),
-            (vacant, paused(), None, (Condition::Paused, Some(Reason::Paused))),
-            (vacant, DesiredState::stay(heals()), None, (Condition::Waiting, Some(heals()))),
-            (vacant, DesiredState::stay(fails()), None, (Condition::Failed, Some(fails()))),
-            (vacant, DesiredState::Run, None, (Condition::Unassigned, None)),
+            (assigned, DesiredState::Run, None, (PartitionState::Assigned, None)),
+            (assigned, DesiredState::Run, Some(Phase::Claiming), (PartitionState::Assigned, None)),
+            (assigned, DesiredState::Run, Some(Phase::held(heals())), (PartitionState::Waiting, Some(heals()))),
+            (assigned, DesiredState::Run, Some(Phase::held(fails())), (PartitionState::Failed, Some(fails()))),
+            (assigned, DesiredState::stay(heals()), Some(Phase::Copying), (PartitionState::Assigned, None)),
+            (assigned, paused(), Some(Phase::Copying), (PartitionState::Assigned, None)),
+            (releasing, paused(), Some(Phase::Draining), (PartitionState::Releasing, None)),
+            (vacant, paused(), None, (PartitionState::Paused, Some(Reason::Paused))),
+            (vacant, DesiredState::stay(heals()), None, (PartitionState::Waiting, Some(heals()))),
+            (vacant, DesiredState::stay(fails()), None, (PartitionState::Failed, Some(fails()))),
+            (vacant, DesiredState::Run, None, (PartitionState::Unassigned, None)),
         ] {
             assert_eq!(condition(life, desired.clone(), phase.as_ref()), expected, "{life:?} {desired:?} {phase:?}");
         }

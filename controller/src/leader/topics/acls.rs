@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use super::outcome::Inspection;
 use super::permissions::{Index, Names, is_for_fleet};
 use super::view::RouteView;
+use crate::condition::{Code, Condition};
 use crate::leader::clusters::Cluster;
 use crate::state::{AddedAcl, EventKind, NewEvent, SyncChange};
 
@@ -36,8 +37,8 @@ pub(super) struct Acls {
     history: History,
     /// The ids of the source topics at the last inspection.
     source_ids: BTreeMap<TopicName, TopicId>,
-    /// What was wrong at the last inspection, and the remedy.
-    problems: Vec<(String, String)>,
+    /// What was wrong at the last inspection.
+    problems: Vec<Condition>,
 }
 
 /// What earlier inspections have seen. Pure.
@@ -130,18 +131,17 @@ impl Acls {
             let problems = self.follow(view, clusters, topics, inspection).unwrap_or_else(|error| {
                 let remedy = "both clusters need an authorizer, and the fleet needs Describe on both clusters and Alter on the \
                               target cluster";
-                vec![(format!("ACLs are not copied: {error}"), remedy.to_owned())]
+                vec![not_synced(view, format!("ACLs are not copied: {error}"), remedy)]
             });
             let news = problems.iter().filter(|problem| !self.problems.contains(problem));
-            let event =
-                |(what, remedy): &(String, String)| NewEvent::new(EventKind::Topic, format!("{what}; {remedy}"));
+            let event = |problem: &Condition| NewEvent::new(EventKind::Topic, problem.note());
             inspection.warnings.extend(news.map(|problem| event(problem).on_route(&view.route)));
             self.problems = problems;
         }
         if is_due && let Some(synced) = &view.synced {
             inspection.synced.extend(self.history.unrecorded(&synced.acls));
         }
-        inspection.notes.acls.clone_from(&self.problems);
+        inspection.notes.conditions.extend_from_slice(&self.problems);
     }
 
     /// Makes the changes, and returns the problems that remain.
@@ -151,7 +151,7 @@ impl Acls {
         [source, target]: &'c [Cluster; 2],
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
         inspection: &mut Inspection,
-    ) -> Result<Vec<(String, String)>, Error> {
+    ) -> Result<Vec<Condition>, Error> {
         let read = |cluster: &'c Cluster, side: &str| {
             cluster
                 .acls()?
@@ -216,7 +216,9 @@ impl Acls {
             steps.withheld,
         );
         let problems = [remaining, withheld].into_iter().filter(|(.., acls)| !acls.is_empty());
-        Ok(problems.map(|(what, remedy, acls)| (format!("{what}: {}", examples(&acls)), remedy)).collect())
+        Ok(problems
+            .map(|(what, remedy, acls)| not_synced(view, format!("{what}: {}", examples(&acls)), &remedy))
+            .collect())
     }
 }
 
@@ -304,6 +306,10 @@ fn has_rebuilt_target(view: &RouteView) -> bool {
     let ids = |(topic, original): (&TopicName, &TopicId)| Some((*original, view.facts(topic)?.target_topic_id));
     let mut ids = view.originals.iter().filter_map(ids).peekable();
     ids.peek().is_some() && ids.all(|(original, found)| original.contradicts(found))
+}
+
+fn not_synced(view: &RouteView, detail: String, remedy: &str) -> Condition {
+    Condition::failed(Code::AclsNotSynced, detail, remedy).on_route(&view.route)
 }
 
 fn counted(acls: &[Acl], what: &str) -> String {

@@ -15,9 +15,7 @@ pub struct Notes {
     pub similar: BTreeMap<TopicName, Vec<TopicName>>,
     /// The topics whose target topic replaces the timestamps of its records.
     pub restamped: BTreeSet<TopicName>,
-    /// What is wrong with the ACLs at the target, and the remedy.
-    pub acls: Vec<(String, String)>,
-    /// The same for the settings of target topics.
+    /// What is wrong with the settings of target topics, and the remedy.
     pub settings: Vec<(String, String)>,
     /// What is wrong or unknown, each with its route and its topics.
     pub conditions: Vec<Condition>,

@@ -15,6 +15,7 @@ use super::deletions::{Action, actions};
 use super::fill_cost;
 use super::selection::{Selected, describe};
 use super::view::RouteView;
+use crate::condition::Condition;
 use crate::state::State;
 
 /// What follows if a target topic has more partitions than its source.
@@ -37,6 +38,14 @@ pub(crate) struct Change {
     pub detail: String,
 }
 
+/// What inspections would do and find.
+pub(crate) struct Planned {
+    pub changes: Vec<Change>,
+    pub conditions: Vec<Condition>,
+    /// All topics of the route with their target names.
+    pub topics: BTreeMap<TopicName, TopicName>,
+}
+
 impl Preview {
     pub fn of(before: &State, after: &State, route: &RouteName) -> Option<Self> {
         let view = RouteView::of(after, route, after.routes().get(route)?.incarnation)?;
@@ -49,12 +58,7 @@ impl Preview {
         Ok(Selected::of(&self.view, &source.topics()?)?.topics)
     }
 
-    /// The changes, by topic, and all topics of the route with their target names.
-    pub fn changes(
-        &self,
-        source: &dyn ClusterAdmin,
-        target: &dyn ClusterAdmin,
-    ) -> Result<(Vec<Change>, BTreeMap<TopicName, TopicName>), Error> {
+    pub fn changes(&self, source: &dyn ClusterAdmin, target: &dyn ClusterAdmin) -> Result<Planned, Error> {
         let view = &self.view;
         let Selected { topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
         let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
@@ -122,7 +126,7 @@ impl Preview {
         });
         let needs = keeps_offsets.then(|| Change { topics: None, action: "needs", detail: fill_cost::needs(view) });
         let changes = changes.chain(needs).collect();
-        Ok((changes, topics))
+        Ok(Planned { changes, conditions: Vec::new(), topics })
     }
 }
 

@@ -286,20 +286,29 @@ groups:
           summary: "Token {{ $labels.token }} expires soon"
           runbook_url: docs/monitoring.md#replisometokenexpiring
 
+      # A leader of an older release has no codes.
       - alert: ReplisomeCriticalProblems
-        expr: max without (instance, pod, severity) (replisome_problems_by_severity{severity="critical"}) > 0
+        expr: |
+          max without (instance, pod, severity, state) (
+            replisome_condition{severity="critical"}
+            or (replisome_problems_by_severity{severity="critical"} > 0 unless on (job, instance) replisome_condition)
+          )
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The fleet has critical problems of the kind {{ $labels.kind }}"
+          summary: "Critical problem: {{ or $labels.code $labels.kind }}{{ with $labels.route }} on route {{ . }}{{ end }}"
           runbook_url: docs/monitoring.md#replisomecriticalproblems
 
       - alert: ReplisomeWarnings
-        expr: max without (instance, pod, severity) (replisome_problems_by_severity{severity="warning"}) > 0
+        expr: |
+          max without (instance, pod, severity, state) (
+            replisome_condition{severity="warning"}
+            or (replisome_problems_by_severity{severity="warning"} > 0 unless on (job, instance) replisome_condition)
+          )
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The fleet has warnings of the kind {{ $labels.kind }}"
+          summary: "Warning: {{ or $labels.code $labels.kind }}{{ with $labels.route }} on route {{ . }}{{ end }}"
           runbook_url: docs/monitoring.md#replisomewarnings
 
       - alert: ReplisomeProblems

@@ -10,7 +10,13 @@ fn status(name: &str) -> GetStatusReply {
         led: true,
         routes: vec![Route { name: name.to_owned(), pause_reason: HOSTILE.to_owned(), ..Route::default() }],
         workers: vec![Worker { id: "w".to_owned(), address: HOSTILE.to_owned(), ..Worker::default() }],
-        problems: vec![Problem::warning(format!("route {name}: {HOSTILE}"), HOSTILE).on_route(name)],
+        problems: vec![Problem {
+            what: format!("route {name}: {HOSTILE}"),
+            remedy: HOSTILE.to_owned(),
+            code: HOSTILE.to_owned(),
+            routes: vec![name.to_owned()],
+            ..problem("warning")
+        }],
         ..GetStatusReply::default()
     }
 }
@@ -26,6 +32,10 @@ fn route_page(view: View<'_>, cells: Vec<Assignment>, groups: Vec<Group>) -> Pag
         &topics,
         &(window.of(groups), Some(HOSTILE.to_owned())),
     )
+}
+
+fn problem(severity: &str) -> Problem {
+    Problem { severity: severity.to_owned(), ..Problem::default() }
 }
 
 #[test]
@@ -86,9 +96,9 @@ fn all_links_of_a_nested_path_lead_up_to_the_pages() {
 
 #[test]
 fn the_header_has_the_tone_of_the_worst_problem() {
-    let mut problems = vec![Problem::info("", ""), Problem::warning("", ""), Problem::warning("", "")];
+    let mut problems = vec![problem("info"), problem("warning"), problem("warning")];
     assert_eq!(count_problems(&problems), ("warn", "2 warnings, 1 info".to_owned()));
-    problems.push(Problem::critical("", ""));
+    problems.push(problem("critical"));
     assert_eq!(count_problems(&problems), ("bad", "1 critical, 2 warnings, 1 info".to_owned()));
     assert_eq!(count_problems(&[Problem::default()]), ("bad", "1 problem".to_owned()));
 }

@@ -86,6 +86,7 @@ pub fn problems<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Markup {
                             (message(&problem.what))
                         }
                         p .remedy { (message(&problem.remedy)) }
+                        @if !problem.code.is_empty() { p .remedy { (units::code_since(problem)) } }
                     }
                 }
             }
@@ -103,9 +104,12 @@ pub fn tone(severity: Option<Severity>) -> &'static str {
     }
 }
 
-/// The problems that name a worker.
+/// The problems of a worker. An older leader sends only their text.
 pub fn problems_of_worker<'a>(view: View<'a>, id: &'a str) -> impl Iterator<Item = &'a Problem> {
-    view.status.problems.iter().filter(move |problem| names(problem, "worker", id))
+    view.status.problems.iter().filter(move |problem| match problem.code.is_empty() {
+        true => names(problem, "worker", id),
+        false => problem.workers.iter().any(|worker| worker == id),
+    })
 }
 
 /// The problems that affect a route. An older leader sends only their text, which names the route or its cluster.

@@ -50,7 +50,7 @@ pub fn page(
         (parts::problems(parts::problems_of_route(view, route)))
         (parts::summary(&summary))
         @if let Some(loss) = route.failover_loss() {
-            p #failover .notice.warn[loss.is_lower_bound()] {
+            p #failover .notice.warn[loss.is_lower_bound() || !route.failover_codes.is_empty()] {
                 "A failover to " (route.target) " would now lose " strong { (loss) }
             }
         }

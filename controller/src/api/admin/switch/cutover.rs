@@ -19,10 +19,10 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
 use super::handover::Handover;
-use crate::api::admin::{lookup, route_start};
-use crate::api::base::Api;
+use crate::api::admin::route_start;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
+use crate::api::base::{Api, lookup};
 use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
 use crate::leader::topics::selection::describe;

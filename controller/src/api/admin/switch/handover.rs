@@ -9,9 +9,9 @@ use common::plural::listed;
 use common::route_options::{Offsets, RouteOptions, Schemas};
 use proto::{Malformed, v1};
 
-use crate::api::admin::{lookup, record_options, route_settings, route_start, routes};
+use crate::api::admin::{record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
 use crate::state::{Command, State};
 use crate::switch::reverse;
 
@@ -78,7 +78,7 @@ pub async fn prepare(
             route_start::wait_for_deletion(api, &back).await?;
             let note = reverse::note_on_patterns(&proposed).filter(|_| is_whole);
             let request = v1::AddRouteRequest { way_back_of: route.to_string(), ..proposed };
-            let (settings, mut notes) = routes::check_new(api, &back, request).await?;
+            let routes::NewRoute { settings, mut notes, .. } = routes::check_new(api, &back, request).await?;
             if api.probes.has_lost_cluster() {
                 // They would only repeat that it could not be checked.
                 notes.clear();

@@ -11,7 +11,6 @@
 mod cutover;
 mod detached;
 mod handover;
-mod problems;
 mod step;
 
 use std::collections::BTreeSet;
@@ -21,9 +20,9 @@ use common::plural::listed;
 use common::states::SwitchState;
 use proto::v1;
 
-use super::{lookup, route_check};
 use crate::api::base::errors::ApiError;
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
+use crate::api::checks::route_check;
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Rejection, Risk, SwitchPlan};
 use crate::switch::request::{self, Mismatch, Validity};
@@ -32,7 +31,6 @@ use step::StepRequest;
 
 pub use detached::advance_detached;
 pub use handover::unchecked;
-pub use problems::problems;
 
 pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::StartSwitchReply, ApiError> {
     let route: RouteName = parse::name(&request.name)?;
@@ -55,7 +53,7 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
     }
     let topics = plan.topics.clone();
     // Before the wait, because a source that another route feeds never gets quiet.
-    if let Some(why) = refusal_by(route_check::neighbours(api, &route, &topics).await?.checks(), &plan) {
+    if let Some(why) = refusal_by(&route_check::neighbours(api, &route, &topics).await?.conditions(), &plan) {
         return Err(ApiError::Conflict(format!("{why}; nothing was changed")));
     }
     api.change(context, Command::StartSwitch { route: route.clone(), plan }, Vec::new()).await?;

@@ -10,10 +10,11 @@ use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::Instant;
 
 use super::{cutover, handover};
-use crate::api::admin::{assignments, groups, lookup, route_check, routes, schemas, topics};
+use crate::api::admin::{assignments, groups, routes, topics};
 use crate::api::base::errors::ApiError;
 use crate::api::base::switches::SwitchWork;
-use crate::api::base::{Api, Leadership};
+use crate::api::base::{Api, Leadership, lookup};
+use crate::api::checks::{route_check, schemas};
 use crate::leader::last_copy::Searches;
 use crate::leader::{Asked, LeaderHandle};
 use crate::state::{Command, Rejection, Risk, State, Switch, SwitchChange};

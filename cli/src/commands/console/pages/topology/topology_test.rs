@@ -26,6 +26,14 @@ fn titles(html: &str) -> Vec<&str> {
     html.split("<title>").skip(1).filter_map(|rest| rest.split('<').next()).collect()
 }
 
+fn problem(severity: &str, routes: &[&str]) -> Problem {
+    Problem {
+        severity: severity.to_owned(),
+        routes: routes.iter().map(ToString::to_string).collect(),
+        ..Problem::default()
+    }
+}
+
 #[test]
 fn direction_lag_and_health_are_in_words() {
     let routes = vec![
@@ -34,9 +42,9 @@ fn direction_lag_and_health_are_in_words() {
         Route { incarnation: 2, ..route("cb", "c", "b") },
     ];
     let problems = vec![
-        Problem { unreachable_cluster: "a".to_owned(), ..Problem::critical("", "").on_route("ab") },
-        Problem::warning("a slow disk", ""),
-        Problem::info("a rate limit", "").on_route("cb"),
+        Problem { unreachable_cluster: "a".to_owned(), ..problem("critical", &["ab"]) },
+        problem("warning", &[]),
+        problem("info", &["cb"]),
     ];
     let expected = [
         "Cluster a: unreachable",
@@ -51,7 +59,7 @@ fn direction_lag_and_health_are_in_words() {
 
 #[test]
 fn the_one_bad_route_of_200_is_always_drawn() {
-    let problems = || vec![Problem::critical("", "").on_route("r99")];
+    let problems = || vec![problem("critical", &["r99"])];
     let parallel = (0..200).map(|number| route(&format!("r{number}"), "a", "b"));
     let html = draw(parallel.collect(), problems(), &[], "");
     assert_eq!(titles(&html)[2..], ["200 routes from a to b: 1 critical, lag 20,000"]);

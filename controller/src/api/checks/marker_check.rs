@@ -8,18 +8,16 @@ use common::ids::{RouteName, TopicName};
 use common::plural::{counted, listed};
 use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
-use proto::v1::RouteCheck;
 use tokio::time::{Instant, timeout_at};
 
-use super::check_result::{failed, passed, unknown};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
+use crate::condition::{Code, Condition};
 use crate::leader::topics::marker_report::{EFFECTS, MarkerReport, reports};
 use crate::leader::topics::preview::Change;
 use crate::leader::topics::view::RouteView;
 
-const SUBJECT: &str = "markers";
 /// How many waiting topics get a note of their own.
 const NOTES_MAX: usize = 10;
 /// The CLI waits ten seconds for the response to a change.
@@ -46,41 +44,42 @@ impl Markers {
     }
 
     /// Why the target takes no markers, if that is certain.
-    fn refusal(&self) -> Option<String> {
+    fn refusal(&self) -> Option<Condition> {
         let error = self.support.as_ref().err()?;
         let remedy = match error.kind {
             ErrorKind::Unsupported => "use --offsets translated for such topics",
             ErrorKind::ClusterDenied => "grant Alter on the target cluster (ClusterAction on older brokers)",
             _ => return None,
         };
-        Some(format!(
+        let detail = format!(
             "the target takes no markers ({error}), so offsets differ from the first gap on in topics with \
-             transactions or compaction; {remedy}"
-        ))
+             transactions or compaction"
+        );
+        Some(Condition::failed(Code::MarkersRefused, detail, remedy))
     }
 
-    /// Adds its rows to a plan. A target without markers comes first.
-    pub fn add_to_plan(&self, changes: &mut Vec<Change>) {
-        let general = |action, detail| Change { topics: None, action, detail };
+    /// Corrects the changes of a plan, and adds its conditions.
+    pub fn add_to_plan(&self, changes: &mut Vec<Change>, conditions: &mut Vec<Condition>) {
         if self.support.as_ref().is_err_and(|error| error.kind == ErrorKind::Unsupported) {
             // No permission helps, and no topic gets markers.
             for change in changes.iter_mut().filter(|change| change.action == "needs") {
                 change.detail = "identical offsets need Read and Delete on the target topics".to_owned();
             }
         } else if let Ok(topics) = &self.topics {
-            add_topics(topics, changes);
+            add_topics(topics, changes, conditions);
         }
         if let Some(refusal) = self.refusal() {
-            changes.insert(0, general("lacks", refusal));
+            conditions.push(refusal);
         } else if let Err(error) = &self.support {
-            changes.push(general("unknown", format!("the target may take no markers: {error}")));
+            conditions
+                .push(Condition::unknown(Code::MarkersRefused, format!("the target may take no markers: {error}")));
         }
-        changes.extend(unread(&self.topics).map(|why| general("unknown", why)));
+        conditions.extend(unread(&self.topics).map(|why| Condition::unknown(Code::ExtraMarkers, why)));
     }
 
     fn notes(&self, route: &RouteName) -> Vec<String> {
         if let Some(refusal) = self.refusal() {
-            return vec![refusal];
+            return vec![refusal.note()];
         }
         let topics = self.topics.as_deref().unwrap_or_default();
         let waiting = |report: &MarkerReport| {
@@ -111,7 +110,7 @@ pub async fn notes(api: &Api, route: &RouteName, received_at: Instant) -> Vec<St
 }
 
 /// The check for a switch of these topics, or of all if there are none.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<RouteCheck>, ApiError> {
+pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
     let Some(view) = view(api, route).await? else { return Ok(None) };
     let timeout = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
     let topics = survey(api, view, moving.clone(), timeout).await;
@@ -119,11 +118,13 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let marked = with_markers(found);
     if !marked.is_empty() {
         let summary = format!("the target has markers that the source lacks: {EFFECTS}");
-        return Ok(Some(failed(SUBJECT, summary, marked, "check the consumers of these topics")));
+        return Ok(Some(
+            Condition::failed(Code::ExtraMarkers, summary, "check the consumers of these topics").about(marked),
+        ));
     }
     Ok(Some(match unread(&topics) {
-        Some(why) => unknown(SUBJECT, why),
-        None => passed(SUBJECT, "none were found at the target that the source lacks"),
+        Some(why) => Condition::unknown(Code::ExtraMarkers, why),
+        None => Condition::ok(Code::ExtraMarkers, "none were found at the target that the source lacks"),
     }))
 }
 
@@ -155,22 +156,22 @@ async fn survey(
     api.probes.ask_both(clusters, timeout, request).await
 }
 
-/// Adds the rows about single topics, and keeps the plan ordered by topic.
-fn add_topics(reports: &[MarkerReport], changes: &mut Vec<Change>) {
+/// Adds the rows about single topics.
+fn add_topics(reports: &[MarkerReport], changes: &mut Vec<Change>, conditions: &mut Vec<Condition>) {
     let mut waiting = BTreeSet::new();
     for report in reports {
         let topics = Some((report.subject.topic.clone(), report.subject.target.clone()));
         if let Some(detail) = report.reason_to_wait() {
             waiting.insert(report.subject.topic.clone());
-            changes.push(Change { topics: topics.clone(), action: "wait", detail });
+            changes.push(Change { topics, action: "wait", detail });
         }
         if let Some(markers) = report.markers() {
-            changes.push(Change { topics, action: "markers", detail: format!("the target gets {markers}: {EFFECTS}") });
+            let detail = format!("the target gets {markers}: {EFFECTS}");
+            conditions.push(Condition::failed(Code::ExtraMarkers, detail, "").on_topic(&report.subject.topic));
         }
     }
     let waits = |change: &Change| change.topics.as_ref().is_some_and(|(topic, _)| waiting.contains(topic));
     changes.retain(|change| change.action != "copy" || !waits(change));
-    changes.sort_by_cached_key(|change| (change.topics.is_none(), change.topics.clone()));
 }
 
 fn with_markers(reports: &[MarkerReport]) -> BTreeSet<String> {

@@ -13,21 +13,18 @@ use kafka::error::{Error, ErrorKind};
 use kafka::properties::registry;
 use kafka::registry::{Contexts, FindingKind, Pass, Registries, Report, Scope, check_import, try_import};
 
-use super::summary::summaries;
-use crate::api::admin::lookup;
-use crate::api::admin::route_preview::preview;
-use crate::api::base::Api;
+use super::summary::{doubtful, summaries};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::BRIEFLY;
+use crate::api::base::route_preview::preview;
+use crate::api::base::{Api, lookup};
+use crate::condition::{Code, Condition};
 use crate::leader::schemas::Setup;
-use crate::leader::topics::preview::Change;
 use crate::leader::topics::view::RouteView;
 use crate::state::{Command, State};
 
 /// Leaves time to return a partial result within the timeout of a probe.
 const PASS_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many findings of one kind a plan lists.
-const ROWS_MAX: usize = 1_000;
 
 /// Refuses a new or changed route whose schemas cannot be handled as it says. Returns notes.
 pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError> {
@@ -62,12 +59,11 @@ pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError
         return refused(error.to_string());
     }
     let mut notes = Vec::new();
-    for summary in summaries(&compared, mode, &all_topics) {
-        let text = format!("{}; {}", summary.line(), summary.remedy);
-        match summary.kind {
-            FindingKind::Conflict if mode == Schemas::Copy => return refused(text),
-            FindingKind::Pending => {}
-            _ => notes.push(text),
+    for condition in summaries(&compared, mode, &all_topics) {
+        match condition.code {
+            Code::SchemaConflict if mode == Schemas::Copy => return refused(condition.note()),
+            Code::SchemasPending => {}
+            _ => notes.push(condition.note()),
         }
     }
     let doubt = compared.doubt(&all_topics).map(str::to_owned).or(topics.err().map(|error| error.text));
@@ -113,29 +109,18 @@ fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), ApiError
     Ok(())
 }
 
-/// The rows of a plan. Writes nothing.
-pub async fn plan(api: &Api, setup: Option<Setup>, topics: &BTreeMap<TopicName, TopicName>) -> Vec<Change> {
+/// The conditions of a plan. Writes nothing.
+pub async fn plan(api: &Api, setup: Option<Setup>, topics: &BTreeMap<TopicName, TopicName>) -> Vec<Condition> {
     let Some(setup) = setup else { return Vec::new() };
     let mode = setup.options.schemas;
     let report = compare(api, setup, topics, |_, _| Ok(())).await;
     let all_topics = BTreeSet::new();
-    let row = |action, detail| Change { topics: None, action, detail };
-    let mut rows = Vec::new();
-    for summary in summaries(&report, mode, &all_topics) {
-        let action = match summary.kind {
-            FindingKind::Pending => "schemas",
-            FindingKind::Missing => "lacks",
-            _ => "differs",
-        };
-        rows.push(row(action, format!("{}; {}", summary.headline, summary.remedy)));
-        rows.extend(summary.findings.into_iter().take(ROWS_MAX).map(|finding| row(action, finding.to_owned())));
-    }
-    match &report.error {
-        Some(error) if error.kind == ErrorKind::Unsupported => rows.push(row("lacks", error.to_string())),
-        _ => rows
-            .extend(report.doubt(&all_topics).map(|why| row("unknown", format!("the target may lack schemas: {why}")))),
-    }
-    rows
+    let mut conditions = summaries(&report, mode, &all_topics);
+    conditions.extend(match &report.error {
+        Some(error) if error.kind == ErrorKind::Unsupported => Some(Condition::failed(Code::SchemasMissing, error, "")),
+        _ => report.doubt(&all_topics).map(doubtful),
+    });
+    conditions
 }
 
 /// A pass that only reads, followed by `then`.

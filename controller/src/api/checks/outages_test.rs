@@ -28,8 +28,8 @@ fn copying(routes: &[&str]) -> CopyingRoutes {
 }
 
 /// The only problem while the leader cannot reach cluster `west`.
-fn problem(routes: &[Route], copying_routes: &[&str]) -> Problem {
-    let mut problems = Outages::new(&unreachable(&["west"]), routes, &copying(copying_routes)).problems();
+fn problem(routes: &[Route], copying_routes: &[&str]) -> Condition {
+    let mut problems = Outages::new(&unreachable(&["west"]), routes, &copying(copying_routes)).conditions();
     assert_eq!(problems.len(), 1, "{problems:?}");
     problems.remove(0)
 }
@@ -37,7 +37,7 @@ fn problem(routes: &[Route], copying_routes: &[&str]) -> Problem {
 #[test]
 fn a_lost_source_has_the_loss_of_its_routes_and_the_command() {
     let routes = [route("a", "west", "east"), route("b", "west", "east"), route("c", "north", "east")];
-    let Problem { what, remedy, .. } = problem(&routes, &["c"]);
+    let Condition { detail: what, remedy, .. } = problem(&routes, &["c"]);
     assert_eq!(
         what,
         "cluster west does not respond; a failover of routes a, b to cluster east would lose at least 250 records, as \
@@ -49,7 +49,7 @@ fn a_lost_source_has_the_loss_of_its_routes_and_the_command() {
          `replisome route switch --from west --to east --now`; see docs/disaster-recovery.md"
     );
     let many = Vec::from_iter((0..500).map(|number| route(&format!("r{number}"), "west", "east")));
-    assert!(problem(&many, &[]).what.contains("routes r0, r1, r2, r3, r4 and 495 more to"));
+    assert!(problem(&many, &[]).detail.contains("routes r0, r1, r2, r3, r4 and 495 more to"));
 }
 
 #[test]
@@ -66,14 +66,14 @@ fn other_outages_have_their_own_text_and_suggest_no_failover() {
         (problem(&[from], &["a"]), "but workers have reached it"),
         (problem(&[new], &[]), "bootstrap.servers"),
     ] {
-        assert!(problem.what.contains(expected) && !problem.remedy.contains("route switch"), "{problem:?}");
+        assert!(problem.detail.contains(expected) && !problem.remedy.contains("route switch"), "{problem:?}");
     }
 }
 
 #[test]
 fn no_failover_to_an_unreachable_target_is_suggested() {
     let routes = [route("a", "west", "east")];
-    let problems = Outages::new(&unreachable(&["east", "west"]), &routes, &copying(&[])).problems();
+    let problems = Outages::new(&unreachable(&["east", "west"]), &routes, &copying(&[])).conditions();
     let remedy = &problems[1].remedy;
     assert!(remedy.contains("east does not respond either") && !remedy.contains("route switch"), "{remedy}");
 }
@@ -83,14 +83,14 @@ fn a_refused_login_one_lost_broker_and_an_unused_cluster_are_no_outage() {
     let mut clusters = unreachable(&["unused"]);
     clusters.insert("west".parse().unwrap(), Reachability::NoBroker(error(ErrorKind::Authentication)));
     clusters.insert("east".parse().unwrap(), Reachability::SomeBrokers);
-    assert_eq!(Outages::new(&clusters, &[route("a", "west", "east")], &copying(&[])).problems(), []);
+    assert_eq!(Outages::new(&clusters, &[route("a", "west", "east")], &copying(&[])).conditions(), []);
 }
 
 #[test]
 fn a_kdc_that_is_down_is_no_reason_for_a_failover() {
     let error = Error::new(ErrorKind::Unreachable, format_args!("no KDC responds{KDC_REMEDY}"));
     let clusters = [("west".parse().unwrap(), Reachability::NoBroker(error))].into();
-    assert_eq!(Outages::new(&clusters, &[route("a", "west", "east")], &copying(&[])).problems(), []);
+    assert_eq!(Outages::new(&clusters, &[route("a", "west", "east")], &copying(&[])).conditions(), []);
 }
 
 #[test]

@@ -6,9 +6,10 @@ use common::command;
 use common::ids::{RouteName, RoutePartition};
 use common::plural::{counted, counted_with};
 use common::states::OffsetsState;
-use proto::v1::{self, Problem};
+use proto::v1;
 
 use crate::api::base::view::Row;
+use crate::condition::{Code, Condition};
 
 /// Adds the fields about identical offsets.
 pub fn describe(row: &Row<'_>, assignment: &mut v1::Assignment) {
@@ -52,24 +53,29 @@ impl Findings {
         }
     }
 
-    pub fn problems(self) -> Vec<Problem> {
+    pub fn conditions(self) -> Vec<Condition> {
         let list = |id: &RoutePartition| command!("replisome topic describe --route {} {}", id.route, id.topic);
-        let diverged = self.diverged.into_iter().map(|(route, (count, example, from))| Problem::warning(
-            format!(
-                "route {route}: the offsets of {} are not identical, such as those of {example} from offset {from} on",
-                counted(count, "partition")
-            ),
-            format!(
-                "all records are copied, and groups are translated; translate other offsets: {}; for each partition: {}; \
-                 for the cause: `replisome event list`",
-                command!("replisome offset translate --route {} TOPIC:PARTITION:OFFSET", route),
-                list(&example)
-            ),
-        ).on_route(route));
-        let filling = self.filling.into_iter().map(|(route, (count, example, sum))| {
-            Problem::info(
+        let diverged = self.diverged.into_iter().map(|(route, (count, example, from))| {
+            Condition::failed(
+                Code::OffsetsDiffer,
                 format!(
-                    "route {route}: {} prepared for identical offsets, with {} left to fill",
+                    "the offsets of {} are not identical, such as those of {example} from offset {from} on",
+                    counted(count, "partition")
+                ),
+                format!(
+                    "all records are copied, and groups are translated; translate other offsets: {}; for each \
+                     partition: {}; for the cause: `replisome event list`",
+                    command!("replisome offset translate --route {} TOPIC:PARTITION:OFFSET", route),
+                    list(&example)
+                ),
+            )
+            .on_route(route)
+        });
+        let filling = self.filling.into_iter().map(|(route, (count, example, sum))| {
+            Condition::failed(
+                Code::OffsetsPreparing,
+                format!(
+                    "{} prepared for identical offsets, with {} left to fill",
                     counted_with(count, "partition", ["is", "are"]),
                     counted(sum, "offset")
                 ),

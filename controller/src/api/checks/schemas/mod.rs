@@ -4,7 +4,7 @@
 //!   admission   refuses routes and cluster updates that cannot work; the rows of a plan
 //!   status      problems and metrics
 //!   switch      the checks of a switch, and its last pass
-//!   summary     the words that all three use for the findings of a pass
+//!   summary     the findings of a pass as conditions, for all three
 //! ```
 
 mod admission;
@@ -13,5 +13,5 @@ mod summary;
 mod switch;
 
 pub use admission::{admit, check_cluster_update, note_on_registry, note_on_removal, plan, setup_of};
-pub use status::{Gauges, gauges, problems};
+pub use status::{Gauges, gauges, standing};
 pub use switch::{check, hand_over};

@@ -6,27 +6,25 @@ use std::time::Duration;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::route_options::Schemas;
-use kafka::registry::{FindingKind, Report};
-use proto::v1::RouteCheck;
+use kafka::registry::Report;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
 
-use super::summary::{Summary, summaries};
-use crate::api::admin::check_result::{failed, passed, unknown};
+use super::summary::{doubtful, summaries};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
+use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
 use crate::leader::schemas::{LastPass, LastPassResult, View};
 use crate::state::{Risk, SwitchPlan};
 use crate::switch::refusal_by;
 
-const SUBJECT: &str = "schemas";
 /// How long one step waits for the last pass.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `moving` is empty for the whole route.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<RouteCheck>, ApiError> {
+pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
     let handle = api.leading().await?.handle;
     let Some(view) = View::of(&handle.state(), route).filter(|view| view.scope.is_some()) else {
         return Ok(Vec::new());
@@ -44,40 +42,34 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     };
     let mut checks = checks(&report, mode, moving);
     for check in &mut checks {
-        check.summary += &format!(" (as of {} s ago)", started_at.elapsed().as_secs());
+        check.detail += &format!(" (as of {} s ago)", started_at.elapsed().as_secs());
     }
     Ok(checks)
 }
 
-fn checks(report: &Report, mode: Schemas, moving: &BTreeSet<TopicName>) -> Vec<RouteCheck> {
+fn checks(report: &Report, mode: Schemas, moving: &BTreeSet<TopicName>) -> Vec<Condition> {
     let mut checks = Vec::from_iter(report.doubt(moving).map(doubtful));
-    for Summary { kind, headline, findings, remedy } in summaries(report, mode, moving) {
-        let (subject, risk) = match kind {
-            FindingKind::Conflict | FindingKind::Missing | FindingKind::Unknown => {
-                (SUBJECT, Risk::MissingSchemas.name())
-            }
-            FindingKind::Pending => (SUBJECT, ""),
-            FindingKind::KeyId => ("schema-keys", ""),
-            FindingKind::Setting => ("schema-settings", ""),
-        };
-        checks.push(RouteCheck { risk: risk.to_owned(), ..failed(subject, headline, findings, remedy) });
-    }
-    if checks.iter().all(|check| check.subject != SUBJECT) {
+    checks.extend(summaries(report, mode, moving));
+    if checks.iter().all(|check| matches!(check.code, Code::SchemaKeys | Code::SchemaSettings)) {
         checks.push(match report.subject_count() {
-            0 => unknown(SUBJECT, "no subject is named after a topic of the route; name others with --subjects"),
+            0 => Condition::unknown(
+                Code::SubjectsNotFound,
+                "no subject is named after a topic of the route; name others with --subjects",
+            ),
             count if report.is_list_cut => {
                 let doubt = "the source does not list all subjects, so some named TOPIC-RECORDNAME may be missing";
-                unknown(SUBJECT, format_args!("the target has {}, but {doubt}", counted(count, "subject")))
+                Condition::unknown(
+                    Code::SubjectsNotFound,
+                    format_args!("the target has {}, but {doubt}", counted(count, "subject")),
+                )
             }
-            count => passed(SUBJECT, format_args!("the target has the schemas of {}", counted(count, "subject"))),
+            count => Condition::ok(
+                Code::SchemasMissing,
+                format_args!("the target has the schemas of {}", counted(count, "subject")),
+            ),
         });
     }
     checks
-}
-
-fn doubtful(why: &str) -> RouteCheck {
-    let check = unknown(SUBJECT, format_args!("the target may lack schemas: {why}"));
-    RouteCheck { risk: Risk::MissingSchemas.to_string(), ..check }
 }
 
 /// Starts or continues the last pass. Returns notes for the operator once the switch may complete.
@@ -116,7 +108,7 @@ pub async fn hand_over(
             return Err(Obstacle::WaitingFor(format!("subjects are still in IMPORT mode: {error}; {accept}")));
         }
         None => {
-            let why = refusal_by(checks(&report, mode, &plan.topics), plan).unwrap_or_default();
+            let why = refusal_by(&checks(&report, mode, &plan.topics), plan).unwrap_or_default();
             return Err(if doubt.is_some() { Obstacle::WaitingFor(why) } else { Obstacle::Refusal(why) });
         }
     }

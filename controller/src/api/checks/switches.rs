@@ -1,39 +1,38 @@
 //! Switches that need an operator, for `status`.
 
 use common::ids::RouteName;
-use common::states::Severity;
-use proto::v1::Problem;
 
 use crate::api::base::switches::SwitchRuns;
+use crate::condition::{Code, Condition};
 use crate::state::{State, Switch, SwitchPlan};
 use crate::switch::reverse;
 
 /// Interrupted switches, and detached ones that cannot continue.
-pub fn problems(state: &State, runs: &SwitchRuns) -> Vec<Problem> {
-    let mut problems = Vec::new();
+pub fn conditions(state: &State, runs: &SwitchRuns) -> Vec<Condition> {
+    let mut conditions = Vec::new();
     for (name, route) in state.routes() {
         for switch in &route.switches {
             let run = runs.of(state, switch.id);
             let is_stuck = if switch.plan.detached { run.failure().is_some() } else { run.is_interrupted() };
             if is_stuck {
-                problems.push(problem(name, switch, run.failure()));
+                conditions.push(condition(name, switch, run.failure()));
             }
         }
     }
-    problems
+    conditions
 }
 
-fn problem(route: &RouteName, switch: &Switch, failure: Option<String>) -> Problem {
+fn condition(route: &RouteName, switch: &Switch, failure: Option<String>) -> Condition {
     let verb = if switch.plan.detached { "cannot continue" } else { "was interrupted" };
     let effect =
         if switch.pause.is_some() { "its topics are not copied in either direction" } else { "the route still copies" };
-    let severity = if switch.pause.is_some() { Severity::Critical } else { Severity::Warning };
+    let code = if switch.pause.is_some() { Code::SwitchLeftPaused } else { Code::SwitchInterrupted };
     let cause = failure.map(|failure| format!(": {failure}")).unwrap_or_default();
     // Valid names need no quotes.
     let command = format!("replisome route switch {route}{}", list_flag("--topic", &switch.plan.topics));
-    Problem::new(
-        severity,
-        format!("route {route}: its switch {verb} in the state {}, and {effect}{cause}", switch.state()),
+    Condition::failed(
+        code,
+        format!("its switch {verb} in the state {}, and {effect}{cause}", switch.state()),
         format!("finish it: `{command}{}`; or cancel it: `{command} --cancel`", options(route, &switch.plan)),
     )
     .on_route(route)

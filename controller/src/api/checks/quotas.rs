@@ -6,8 +6,9 @@ use common::assignment::Progress;
 use common::command;
 use common::ids::{ClusterName, RouteName};
 use common::reason::Side;
-use proto::v1::{Problem, Route};
+use proto::v1::Route;
 
+use crate::condition::{Code, Condition};
 use crate::state::State;
 
 /// Each route, and whether the quota is at its source.
@@ -29,7 +30,7 @@ impl Quotas {
         self.0.iter().filter_map(cluster).collect()
     }
 
-    pub fn problems(self, state: &State) -> Vec<Problem> {
+    pub fn conditions(self, state: &State) -> Vec<Condition> {
         let describe = |(route, is_source): (RouteName, bool)| {
             let settings = &state.routes().get(&route)?.settings;
             let (cluster, side, quota) = match is_source {
@@ -37,28 +38,29 @@ impl Quotas {
                 false => (&settings.target, "TARGET", "producer_byte_rate"),
             };
             let list = command!("kafka-configs --bootstrap-server {} --describe --entity-type users", side);
-            Some(Problem::warning(
-                format!("route {route} lags, and cluster {cluster} slows it down because of a quota"),
-                format!(
-                    "wait, or raise {quota} or request_percentage of its user or client id; to list the quotas of users: {list}"
-                ),
-            ).on_route(route))
+            let detail = format!("route {route} lags, and cluster {cluster} slows it down because of a quota");
+            let remedy = format!(
+                "wait, or raise {quota} or request_percentage of its user or client id; to list the quotas of users: \
+                 {list}"
+            );
+            Some(Condition::failed(Code::Throttled, detail, remedy).affecting([route]))
         };
         self.0.into_iter().filter_map(describe).collect()
     }
 }
 
 /// `limited` are the routes whose partitions wait for their limit.
-pub fn of_rate_limits(routes: &[Route], limited: &BTreeSet<RouteName>) -> Vec<Problem> {
+pub fn of_rate_limits(routes: &[Route], limited: &BTreeSet<RouteName>) -> Vec<Condition> {
     let describe = |name: &RouteName| {
         let route = routes.iter().find(|route| route.name == name.as_str() && route.lag_records > 0)?;
         let limit = route.spec().options.rate_limit?;
         Some(
-            Problem::info(
+            Condition::failed(
+                Code::RateLimited,
                 format!("route {name} lags because of its rate limit of {limit} per second"),
                 format!("wait, or raise the limit: {}", command!("replisome route update {} --rate-limit SIZE", name)),
             )
-            .on_route(name),
+            .affecting([name]),
         )
     };
     limited.iter().filter_map(describe).collect()

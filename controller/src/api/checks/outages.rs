@@ -16,13 +16,14 @@ use common::ids::{ClusterName, RouteName};
 use common::lag::{Basis, Lag};
 use common::plural::listed_up_to;
 use common::reason::{Reason, Side};
-use common::states::Severity;
 use kafka::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind, KDC_REMEDY};
-use proto::v1::{Problem, Route};
+use proto::v1::Route;
 
-use super::problems::{RouteErrors, Stall};
+use super::stalls::Stall;
+use super::task_errors::RouteErrors;
 use crate::api::base::reachability::Reachability;
-use crate::api::base::view::{Condition, Row};
+use crate::api::base::view::{PartitionState, Row};
+use crate::condition::{Code, Condition};
 
 const RUNBOOK: &str = "docs/disaster-recovery.md";
 /// How many routes one sentence names.
@@ -47,7 +48,7 @@ struct Outage<'a> {
 
 impl CopyingRoutes {
     pub fn note(&mut self, row: &Row<'_>) {
-        let is_running = row.condition == Condition::Assigned && row.reason.is_none();
+        let is_running = row.condition == PartitionState::Assigned && row.reason.is_none();
         if is_running && row.progress.as_ref().is_some_and(|progress| progress.lag().current().is_some()) {
             self.0.insert(row.id.route.clone());
         }
@@ -95,7 +96,7 @@ impl<'a> Outages<'a> {
         self.outages.values().any(|outage| !outage.is_reached_by_workers && outage.side_of(&stall.route) == Some(side))
     }
 
-    pub fn problems(&self) -> Vec<Problem> {
+    pub fn conditions(&self) -> Vec<Condition> {
         let problem = |outage: &Outage<'_>| {
             let mut problem = if outage.routes.iter().all(|route| route.partitions == 0) {
                 outage.before_first_use()
@@ -104,14 +105,14 @@ impl<'a> Outages<'a> {
             } else {
                 self.of_lost(outage)
             };
-            problem.unreachable_cluster = outage.cluster.to_owned();
-            problem.on_routes(outage.routes.iter().map(|route| &route.name))
+            problem.scope.unreachable_cluster = Some(outage.cluster.to_owned());
+            problem.affecting(outage.routes.iter().map(|route| &route.name))
         };
         self.outages.values().map(problem).collect()
     }
 
     /// A cluster that has worked, and that nobody is known to reach.
-    fn of_lost(&self, outage: &Outage<'_>) -> Problem {
+    fn of_lost(&self, outage: &Outage<'_>) -> Condition {
         let cluster = outage.cluster;
         let mut by_target = BTreeMap::<&str, Vec<&Route>>::new();
         let mut switched = Vec::new();
@@ -156,15 +157,16 @@ impl<'a> Outages<'a> {
         }
         remedy.push(format!("see {RUNBOOK}"));
         let is_needed = !by_target.is_empty() || !incoming.is_empty();
-        let severity = if is_needed { Severity::Critical } else { Severity::Warning };
-        Problem::new(severity, what.join("; "), remedy.join("; "))
+        let code = if is_needed { Code::ClusterLost } else { Code::ClusterUnreachable };
+        Condition::failed(code, what.join("; "), remedy.join("; "))
     }
 }
 
 impl Outage<'_> {
-    fn before_first_use(&self) -> Problem {
+    fn before_first_use(&self) -> Condition {
         let Self { cluster, routes, error, .. } = self;
-        Problem::warning(
+        Condition::failed(
+            Code::ClusterUnreachable,
             format!("cluster {cluster} does not respond, so {} cannot begin to copy: {error}", named(routes)),
             format!(
                 "check that the controllers can reach its brokers, and its client properties: {}",
@@ -173,8 +175,9 @@ impl Outage<'_> {
         )
     }
 
-    fn of_leader_only(&self) -> Problem {
-        Problem::warning(
+    fn of_leader_only(&self) -> Condition {
+        Condition::failed(
+            Code::ClusterUnreachable,
             format!(
                 "cluster {} does not respond to the leader, but workers have reached it within the last seconds; new \
                  topics, settings and consumer groups of {} are not copied",

@@ -7,7 +7,9 @@ use common::reason::{Reason, Side};
 use common::states::Severity;
 use proto::v1;
 
-use super::problems::{Stall, of_controllers, of_holds, of_pools, of_releases, of_stalls, of_workers, sort};
+use super::members::{of_controllers, of_pools, of_releases};
+use super::stalls::{Stall, of_stalls};
+use crate::condition::{self, Code, Condition};
 use crate::raft::RaftStatus;
 use crate::state::state_test::{done, fleet, id, session, step};
 use crate::state::{Command, Envelope, State, Step};
@@ -23,7 +25,7 @@ fn controller(id: u64, role: &str) -> v1::Controller {
 }
 
 fn worker(id: &str, state: &str) -> v1::Worker {
-    v1::Worker { id: id.into(), state: state.into(), ..Default::default() }
+    v1::Worker { id: id.into(), state: state.into(), pool: "default".into(), ..Default::default() }
 }
 
 fn stall(partition: Option<u32>, reason: Reason) -> Stall {
@@ -40,10 +42,10 @@ fn a_follower_names_the_leader_and_a_minority_says_how_many_are_needed() {
     assert!(problems[0].remedy.contains("--controllers host:3"), "{problems:?}");
     let cut_off = RaftStatus { has_quorum: false, ..follows.clone() };
     let problems = of_controllers(&all, &cut_off, 1, false);
-    assert!(problems[0].what.contains("no controller leads"), "{problems:?}");
+    assert!(problems[0].detail.contains("no controller leads"), "{problems:?}");
     assert!(problems[0].remedy.contains("2 of the 3"), "{problems:?}");
     assert_eq!(problems.len(), 3, "{problems:?}");
-    assert!(problems[2].what.contains("controller 3 at host:3"), "{problems:?}");
+    assert!(problems[2].detail.contains("controller 3 at host:3"), "{problems:?}");
     assert_eq!(of_controllers(&all[..1], &follows, 1, true), []);
 }
 
@@ -53,7 +55,7 @@ fn a_follower_does_not_name_a_leader_that_does_not_respond() {
         RaftStatus { leader: Some((3, "host:3".into())), initialized: true, has_quorum: true, ..RaftStatus::default() };
     let mut controllers = [controller(1, "follower"), controller(2, "follower"), controller(3, "unreachable")];
     let problems = of_controllers(&controllers, &status, 1, false);
-    assert!(problems[0].what.contains("no controller leads"), "{problems:?}");
+    assert!(problems[0].detail.contains("no controller leads"), "{problems:?}");
     controllers[1] = controller(2, "leader");
     let problems = of_controllers(&controllers, &status, 1, false);
     assert!(problems[0].remedy.contains("--controllers host:2"), "{problems:?}");
@@ -65,7 +67,7 @@ fn a_controller_that_warns_of_its_disk_is_named() {
     let all = [v1::Controller { warning, ..controller(1, "leader") }];
     let problems = of_controllers(&all, &RaftStatus::default(), 1, true);
     assert_eq!(problems.len(), 1, "{problems:?}");
-    assert_eq!(problems[0].what, "controller 1 at host:1: its data directory has 3 MiB of room left");
+    assert_eq!(problems[0].detail, "controller 1 at host:1: its data directory has 3 MiB of room left");
     assert!(problems[0].remedy.contains("a larger or faster disk"), "{problems:?}");
 }
 
@@ -74,8 +76,10 @@ fn a_slow_disk_comes_after_lost_records_and_an_unreachable_cluster_before_both()
     let slow = v1::Controller { warning: "its disk is slow".to_owned(), ..controller(1, "leader") };
     let mut problems = of_controllers(&[slow, controller(2, "learner")], &RaftStatus::default(), 1, true);
     problems.extend(of_stalls(vec![stall(Some(0), Reason::Truncated { next: NextOffset(9), log_end: NextOffset(3) })]));
-    problems.push(v1::Problem { unreachable_cluster: "west".to_owned(), ..v1::Problem::warning("no response", "") });
-    sort(&mut problems);
+    let mut unreachable = Condition::failed(Code::ClusterUnreachable, "no response", "");
+    unreachable.scope.unreachable_cluster = Some("west".to_owned());
+    problems.push(unreachable);
+    let problems = condition::problems(&problems);
     let expected = [
         (Severity::Warning, "no response"),
         (Severity::Critical, "truncated"),
@@ -91,7 +95,7 @@ fn a_slow_disk_comes_after_lost_records_and_an_unreachable_cluster_before_both()
 #[test]
 fn a_problem_has_all_its_routes_although_its_text_names_one() {
     let on = |route| Stall { route: RouteName::new(route).unwrap(), ..stall(Some(0), Reason::GroupHasMembers) };
-    assert_eq!(of_stalls(vec![on("b"), on("a"), on("b")])[0].routes, ["a", "b"]);
+    assert_eq!(of_stalls(vec![on("b"), on("a"), on("b")])[0].problem().unwrap().routes, ["a", "b"]);
 }
 
 #[test]
@@ -99,9 +103,9 @@ fn a_learner_counts_for_no_majority_and_an_even_number_is_told() {
     let all = [controller(1, "leader"), controller(2, "follower"), controller(3, "learner")];
     let problems = of_controllers(&all, &RaftStatus::default(), 1, true);
     assert_eq!(problems.len(), 2, "{problems:?}");
-    assert!(problems[0].what.contains("controller 3 at host:3 is a learner"), "{problems:?}");
+    assert!(problems[0].detail.contains("controller 3 at host:3 is a learner"), "{problems:?}");
     assert!(problems[0].remedy.contains("controller add 3 --address host:3"), "{problems:?}");
-    assert!(problems[1].what.contains("2 controllers vote"), "{problems:?}");
+    assert!(problems[1].detail.contains("2 controllers vote"), "{problems:?}");
 }
 
 #[test]
@@ -113,18 +117,18 @@ fn workers_are_missed_only_where_their_pool_has_work() {
     assert_eq!(of_pools(&fleet(), &unassigned, &[ours(worker("w1", "live")), theirs(worker("w2", "drained"))]), []);
     let problems = of_pools(&fleet(), &unassigned, &[ours(worker("w1", "drained")), theirs(worker("w2", "live"))]);
     assert_eq!(problems.len(), 1, "{problems:?}");
-    assert_eq!(problems[0].what, "no worker of pool default takes work, and 3 partitions wait for one");
+    assert_eq!(problems[0].detail, "no worker of pool default takes work, and 3 partitions wait for one");
 }
 
 #[test]
 fn of_a_lost_worker_it_is_told_whether_others_of_its_pool_have_its_partitions() {
     let in_pool = |pool: &str, worker| v1::Worker { pool: pool.to_owned(), ..worker };
-    assert_eq!(of_workers(&[worker("w1", "live"), worker("w2", "drained")], &BTreeMap::new()), []);
+    assert_eq!(of_pools(&fleet(), &BTreeMap::new(), &[worker("w1", "live"), worker("w2", "drained")]), []);
     let all = |lost| [in_pool("near", worker("w1", "live")), in_pool(lost, worker("w2", "lost"))];
-    let problems = of_workers(&all("near"), &BTreeMap::new());
-    assert!(problems[0].what.ends_with("and other workers have its partitions"), "{problems:?}");
+    let problems = of_pools(&fleet(), &BTreeMap::new(), &all("near"));
+    assert!(problems[0].detail.ends_with("and other workers have its partitions"), "{problems:?}");
     assert!(problems[0].remedy.contains("worker remove w2"), "{problems:?}");
-    assert!(!of_workers(&all("far"), &BTreeMap::new())[0].what.contains("other workers"));
+    assert!(!of_pools(&fleet(), &BTreeMap::new(), &all("far"))[0].detail.contains("other workers"));
 }
 
 #[test]
@@ -135,19 +139,18 @@ fn a_hold_says_what_waits_for_whom_and_how_to_end_it() {
         pool: "default".into(),
         ..worker(id, "suspect")
     });
-    assert_eq!(of_holds(&state, &suspects), []);
+    assert_eq!(of_pools(&state, &BTreeMap::new(), &suspects)[0].code, Code::WorkersUnreachable);
     let command =
         Command::HoldMoves { pool: PoolName::default(), lost: 2, registered: 5, lasts: Duration::from_secs(30) };
     let hold = Envelope { request: None, actor: "test".into(), address: None, time_ms: 0, command };
     state.apply(Revision(1), hold).unwrap();
-    let problem = &of_holds(&state, &suspects)[0];
+    let [problem] = &of_pools(&state, &BTreeMap::new(), &suspects)[..] else { panic!("one cause, one problem") };
     assert!(
-        problem.what.starts_with("2 of 5 workers of pool default were lost at once: 7 partitions stay"),
+        problem.detail.starts_with("2 of 5 workers of pool default were lost at once: 7 partitions stay"),
         "{problem:?}"
     );
     assert!(problem.remedy.contains("replisome worker release-hold"), "{problem:?}");
-    let problems = of_workers(&suspects, state.holds());
-    assert!(problems[0].remedy.contains("keeps them"), "{problems:?}");
+    assert_eq!(problem.scope.workers, ["w1", "w2"]);
 }
 
 #[test]
@@ -164,7 +167,7 @@ fn a_release_that_lasts_is_a_problem_of_its_worker_while_that_is_there() {
     let problems = of_releases(&state, |other| other == session(1), overdue);
     assert_eq!(problems.len(), 1, "{problems:?}");
     let expected = "worker w1 has not released 2 partitions for 14 s, for example r0:t0/0";
-    assert_eq!(problems[0].what, expected);
+    assert_eq!(problems[0].detail, expected);
 }
 
 #[test]
@@ -177,7 +180,7 @@ fn what_is_alike_is_one_problem_and_what_needs_a_decision_comes_first() {
         stall(Some(2), gone()),
         stall(None, denied()),
     ]);
-    let whats: Vec<&str> = problems.iter().map(|problem| problem.what.as_str()).collect();
+    let whats: Vec<&str> = problems.iter().map(|problem| problem.detail.as_str()).collect();
     assert!(
         whats[0].starts_with("2 partitions have failed (out-of-range): for example r:t/1: the source deleted"),
         "{whats:?}"
@@ -203,4 +206,14 @@ fn a_recreated_topic_is_one_problem() {
     assert_eq!(of_stalls(vec![recreated(Some(0)), recreated(None)]), of_stalls(vec![recreated(None)]));
     let of_other_topic = Stall { topic: TopicName::new("other").unwrap(), ..recreated(Some(0)) };
     assert_eq!(of_stalls(vec![recreated(None), of_other_topic]).len(), 2, "only a worker has noticed the other topic");
+}
+
+#[test]
+fn three_lost_workers_and_their_waiting_partitions_are_one_problem() {
+    let lost = ["w1", "w2", "w3"].map(|id| worker(id, "lost"));
+    let problems = of_pools(&fleet(), &[(PoolName::default(), 6)].into(), &lost);
+    assert_eq!(
+        Vec::from_iter(problems.iter().map(|problem| &problem.detail)),
+        ["no worker of pool default takes work, and 6 partitions wait for one: 3 workers (w1, w2, w3) are lost"]
+    );
 }

@@ -1,4 +1,4 @@
-//! The check of a switch for records that the target has deleted and the source still has.
+//! The check for records that the target has deleted and the source still has.
 //!
 //! ```text
 //!   log start offsets of the target ──> of the source ──> count ──> does the target's retention explain it?
@@ -22,19 +22,16 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
 use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
-use proto::v1::{CheckOutcome, RouteCheck};
 
-use super::check_result::{failed, passed};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, Leadership};
+use crate::api::base::{Api, Leadership, lookup};
 use crate::compare::deleted::{Counter, Deleted, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
+use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::now_ms;
 use crate::leader::topics::configs::is_compacted;
-use crate::state::Risk;
 
-const SUBJECT: &str = "records";
 /// The number of partitions in one request.
 const PARTITIONS_MAX: usize = 1_000;
 /// After this time, a step begins no further fetch or chunk. That leaves it time to finish within `TIMEOUT`.
@@ -80,18 +77,37 @@ struct Findings {
     error: Option<Error>,
 }
 
-/// Empty if there is nothing to say. `moving` is empty for the whole route.
-pub async fn check(
-    api: &Api,
-    route: &RouteName,
-    moving: &BTreeSet<TopicName>,
-    clusters: (ClusterConfig, ClusterConfig),
-) -> Result<Vec<RouteCheck>, ApiError> {
+/// Empty if there is nothing to say. `moving` is empty for the whole route. The leader keeps a failure for `status`.
+pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+    let leading = api.leading().await?;
+    let clusters = {
+        let state = leading.handle.state();
+        let row = lookup::route(&state, route)?;
+        if row.switched || row.leaving {
+            leading.checked.lock().remove(route);
+            return Ok(Vec::new());
+        }
+        (lookup::cluster(&state, &row.settings.source)?, lookup::cluster(&state, &row.settings.target)?)
+    };
     let name = route.clone();
-    let moving = moving.clone();
-    let partitions = api.look(move |leading| copied_partitions(leading, &name, &moving)).await?;
+    let topics = moving.clone();
+    let partitions = api.look(move |leading| copied_partitions(leading, &name, &topics)).await?;
     let findings = find(api, partitions, clusters).await;
-    Ok(findings.unwrap_or_else(|error| Findings { error: Some(error), ..Findings::default() }).checks(route))
+    let findings = findings.unwrap_or_else(|error| Findings { error: Some(error), ..Findings::default() });
+    let conditions = findings.conditions(route);
+    remember(leading.checked.lock().entry(route.clone()).or_default(), &conditions, moving);
+    Ok(conditions)
+}
+
+/// A failure stays until a check of its topics has a result.
+fn remember(failures: &mut Vec<Condition>, found: &[Condition], checked: &BTreeSet<TopicName>) {
+    let deleted = found.iter().filter(|condition| condition.code == Code::CopiesDeleted);
+    let failed = deleted.clone().find(|condition| condition.state == ConditionState::Failed);
+    let is_unknown = deleted.clone().any(|condition| condition.state == ConditionState::Unknown);
+    if failed.is_some() || !is_unknown {
+        failures.retain(|failure| !failure.covers_any(checked));
+        failures.extend(failed.cloned());
+    }
 }
 
 fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<TopicName>) -> Vec<CopiedPartition> {
@@ -113,6 +129,9 @@ async fn find(
     partitions: Vec<CopiedPartition>,
     clusters: (ClusterConfig, ClusterConfig),
 ) -> Result<Findings, Error> {
+    if partitions.is_empty() {
+        return Ok(Findings::default());
+    }
     let request = move |target: &dyn ClusterAdmin| candidates(target, &partitions);
     let (candidates, mut findings) = api.probes.ask(clusters.1.clone(), TIMEOUT, request).await?;
     if candidates.is_empty() {
@@ -403,47 +422,45 @@ impl Findings {
         }
     }
 
-    fn checks(self, route: &RouteName) -> Vec<RouteCheck> {
-        let stopping = |check: RouteCheck| RouteCheck { risk: Risk::LostRecords.to_string(), ..check };
-        let mut checks = Vec::new();
+    fn conditions(self, route: &RouteName) -> Vec<Condition> {
+        let mut conditions = Vec::new();
         for (cause, Sum { records, is_estimate, topics }) in self.sums {
             let about = if is_estimate { "about " } else { "" };
             let records = counted(grouped(records), "record");
             let deleted = format!("the target has deleted {about}{records} that the source still has");
-            checks.push(match cause {
+            conditions.push(match cause {
                 Cause::Unexplained => {
+                    let detail = format!("{deleted}, and its retention does not explain that");
                     let remedy = format!(
                         "if a target topic has only this route's copies, delete it, and when the topic waits: {}",
                         command!("replisome topic resume --route {} TOPIC --from-start", route)
                     );
-                    stopping(failed(
-                        SUBJECT,
-                        format!("{deleted}, and its retention does not explain that"),
-                        topics,
-                        remedy,
-                    ))
+                    Condition::failed(Code::CopiesDeleted, detail, remedy).about_topics(&topics)
                 }
                 Cause::ShorterRetention => {
-                    failed(SUBJECT, format!("{deleted}, because its retention is shorter"), topics, "")
+                    let detail = format!("{deleted}, because its retention is shorter");
+                    Condition::failed(Code::CopiesExpired, detail, "").about_topics(&topics)
                 }
-                Cause::SameRetention => passed(SUBJECT, format_args!("{deleted}, beyond the retention of both")),
+                Cause::SameRetention => {
+                    Condition::ok(Code::CopiesExpired, format_args!("{deleted}, beyond the retention of both"))
+                }
             });
         }
-        let doubt = |cause: &str, topics: &BTreeSet<TopicName>| {
-            let summary = format!("the target may have deleted records that the source still has ({cause})");
+        let unknown = |code, cause: &str, topics: &BTreeSet<TopicName>| {
+            let detail = format!("the target may have deleted records that the source still has ({cause})");
             let remedy = format!("to count them: {}", command!("replisome verify --route {}", route));
-            RouteCheck { outcome: CheckOutcome::Unknown.into(), ..failed(SUBJECT, summary, topics, remedy) }
+            Condition::unknown(code, detail).with_remedy(remedy).about_topics(topics)
         };
         if let Some(error) = self.error {
-            let check = doubt(&error.to_string(), &self.suspicious);
-            checks.push(if error.is_retryable() { stopping(check) } else { check });
+            let code = if error.is_retryable() { Code::CopiesDeleted } else { Code::ContentsUnreadable };
+            conditions.push(unknown(code, &error.to_string(), &self.suspicious));
         }
         if !self.uncounted.is_empty() {
-            checks.push(stopping(doubt("nothing points to its retention", &self.uncounted)));
+            conditions.push(unknown(Code::CopiesDeleted, "nothing points to its retention", &self.uncounted));
         }
         if !self.uncounted_with_retention.is_empty() {
-            checks.push(doubt("perhaps by its retention", &self.uncounted_with_retention));
+            conditions.push(unknown(Code::CopiesExpired, "perhaps by its retention", &self.uncounted_with_retention));
         }
-        checks
+        conditions.into_iter().map(|condition| condition.on_route(route)).collect()
     }
 }

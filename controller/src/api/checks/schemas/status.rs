@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use common::ids::RouteName;
-use common::states::Severity;
 use kafka::registry::FindingKind;
-use proto::v1::Problem;
 
 use super::summary::summaries;
+use crate::condition::{Code, Condition};
 use crate::leader::schemas::{Results, RouteResult, has_schemas};
 use crate::state::{Route, State};
 
@@ -20,38 +19,35 @@ pub struct Gauges {
     pub missing: f64,
 }
 
-pub fn problems(state: &State, results: &Results) -> Vec<Problem> {
-    let all_topics = BTreeSet::new();
-    let mut problems = Vec::new();
+pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
+    let mut conditions = Vec::new();
     for (name, route) in state.routes().iter().filter(|(_, route)| has_schemas(route)) {
-        let mut add = |severity, what: &str, remedy| {
-            problems.push(Problem::new(severity, format!("route {name}: {what}"), remedy).on_route(name));
-        };
-        let RouteResult { report, mode_error, .. } = results.of(name);
-        if let Some(error) = mode_error {
-            let what = format!("the target may refuse new schemas, because subjects are still in IMPORT mode: {error}");
-            add(Severity::Critical, &what, CHECK_REGISTRY);
-        }
-        if !is_compared(route) {
-            continue;
-        }
-        let Some(report) = report else {
-            add(Severity::Info, "its schemas are not compared yet", "wait for the first pass over its subjects");
-            continue;
-        };
-        if let Some(why) = report.doubt(&all_topics) {
-            add(Severity::Warning, &format!("it is unknown whether the target has all schemas: {why}"), CHECK_REGISTRY);
-        }
-        for summary in summaries(&report, route.settings.options.schemas, &all_topics) {
-            let severity = match summary.kind {
-                FindingKind::Conflict => Severity::Critical,
-                FindingKind::Missing | FindingKind::KeyId | FindingKind::Unknown => Severity::Warning,
-                FindingKind::Pending | FindingKind::Setting => Severity::Info,
-            };
-            add(severity, &summary.line(), summary.remedy);
-        }
+        conditions.extend(of_route(route, results.of(name)).into_iter().map(|condition| condition.on_route(name)));
     }
-    problems
+    conditions
+}
+
+fn of_route(route: &Route, RouteResult { report, mode_error, .. }: RouteResult) -> Vec<Condition> {
+    let mut conditions = Vec::new();
+    if let Some(error) = mode_error {
+        let detail = format!("the target may refuse new schemas, because subjects are still in IMPORT mode: {error}");
+        conditions.push(Condition::failed(Code::ImportMode, detail, CHECK_REGISTRY));
+    }
+    if !is_compared(route) {
+        return conditions;
+    }
+    let Some(report) = report else {
+        let pending = Condition::unknown(Code::SchemasPending, "its schemas are not compared yet");
+        conditions.push(pending.with_remedy("wait for the first pass over its subjects"));
+        return conditions;
+    };
+    let all_topics = BTreeSet::new();
+    if let Some(why) = report.doubt(&all_topics) {
+        let detail = format!("it is unknown whether the target has all schemas: {why}");
+        conditions.push(Condition::unknown(Code::SchemasMissing, detail).with_remedy(CHECK_REGISTRY));
+    }
+    conditions.extend(summaries(&report, route.settings.options.schemas, &all_topics));
+    conditions
 }
 
 pub fn gauges(state: &State, results: &Results) -> Vec<Gauges> {

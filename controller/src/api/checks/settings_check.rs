@@ -10,13 +10,11 @@ use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
 use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::Error;
-use proto::v1::{Problem, RouteCheck};
 
-use super::check_result::{failed, unknown};
-use super::lookup;
-use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
+use crate::api::base::{Api, lookup};
+use crate::condition::{Code, Condition};
 use crate::leader::topics::configs::{listed, not_copied, relaxed};
 use crate::leader::topics::notes::Notes;
 use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
@@ -40,7 +38,7 @@ struct Moving {
 }
 
 /// The findings for a switch of these topics, or of all if there are none. They need no response of the source.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<RouteCheck>, ApiError> {
+pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
     let route = route.clone();
     let moving = moving.clone();
     let read = move |state: &State| {
@@ -90,10 +88,15 @@ async fn configs(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>) -> C
     api.probes.ask(cluster, TIMEOUT, request).await.unwrap_or_else(|error| vec![Err(error); count])
 }
 
-fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>) -> Option<RouteCheck> {
+fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>) -> Option<Condition> {
     let counts = match counts {
         Ok(counts) => counts,
-        Err(error) => return Some(unknown("partitions", format_args!("the target may have more partitions: {error}"))),
+        Err(error) => {
+            return Some(Condition::unknown(
+                Code::TargetWider,
+                format_args!("the target may have more partitions: {error}"),
+            ));
+        }
     };
     let mut wider = Vec::new();
     for one in topics {
@@ -104,11 +107,14 @@ fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>
         command!("kafka-topics --bootstrap-server SOURCE --alter --topic {} --partitions {}", first.topic, count);
     let findings =
         wider.iter().map(|(one, count)| format!("{} ({})", one.topic, partition_counts(one.partitions, *count)));
-    Some(failed("partitions", WIDER_TARGET.to_owned(), findings, format!("add them after the switch, as in {grow}")))
+    Some(
+        Condition::failed(Code::TargetWider, WIDER_TARGET, format!("add them after the switch, as in {grow}"))
+            .about(findings),
+    )
 }
 
 /// One check for the topics that lack the same values.
-fn settings(topics: &[Moving], at_source: Configs, at_target: Configs) -> Vec<RouteCheck> {
+fn settings(topics: &[Moving], at_source: Configs, at_target: Configs) -> Vec<Condition> {
     let mut lacking: BTreeMap<String, Vec<&TopicName>> = BTreeMap::new();
     let mut last_error = None;
     let from_table = |values: &BTreeMap<String, String>| TopicConfigs::default().with(values);
@@ -133,18 +139,24 @@ fn settings(topics: &[Moving], at_source: Configs, at_target: Configs) -> Vec<Ro
             values.replace(' ', "")
         );
         let summary = format!("the applications had {values}, which the target lacks");
-        failed("settings", summary, names, format!("set that after the switch, before producers start, as in {alter}"))
+        Condition::failed(
+            Code::SettingsRelaxed,
+            summary,
+            format!("set that after the switch, before producers start, as in {alter}"),
+        )
+        .about(names)
     };
-    let unread = last_error.map(|error| unknown("settings", format_args!("the target may be less strict: {error}")));
+    let unread = last_error
+        .map(|error| Condition::unknown(Code::SettingsRelaxed, format_args!("the target may be less strict: {error}")));
     lacking.into_iter().map(check).chain(unread).collect()
 }
 
 /// Target topics that do not have the settings which their routes would give them.
-pub fn problems(notes: &BTreeMap<RouteName, Notes>) -> Vec<Problem> {
+pub fn problems(notes: &BTreeMap<RouteName, Notes>) -> Vec<Condition> {
     let mut problems = Vec::new();
     for (route, notes) in notes {
         for (what, remedy) in notes.settings.iter().take(PROBLEMS_MAX) {
-            problems.push(Problem::warning(format!("route {route}: {what}"), remedy).on_route(route));
+            problems.push(Condition::failed(Code::SettingsNotApplied, what, remedy).on_route(route));
         }
     }
     problems

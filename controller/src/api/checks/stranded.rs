@@ -6,14 +6,14 @@ use common::command;
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted, listed};
-use proto::v1::{self, CheckOutcome, ListStrandedReply, Problem, RouteCheck, StrandedTopic};
+use proto::v1::{self, ListStrandedReply, StrandedTopic};
 use tokio::time::{Instant, timeout};
 
-use super::lookup;
 use super::outages::without_address_advice;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
+use crate::condition::{Code, Condition};
 use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
 use crate::state::{HandedTopic, Handover, Route, State};
 
@@ -45,7 +45,7 @@ fn all<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = (&'a 
     switched.map(|(name, route)| (name, account(state, name, route, reports.last(name))))
 }
 
-pub(super) fn account(state: &State, name: &RouteName, route: &Route, report: Option<Report>) -> ListStrandedReply {
+pub fn account(state: &State, name: &RouteName, route: &Route, report: Option<Report>) -> ListStrandedReply {
     let report = report.filter(|report| Some(report.revision) >= route.handovers_changed() || report.findings.is_err());
     let findings = report.map_or(Err(Obstacle::Outdated), |report| report.findings);
     let mut obstacles = Vec::new();
@@ -143,22 +143,27 @@ pub fn gauges(state: &State, reports: &Reports) -> Vec<(RouteName, f64)> {
     all(state, reports).map(|(route, account)| (route.clone(), gauge(account))).collect()
 }
 
-pub fn problems(state: &State, reports: &Reports) -> Vec<Problem> {
+pub fn standing(state: &State, reports: &Reports) -> Vec<Condition> {
     let mut problems = Vec::new();
     for (route, account) in all(state, reports) {
         let cluster = &account.cluster;
         let dismiss = command!("replisome route recover {} --dismiss", route);
         if let Some(stranded) = describe_stranded(account.topics.iter()) {
             problems.push(
-                Problem::critical(format!("route {route}: cluster {cluster} has {stranded}"), remedy(route, &account))
-                    .on_route(route),
+                Condition::failed(
+                    Code::StrandedRecords,
+                    format!("cluster {cluster} has {stranded}"),
+                    remedy(route, &account),
+                )
+                .on_route(route),
             );
         }
         let lost = account.topics.iter().filter(|topic| !topic.loss.is_empty());
         if let Some(lost) = listed_if_any(lost.map(|topic| format!("topic {} ({})", topic.topic, topic.loss))) {
             problems.push(
-                Problem::critical(
-                    format!("route {route}: cluster {cluster} has lost an unknown number of stranded records: {lost}"),
+                Condition::failed(
+                    Code::StrandedLost,
+                    format!("cluster {cluster} has lost an unknown number of stranded records: {lost}"),
                     format!("they cannot be recovered; to acknowledge that, after recovering all others: {dismiss}"),
                 )
                 .on_route(route),
@@ -169,13 +174,13 @@ pub fn problems(state: &State, reports: &Reports) -> Vec<Problem> {
         let is_obstructed = !account.counting || handovers.iter().any(Handover::has_unconfirmed_failure);
         if !account.unknown.is_empty() && is_obstructed && !handovers.iter().all(|handover| handover.accepts_unknown) {
             problems.push(
-                Problem::warning(
-                    format!(
-                        "route {route}: the number of stranded records on cluster {cluster} is unknown: {}",
-                        account.unknown
-                    ),
-                    format!("they are counted as soon as possible; if the cluster is gone for good: {dismiss}"),
+                Condition::unknown(
+                    Code::StrandedRecords,
+                    format!("the number of stranded records on cluster {cluster} is unknown: {}", account.unknown),
                 )
+                .with_remedy(format!(
+                    "they are counted as soon as possible; if the cluster is gone for good: {dismiss}"
+                ))
                 .on_route(route),
             );
         }
@@ -184,7 +189,7 @@ pub fn problems(state: &State, reports: &Reports) -> Vec<Problem> {
 }
 
 /// The check before a route is switched. `None` unless it is the reverse route of an earlier switch.
-pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<RouteCheck>, ApiError> {
+pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<Condition>, ApiError> {
     let handle = api.leading().await?.handle;
     let is_reversed =
         |route: &Route| !route.leaving && route.handovers.iter().any(|handover| handover.reverse == *reverse);
@@ -192,25 +197,19 @@ pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<RouteCheck>,
     let Some(route) = switched else { return Ok(None) };
     let account = counted_since(api, route.clone(), Instant::now()).await?;
     let cluster = &account.cluster;
-    let mut check = RouteCheck { subject: "stranded".to_owned(), ..RouteCheck::default() };
     // The others were accepted when their topics were switched back.
     let waiting = account.topics.iter().filter(|topic| topic.active_cluster != *cluster);
-    if let Some(stranded) = describe_stranded(waiting) {
-        check.set_outcome(CheckOutcome::Failed);
-        check.summary = format!("cluster {cluster} has {stranded}");
-        check.remedy = remedy(&route, &account);
-    } else if let Some(note) = account.notes.first().filter(|_| account.unknown.is_empty()) {
-        // No wait makes these known, so they get a subject that only warns.
-        "uncounted".clone_into(&mut check.subject);
-        check.summary = format!("cluster {cluster} may have stranded records: {note}");
-    } else if account.unknown.is_empty() {
-        check.set_outcome(CheckOutcome::Passed);
-        check.summary = format!("cluster {cluster} has no stranded records to recover");
+    let code = Code::StrandedRecords;
+    Ok(Some(if let Some(stranded) = describe_stranded(waiting) {
+        Condition::failed(code, format!("cluster {cluster} has {stranded}"), remedy(&route, &account))
+    } else if !account.unknown.is_empty() {
+        Condition::unknown(code, format!("cluster {cluster} may have stranded records: {}", account.unknown))
+            .with_remedy(format!("to count them: {}", command!("replisome route recover {}", route)))
+    } else if let Some(note) = account.notes.first() {
+        Condition::unknown(Code::StrandedUncounted, format!("cluster {cluster} may have stranded records: {note}"))
     } else {
-        check.summary = format!("cluster {cluster} may have stranded records: {}", account.unknown);
-        check.remedy = format!("to count them: {}", command!("replisome route recover {}", route));
-    }
-    Ok(Some(check))
+        Condition::ok(code, format!("cluster {cluster} has no stranded records to recover"))
+    }))
 }
 
 /// Refuses to remove a route whose stranded records would be forgotten. Returns notes on the removal.

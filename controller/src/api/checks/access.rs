@@ -1,0 +1,152 @@
+//! Whether the target has the permissions and users that applications have at the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::TopicName;
+use common::plural::counted;
+use kafka::client::acl::{Acl, ScramUser};
+use kafka::client::admin::ClusterAdmin;
+use kafka::error::{Error, ErrorKind};
+
+use crate::api::base::Api;
+use crate::api::base::probes::TIMEOUT;
+use crate::condition::{Code, Condition};
+use crate::leader::topics::permissions::{Names, is_for_fleet};
+
+/// What one cluster tells about access to it.
+pub struct Access {
+    cluster: ClusterConfig,
+    /// `None` without an authorizer.
+    acls: Result<Option<BTreeSet<Acl>>, Error>,
+    users: Result<BTreeSet<ScramUser>, Error>,
+    /// Only on request.
+    groups: Result<Vec<String>, Error>,
+}
+
+impl Access {
+    /// Asks the source and the target at the same time.
+    pub async fn of_both(
+        api: &Api,
+        settings: &RouteSettings,
+        (source, target): (ClusterConfig, ClusterConfig),
+    ) -> (Self, Self) {
+        tokio::join!(Self::of(api, source, settings.groups.is_some()), Self::of(api, target, false))
+    }
+
+    async fn of(api: &Api, cluster: ClusterConfig, with_groups: bool) -> Self {
+        let question = move |admin: &dyn ClusterAdmin| {
+            let acls = admin.acls();
+            let has_acls = matches!(acls, Ok(Some(_)));
+            Ok((acls, admin.scram_users(), if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) }))
+        };
+        let answer = api.probes.ask(cluster.clone(), TIMEOUT, question).await;
+        let (acls, users, groups) = answer.unwrap_or_else(|error| (Err(error.clone()), Err(error.clone()), Err(error)));
+        Self { cluster, acls, users, groups }
+    }
+
+    /// An answer of this cluster, or why there is none.
+    fn told<'a, T>(&self, answer: &'a Result<T, Error>) -> Result<&'a T, String> {
+        answer.as_ref().map_err(|error| match error.kind {
+            // The check of the cluster has the details.
+            ErrorKind::Unreachable => format!("no response from cluster {}", self.cluster.name),
+            _ => format!("cluster {}: {error}", self.cluster.name),
+        })
+    }
+}
+
+/// The checks of permissions and users, for these topics with their target names.
+pub fn compare(
+    settings: &RouteSettings,
+    topics: &BTreeMap<TopicName, TopicName>,
+    (source, target): &(Access, Access),
+) -> [Condition; 3] {
+    let none = BTreeSet::new();
+    let acls = source.acls.as_ref().ok().and_then(Option::as_ref).unwrap_or(&none);
+    // Without the ACLs or the groups, more users count as needed, and the permissions are unknown.
+    let names = Names::new(settings, topics.iter(), source.groups.as_deref().unwrap_or_default(), acls);
+    [
+        lacking(settings, &names, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::AclsMissing, format_args!("the target may lack permissions: {why}"))
+        }),
+        withdrawn(&names, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::AclsExtra, format_args!("the target may have withdrawn permissions: {why}"))
+        }),
+        users(&names, acls, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::UsersMissing, format_args!("the target may lack SCRAM users: {why}"))
+        }),
+    ]
+}
+
+fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Access) -> Result<Condition, String> {
+    let code = Code::AclsMissing;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    let Some(there) = target.told(&target.acls)? else {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has no authorizer, and allows everything")));
+    };
+    let Some(here) = source.told(&source.acls)? else {
+        return Err(format!(
+            "cluster {to} has an authorizer and cluster {from} has none, so nothing tells what applications need"
+        ));
+    };
+    source.told(&source.groups)?;
+    let translated = names.translate(here);
+    if translated.is_empty() {
+        let summary =
+            format_args!("cluster {from} has no ACLs for the route; super users and defaults are not compared");
+        return Ok(Condition::ok(code, summary));
+    }
+    let copied = if settings.options.acls && settings.way_back_of.is_none() { translated } else { BTreeMap::new() };
+    let finding =
+        |acl: Acl| if copied.contains_key(&acl) { format!("{acl} (the route adds it)") } else { acl.to_string() };
+    let findings: Vec<String> = names.lacking(here, there).into_keys().map(finding).collect();
+    if findings.is_empty() {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has the ACLs of the applications")));
+    }
+    let summary =
+        format!("cluster {to} lacks {} that applications have at cluster {from}", counted(findings.len(), "ACL"));
+    let remedy = "add them with kafka-acls; --acls on copies only those of the route's topics and groups";
+    Ok(Condition::failed(code, summary, remedy).about(findings))
+}
+
+fn withdrawn(names: &Names, source: &Access, target: &Access) -> Result<Condition, String> {
+    let code = Code::AclsExtra;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    let Some(there) = target.told(&target.acls)? else {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has no ACLs")));
+    };
+    let Some(here) = source.told(&source.acls)? else {
+        return Ok(Condition::ok(code, format_args!("cluster {from} has no ACLs to withdraw")));
+    };
+    source.told(&source.groups)?;
+    let mut extra: BTreeSet<&Acl> = names.reversed().lacking(there, here).into_values().collect();
+    extra.retain(|acl| !is_for_fleet(acl, &target.cluster));
+    if extra.is_empty() {
+        return Ok(Condition::ok(
+            code,
+            format_args!("cluster {to} gives the applications no other ACLs than cluster {from}"),
+        ));
+    }
+    let summary =
+        format!("cluster {to} has {} that cluster {from} has withdrawn or never had", counted(extra.len(), "ACL"));
+    Ok(Condition::failed(code, summary, "unless they are intended, remove them with kafka-acls").about(extra))
+}
+
+fn users(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) -> Result<Condition, String> {
+    let code = Code::UsersMissing;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    let here = source.told(&source.users)?;
+    if here.is_empty() {
+        return Ok(Condition::ok(code, format_args!("cluster {from} has no SCRAM users")));
+    }
+    let lacking = names.lacking_users(acls, here, target.told(&target.users)?);
+    if lacking.is_empty() {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has the SCRAM users of the applications")));
+    }
+    let summary = format!("cluster {to} lacks {} of cluster {from}", counted(lacking.len(), "SCRAM user"));
+    Ok(Condition::failed(code, summary, "create them with kafka-configs: Kafka does not tell their passwords")
+        .about(lacking))
+}

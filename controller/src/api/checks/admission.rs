@@ -1,0 +1,40 @@
+//! The notes of `route add` and `route update`: the failed conditions that the plan of this change would show.
+
+use std::time::Duration;
+
+use common::command;
+use common::ids::RouteName;
+use tokio::time::timeout;
+
+use super::access::{Access, compare};
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::api::base::route_preview::preview;
+use crate::condition::{Code, Condition, ConditionState, merge_topics};
+use crate::leader::topics::preview::Planned;
+use crate::state::Command;
+
+/// The CLI waits ten seconds for the response to a change, which has other checks too.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+pub async fn notes(api: &Api, route: &RouteName, command: Command) -> Result<Vec<String>, ApiError> {
+    let name = route.clone();
+    let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &name, command)).await? else {
+        // The route is switched, or the table will reject the command.
+        return Ok(Vec::new());
+    };
+    let settings = preview.view.settings.clone();
+    let clusters = (preview.view.source.clone(), preview.view.target.clone());
+    let (planned, access) = tokio::join!(
+        api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
+        timeout(TIMEOUT, Access::of_both(api, &settings, clusters))
+    );
+    let (Ok(Planned { mut conditions, topics, .. }), Ok(access)) = (planned, access) else {
+        let plan = command!("replisome route plan {}", route);
+        return Ok(vec![format!("the target is not compared with the source yet; to do that: {plan}")]);
+    };
+    conditions.extend(compare(&settings, &topics, &access));
+    let is_mended_by_route = |condition: &Condition| settings.options.acls && condition.code == Code::AclsMissing;
+    conditions.retain(|condition| condition.state == ConditionState::Failed && !is_mended_by_route(condition));
+    Ok(merge_topics(conditions).iter().map(Condition::note).collect())
+}

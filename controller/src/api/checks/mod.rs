@@ -1,0 +1,32 @@
+//! Finds the conditions of the fleet and of its routes. `crate::condition` says what follows from them.
+//!
+//! ```text
+//!   the leader's tasks, the table ──> standing ──┬──> status, the console, the outlook, the metrics
+//!                        regular ───────┘        │
+//!                           ^                    v
+//!   requests to clusters ───┴──────> route_check, the plan ──> the switch, `route plan`, `route add`
+//! ```
+//!
+//! `status` and a scrape never wait for a cluster, so they show the last results. A switch and a plan check afresh.
+
+pub mod access;
+pub mod admission;
+mod deleted_records;
+pub mod delivery;
+pub mod identical;
+pub mod marker_check;
+pub mod members;
+pub mod outages;
+#[cfg(test)]
+mod problems_test;
+pub mod quotas;
+pub mod regular;
+pub mod route_check;
+pub mod schemas;
+mod settings_check;
+pub mod stalls;
+pub mod standing;
+pub mod stranded;
+pub mod switches;
+pub mod task_errors;
+mod tombstones;

@@ -1,0 +1,124 @@
+//! Topics and partitions that are not copied. Similar ones are one condition, with a count and an example. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::ids::{Partition, RouteName, TopicName};
+use common::reason::{Reason, Side};
+
+use crate::condition::{Code, Condition};
+use crate::leader::topics::decide::choices;
+use crate::leader::topics::notes::Notes;
+use crate::state::State;
+
+/// A topic or partition that is not copied.
+pub struct Stall {
+    /// The route.
+    pub route: RouteName,
+    /// The topic.
+    pub topic: TopicName,
+    /// The partition; `None` for the whole topic.
+    pub partition: Option<Partition>,
+    /// The reason.
+    pub reason: Reason,
+    /// If the source does not have the topic: its topics with similar names.
+    pub similar: Vec<TopicName>,
+}
+
+/// Stalls with the same key are one problem. Those that end by themselves come last.
+type StallKey = (bool, &'static str, bool);
+
+/// Topics and partitions that are not copied.
+pub fn of_stalls(mut stalls: Vec<Stall>) -> Vec<Condition> {
+    drop_partitions_of_recreated_topics(&mut stalls);
+    let mut alike = BTreeMap::<StallKey, Vec<Stall>>::new();
+    for stall in stalls {
+        let key = (stall.reason.heals(), stall.reason.kind(), stall.partition.is_none());
+        alike.entry(key).or_default().push(stall);
+    }
+    let describe = |((heals, kind, is_topic), stalls): (StallKey, Vec<Stall>)| {
+        let count = stalls.len();
+        let example = &stalls[0];
+        let routes = BTreeSet::from_iter(stalls.iter().map(|stall| &stall.route));
+        let code = if heals { Code::CopyingWaits } else { Code::CopyingFailed };
+        let thing = match (is_topic, count) {
+            (true, 1) => "topic",
+            (true, _) => "topics",
+            (false, 1) => "partition",
+            (false, _) => "partitions",
+        };
+        let verb = match (heals, count) {
+            (true, 1) => "waits",
+            (true, _) => "wait",
+            (false, 1) => "has failed",
+            (false, _) => "have failed",
+        };
+        let such_as = if count == 1 { "" } else { "for example " };
+        let text = format!("{count} {thing} {verb} ({kind}): {such_as}{}: {}", example.name(), example.reason);
+        let topics = stalls.iter().map(|stall| &stall.topic);
+        Condition::failed(code, text, remedy(example)).affecting(routes).on_topics(topics)
+    };
+    alike.into_iter().map(describe).collect()
+}
+
+/// Topics that are not copied, or only in part, although nobody paused or removed them.
+pub fn standing_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> impl Iterator<Item = Stall> {
+    state.waiting_topics().map(|(route, topic, reason)| Stall {
+        route: route.clone(),
+        topic: topic.clone(),
+        partition: None,
+        reason: reason.clone(),
+        similar: notes.get(route).and_then(|notes| notes.similar.get(topic)).cloned().unwrap_or_default(),
+    })
+}
+
+impl Stall {
+    fn name(&self) -> String {
+        let Self { route, topic, partition, .. } = self;
+        partition.map_or_else(|| format!("{route}:{topic}"), |partition| format!("{route}:{topic}/{partition}"))
+    }
+}
+
+/// The remedy for a stall.
+fn remedy(stall: &Stall) -> String {
+    let Stall { route, topic, partition, reason, similar } = stall;
+    let partition = partition.map(|partition| format!(" --partition {partition}")).unwrap_or_default();
+    let resume = format!("replisome topic resume --route {route} {topic}{partition}");
+    match reason {
+        Reason::TopicRecreated { side: Side::Target, .. } => choices(route, topic),
+        Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. } => {
+            format!("if the current topics and offsets are correct: `{resume} --continue`")
+        }
+        Reason::OutOfRange { .. } | Reason::Truncated { .. } => format!(
+            "set the offset on the source with --reset-offsets, for the group that this shows: `replisome route describe {route}`; \
+             then: `{resume} --continue`"
+        ),
+        Reason::TopicMissing { side: Side::Source } => {
+            let similar: Vec<&str> = similar.iter().map(TopicName::as_str).collect();
+            let similar = match similar.len() {
+                0 => String::new(),
+                _ => format!("; similar topics of the source: {}", similar.join(", ")),
+            };
+            format!("create it at the source, or remove it: `replisome topic remove --route {route} {topic}`{similar}")
+        }
+        Reason::Superseded { .. } => {
+            format!("find the other process that copies it, and stop one of the two; then `{resume} --continue`")
+        }
+        Reason::OpenTransaction { from, .. } => format!(
+            "wait if its producer still runs; otherwise abort it on the source cluster of route {route}: `kafka-transactions \
+             --bootstrap-server SOURCE abort --topic {topic}{partition} --start-offset {from}`"
+        ),
+        _ => "correct the cause; copying then continues by itself".to_owned(),
+    }
+}
+
+/// The leader reports a re-created topic, and workers report each of its partitions. The topic's remedy covers both.
+fn drop_partitions_of_recreated_topics(stalls: &mut Vec<Stall>) {
+    let recreated_topic = |stall: &Stall| {
+        matches!(stall.reason, Reason::TopicRecreated { .. }).then(|| (stall.route.clone(), stall.topic.clone()))
+    };
+    let topics: BTreeSet<_> =
+        stalls.iter().filter(|stall| stall.partition.is_none()).filter_map(recreated_topic).collect();
+    stalls.retain(|stall| {
+        stall.partition.is_none() || recreated_topic(stall).is_none_or(|topic| !topics.contains(&topic))
+    });
+}

@@ -1,0 +1,97 @@
+//! What the leader knows about the targets of its routes without a request.
+
+use std::collections::BTreeMap;
+
+use common::command;
+use common::ids::{ClusterName, RouteName, TopicName};
+use common::plural::counted;
+
+use super::{schemas, settings_check, stranded, tombstones};
+use crate::api::base::Leadership;
+use crate::condition::{Code, Condition};
+use crate::leader::observed::incidents::{Kind, Subject};
+use crate::leader::topics::notes::Notes;
+use crate::state::State;
+
+/// The conditions of all routes. Those of single topics are not merged.
+pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
+    let handle = &leading.handle;
+    let notes = handle.topic_notes();
+    let mut conditions = of_incidents(state, &handle.incidents(state));
+    conditions.extend(of_last_checks(leading, state));
+    conditions.extend(tombstones::standing(state, handle));
+    conditions.extend(stranded::standing(state, handle.stranded()));
+    conditions.extend(schemas::standing(state, handle.schemas()));
+    conditions.extend(of_timestamps(state, &notes));
+    conditions.extend(settings_check::problems(&notes));
+    conditions.extend(notes.into_values().flat_map(|notes| notes.conditions));
+    conditions
+}
+
+/// The failures that requests to the clusters have shown, while their route still copies one of their topics.
+pub fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
+    let mut conditions = Vec::new();
+    for (name, checked) in leading.checked.lock().iter() {
+        let is_active = state.routes().get(name).is_some_and(|route| !route.switched && !route.leaving);
+        let is_copied = |topic: &TopicName| {
+            state.topics().get(&(name.clone(), topic.clone())).is_some_and(|row| !row.switched && !row.leaving)
+        };
+        if is_active {
+            conditions.extend(checked.iter().filter(|condition| condition.scope.topics.iter().any(is_copied)).cloned());
+        }
+    }
+    conditions
+}
+
+/// Target topics that have lost records, and those that other producers write to.
+fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Condition> {
+    let describe = |((kind, route, topic), records): (&Subject, &u64)| {
+        let target = &state.topics().get(&(route.clone(), topic.clone()))?.target;
+        let records = counted(*records, "record");
+        let verify = command!("replisome verify --route {}", route);
+        let condition = match kind {
+            Kind::Lost => Condition::failed(
+                Code::CopiesLost,
+                format!("target topic {target} has lost {records} that it had acknowledged"),
+                format!(
+                    "this is shown for a day; they are not copied again, so set the route's offset back to the first \
+                     of them; to find it: {verify}"
+                ),
+            ),
+            Kind::Foreign => Condition::failed(
+                Code::OtherProducer,
+                format!("another producer has written {records} to target topic {target}"),
+                format!(
+                    "stop that producer, or let it write to the source; this is shown for an hour after its last \
+                     record; to find its records: {verify}"
+                ),
+            ),
+        };
+        Some(condition.on_route(route).on_topic(topic))
+    };
+    incidents.iter().filter_map(describe).collect()
+}
+
+/// Target topics that replace the timestamps of the records.
+fn of_timestamps(state: &State, notes: &BTreeMap<RouteName, Notes>) -> Option<Condition> {
+    let restamped = notes.iter().flat_map(|(route, notes)| notes.restamped.iter().map(move |topic| (route, topic)));
+    let targets = restamped.filter_map(|(route, topic)| {
+        let row = state.topics().get(&(route.clone(), topic.clone()))?;
+        Some((&state.routes().get(route)?.settings.target, &row.target))
+    });
+    let targets: Vec<(&ClusterName, &TopicName)> = targets.collect();
+    let (cluster, topic) = targets.first()?;
+    let routes = notes.iter().filter(|(_, notes)| !notes.restamped.is_empty()).map(|(route, _)| route);
+    let what = match targets.len() {
+        1 => format!("target topic {topic} of cluster {cluster} replaces"),
+        count => format!("{count} target topics, such as {topic} of cluster {cluster}, replace"),
+    };
+    Some(Condition::failed(
+        Code::TimestampsReplaced,
+        format!("{what} the timestamps of the records by the time of the copy (message.timestamp.type=LogAppendTime)"),
+        format!(
+            "change it: `kafka-configs --bootstrap-server TARGET --alter --entity-type topics --entity-name {topic} --add-config \
+             message.timestamp.type=CreateTime`; records that are there already keep their new timestamps"
+        ),
+    ).affecting(routes))
+}

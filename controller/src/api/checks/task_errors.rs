@@ -1,0 +1,104 @@
+//! The requests of the leader's tasks that fail. Pure.
+
+use std::collections::BTreeMap;
+
+use common::ids::RouteName;
+use common::plural::counted_with;
+use kafka::error::{Error, ErrorKind};
+
+use crate::condition::{Code, Condition};
+use crate::state::{Retired, State};
+
+/// The last error of each route whose inspection, claims or group sync failed.
+pub type RouteErrors = BTreeMap<RouteName, Error>;
+
+/// Clusters whose client properties are wrong. The errors name them.
+pub fn of_clusters(errors: Vec<Error>) -> impl Iterator<Item = Condition> {
+    errors.into_iter().map(|error| {
+        Condition::failed(
+            Code::ClusterMisconfigured,
+            error.text,
+            "correct the client property, or the file that it names on every controller and worker; to change a property: \
+             `replisome cluster update`",
+        )
+    })
+}
+
+/// Routes whose topics cannot be inspected.
+pub fn of_routes(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
+    let describe = |(route, error): (&RouteName, &Error)| {
+        let settings = &state.routes().get(route)?.settings;
+        let (source, target) = (&settings.source, &settings.target);
+        let remedy = match error.kind {
+            ErrorKind::Unreachable => {
+                format!(
+                    "check that the brokers of clusters {source} and {target} run, and that the controllers can reach them"
+                )
+            }
+            ErrorKind::Authentication | ErrorKind::Protocol | ErrorKind::Config => {
+                format!("correct the client properties of clusters {source} and {target}, or the files that they name")
+            }
+            ErrorKind::TopicDenied | ErrorKind::GroupDenied | ErrorKind::ClusterDenied => {
+                format!("grant the missing permission to the users of clusters {source} and {target}")
+            }
+            _ => format!("correct the cause on clusters {source} and {target}"),
+        };
+        let remedy = format!("{remedy}; assigned partitions are copied meanwhile");
+        Some(
+            Condition::failed(Code::InspectionFailed, format!("its topics cannot be inspected: {error}"), remedy)
+                .on_route(route),
+        )
+    };
+    troubles.iter().filter_map(describe).collect()
+}
+
+/// Routes with partitions that lost their worker and cannot be claimed.
+pub fn of_claims(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
+    let describe = |(route, error): (&RouteName, &Error)| {
+        let claimed = state.slots().iter().filter(|(id, slot)| id.route == *route && slot.owes_claim());
+        let source = &state.routes().get(route)?.settings.source;
+        let what = format!(
+            "{} worker and cannot be claimed, so a worker without connection may still copy there: {error}",
+            counted_with(
+                claimed.filter(|(_, slot)| slot.leader_claim.is_some()).count(),
+                "partition",
+                ["lost its", "lost their"]
+            )
+        );
+        Some(Condition::failed(
+            Code::ClaimsFailed,
+            what,
+            format!(
+                "check that the controllers can reach cluster {source} and have the permission to commit offsets there"
+            ),
+        ).on_route(route))
+    };
+    troubles.iter().filter_map(describe).collect()
+}
+
+/// Routes that cannot keep consumer groups at the target.
+pub fn of_groups(troubles: &RouteErrors) -> impl Iterator<Item = Condition> {
+    troubles.iter().map(|(route, error)| {
+        Condition::failed(
+            Code::GroupSyncFailed,
+            format!("the offsets of consumer groups do not reach the target: {error}"),
+            format!("correct the cause; to see which groups are concerned: `replisome group list --route {route}`"),
+        )
+        .on_route(route)
+    })
+}
+
+/// Removed routes whose offsets cannot be deleted.
+pub fn of_retired(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
+    let describe = |(route, Retired { source, group, .. }): (&RouteName, &Retired)| {
+        let error = troubles.get(route)?;
+        let what = format!("removed route {route}: its offsets (group {group} on cluster {source}) cannot be deleted");
+        let leave = format!("`replisome route remove {route} --keep-offsets`");
+        Some(Condition::failed(
+            Code::OffsetsNotDeleted,
+            format!("{what}: {error}"),
+            format!("correct the cause on cluster {source}, or keep the offsets: {leave}"),
+        ))
+    };
+    state.retired().iter().filter_map(describe).collect()
+}
