@@ -1,7 +1,9 @@
 //! A proxy in front of a broker that makes it look like another one: older, further away, or stricter. It replaces the broker's
 //! address in answers, so clients stay behind it. For listeners without TLS on `127.0.0.1`.
 
+mod limits;
 mod messages;
+mod profiles;
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -19,21 +21,11 @@ use kafka_protocol::messages::{
     ApiVersionsResponse, FetchRequest, FetchResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use kafka_protocol::protocol::{Decodable, Encodable};
+use kafka_protocol::protocol::{Decodable, Encodable, Request};
 
 use crate::wait;
 pub use messages::{Erased, Marker, Numbers};
-
-/// Versions like those of other implementations: Produce and Fetch as they offer them, and old ones of the other requests.
-pub const REDPANDA: &[(ApiKey, i16)] =
-    &[(ApiKey::Produce, 7), (ApiKey::Fetch, 11), (ApiKey::ListOffsets, 4), (ApiKey::Metadata, 7)];
-pub const EVENT_HUBS: &[(ApiKey, i16)] = &[
-    (ApiKey::Produce, 7),
-    (ApiKey::Fetch, 6),
-    (ApiKey::ListOffsets, 2),
-    (ApiKey::Metadata, 5),
-    (ApiKey::OffsetForLeaderEpoch, -1),
-];
+pub use profiles::{Allowed, BrokerConfigs, Operation, Profile};
 
 const HOST: &str = "127.0.0.1";
 /// How many messages may be under way in one direction.
@@ -53,6 +45,9 @@ struct Rules {
     changing: Mutex<Changing>,
 }
 
+/// Changes a request of the given version, and returns the change of its response.
+type Interceptor = Box<dyn FnMut(Bytes, i16) -> (Bytes, ResponseChange) + Send>;
+type ResponseChange = Box<dyn FnOnce(Bytes) -> Bytes + Send>;
 type OnFetch = Box<dyn FnMut(&mut FetchRequest) + Send>;
 
 #[derive(Default)]
@@ -61,6 +56,7 @@ struct Changing {
     refuse: Option<Box<dyn FnMut(Numbers) -> Option<i16> + Send>>,
     refuse_markers: Option<Box<dyn FnMut(Marker) -> Option<i16> + Send>>,
     on_fetch: Option<OnFetch>,
+    interceptors: Vec<(ApiKey, Interceptor)>,
     erased_in_fetch: Option<Erased>,
     erases_in_produce: bool,
     hides_repeats: bool,
@@ -76,6 +72,7 @@ struct Asked {
     version: i16,
     refused: Vec<TopicProduceResponse>,
     refused_markers: Vec<WritableTxnMarkerResult>,
+    response_changes: Vec<ResponseChange>,
 }
 
 impl Proxy {
@@ -117,6 +114,36 @@ impl Proxy {
     /// Shows each Fetch request to a function, which may change it.
     pub fn on_fetch(&self, change: impl FnMut(&mut FetchRequest) + Send + 'static) {
         self.rules.lock().on_fetch = Some(Box::new(change));
+    }
+
+    /// Shows each request of one type to a function, which may change it. Earlier functions stay in effect.
+    pub fn on_request<R: Request>(&self, mut change: impl FnMut(&mut R) + Send + 'static) {
+        self.intercept(move |request: &mut R, _| change(request), |_, ()| {});
+    }
+
+    /// The same for responses. The function also gets the version.
+    pub fn on_response<R: Request>(&self, change: impl Fn(&mut R::Response, i16) + Send + Sync + 'static) {
+        self.intercept(|_: &mut R, version| version, change);
+    }
+
+    /// Changes requests of one type and their responses. `on_response` gets what `on_request` has returned.
+    fn intercept<R: Request, T: Send + 'static>(
+        &self,
+        mut on_request: impl FnMut(&mut R, i16) -> T + Send + 'static,
+        on_response: impl Fn(&mut R::Response, T) + Send + Sync + 'static,
+    ) {
+        let key = ApiKey::try_from(R::KEY).expect("a known request");
+        let on_response = Arc::new(on_response);
+        let interceptor: Interceptor = Box::new(move |request, version| {
+            let mut state = None;
+            let request = changed_request(request, key, version, |body| state = Some(on_request(body, version)));
+            let state = state.expect("the function was called");
+            let on_response = on_response.clone();
+            let change: ResponseChange =
+                Box::new(move |response| changed(response, key, version, |body| on_response(body, state)).into());
+            (request.into(), change)
+        });
+        self.rules.lock().interceptors.push((key, interceptor));
     }
 
     /// Returns batches without these fields. The broker still checks them.
@@ -191,13 +218,19 @@ impl Rules {
         });
     }
 
-    fn request(&self, request: Bytes, asked: &SyncSender<Asked>) -> Option<Vec<u8>> {
+    fn request(&self, mut request: Bytes, asked: &SyncSender<Asked>) -> Option<Vec<u8>> {
         let mut start = &request[..];
         let (key, version) = (ApiKey::try_from(start.get_i16()).ok()?, start.get_i16());
         wait::until_or_none(HOLD_MAX, || (key != ApiKey::Produce || !self.lock().holds_writes).then_some(()))?;
         let mut changing = self.lock();
         if changing.is_down || changing.versions.get(&(key as i16)).is_some_and(|highest| version > *highest) {
             return None;
+        }
+        let mut response_changes = Vec::new();
+        for (_, intercept) in changing.interceptors.iter_mut().filter(|(intercepted, _)| *intercepted == key) {
+            let (intercepted, response_change) = intercept(request, version);
+            request = intercepted;
+            response_changes.push(response_change);
         }
         let mut refused = Vec::new();
         let mut refused_markers = Vec::new();
@@ -228,11 +261,13 @@ impl Rules {
             _ => request.into(),
         };
         drop(changing);
-        asked.send(Asked { key, version, refused, refused_markers }).ok()?;
+        asked.send(Asked { key, version, refused, refused_markers, response_changes }).ok()?;
         Some(bytes)
     }
 
-    fn answer(&self, answer: Bytes, Asked { key, version, refused, refused_markers }: Asked) -> Vec<u8> {
+    fn answer(&self, answer: Bytes, asked: Asked) -> Vec<u8> {
+        let Asked { key, version, refused, refused_markers, response_changes } = asked;
+        let answer = response_changes.into_iter().fold(answer, |answer, change| change(answer));
         let hides_repeats = self.lock().hides_repeats;
         let erased_in_fetch = self.lock().erased_in_fetch;
         match key {

@@ -9,7 +9,7 @@ use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::kafka_tools::{acls, configs};
 use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
-use replisome_tests::proxy::{ApiKey, EVENT_HUBS, Proxy, REDPANDA};
+use replisome_tests::proxy::{ApiKey, Profile, Proxy};
 use replisome_tests::{contents, wait};
 
 /// Proxies with these versions for the shared clusters, whose source has records in this topic.
@@ -30,7 +30,7 @@ fn assert_copied(topic: &str) {
 fn a_mirror_copies_whole_batches_unless_a_request_that_it_needs_is_missing() {
     let old: &[_] = &[(ApiKey::Produce, 6)];
     for (topic, versions, said) in [
-        ("versions-few", [EVENT_HUBS, EVENT_HUBS], "engine=\"batches\""),
+        ("versions-few", [Profile::EVENT_HUBS.versions; 2], "engine=\"batches\""),
         ("versions-source", [old, &[]], "engine=\"batches\""),
         ("versions-target", [&[], old], "the request Produce is needed in a version from 7 to 9"),
     ] {
@@ -45,7 +45,8 @@ fn a_mirror_copies_whole_batches_unless_a_request_that_it_needs_is_missing() {
 #[test]
 fn a_fleet_copies_moves_groups_and_verifies_with_older_versions_behind_a_silent_address() {
     let topic = "versions-fleet";
-    let (proxies, silent) = (limited(topic, [REDPANDA; 2]), TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let (proxies, silent) =
+        (limited(topic, [Profile::REDPANDA.versions; 2]), TcpListener::bind("127.0.0.1:0").expect("a port"));
     Admin::new(shared().0.bootstrap()).commit(topic, topic, 0, 40, "");
     let fleet = Fleet::start(1, 1);
     for (name, proxy) in ["west", "east"].into_iter().zip(&proxies) {
