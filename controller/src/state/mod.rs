@@ -56,7 +56,7 @@ pub use types::command::{
     PartitionFacts, Step, TopicFacts,
 };
 pub use types::event::{Change, Event, EventKind, NewEvent};
-pub use types::handover::{Cursor, HandedTopic, Handover, LastKnown, StrandedAction};
+pub use types::handover::{Cursor, HandedTopic, Handover, LastKnown, Loss, StrandedAction};
 pub use types::outcome::{Effect, Outcome, Rejection};
 pub use types::request_id::RequestId;
 pub use types::switch::{Cutover, Risk, SwitchChange, SwitchPlan};

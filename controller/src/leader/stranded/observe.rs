@@ -11,7 +11,7 @@ use kafka::error::Error;
 use super::view::View;
 use crate::leader::clusters::Cluster;
 use crate::leader::topics::selection::describe;
-use crate::state::{Cursor, HandedTopic};
+use crate::state::{Cursor, HandedTopic, Loss};
 
 /// The number of partitions in one request.
 const PARTITIONS_MAX: usize = 1_000;
@@ -62,13 +62,12 @@ impl Observed {
 
 /// Adapts the cursors to the topic that the source has now.
 fn identified(mut topic: HandedTopic, found: Option<TopicDescription>) -> HandedTopic {
-    const DELETED: &str = "the topic was deleted or the cluster was rebuilt";
     let is_gone = found.as_ref().is_none_or(|found| topic.source_topic_id.contradicts(found.id));
     if is_gone && !topic.cursors.is_empty() && (topic.records() > 0 || !topic.is_confirmed()) {
-        topic.loss = Some(DELETED.to_owned());
+        topic.loss = Some(Loss::TopicDeleted);
     }
     if topic.is_missing && !is_gone && topic.source_topic_id != TopicId::NONE {
-        topic.loss.take_if(|loss| loss == DELETED);
+        topic.loss.take_if(|loss| *loss == Loss::TopicDeleted);
     }
     topic.is_missing = found.is_none();
     let Some(found) = found else { return topic };

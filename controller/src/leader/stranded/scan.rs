@@ -25,7 +25,7 @@ use super::reports::{Cleanup, Findings, Obstacle};
 use super::view::View;
 use crate::compare::Log;
 use crate::leader::clusters::{Cluster, ClusterAccess};
-use crate::state::{Cursor, EventKind, HandedTopic, Handover, LastKnown, NewEvent};
+use crate::state::{Cursor, EventKind, HandedTopic, Handover, LastKnown, Loss, NewEvent};
 
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// After so many timeouts, a scan reads no further partition: a whole cluster is probably lost.
@@ -109,7 +109,8 @@ impl Scan<'_> {
             }
             if let Some(Range { start, end }) = scan.lost.first() {
                 let partition = scan.partition.partition;
-                topic.loss.get_or_insert(format!("partition {partition} no longer has offsets {start} to {}", end - 1));
+                let text = format!("partition {partition} no longer has offsets {start} to {}", end - 1);
+                topic.loss.get_or_insert(Loss::Offsets(text));
             }
             late_copies += scan.late_copies;
         }
@@ -193,7 +194,10 @@ impl<'a> PartitionScan<'a> {
         // With identical offsets, the reverse route itself moves the start of an empty partition.
         let is_filled =
             cursor.scanned == 0 && reverse.is_some_and(|offset_syncs| is_filled_to(&offset_syncs, log.offsets.start));
-        self.lost.extend(count::expire(cursor, log.offsets.start).filter(|_| !is_filled));
+        let expired = count::expire(cursor, log.offsets.start);
+        if !is_filled {
+            self.lost.extend(expired);
+        }
         if cursor.scanned < end {
             // A recovery copies by the current options of the route.
             let transform = Transform::of(&scan.view.config, &partition.topic, &self.topic.target, None);
@@ -252,11 +256,13 @@ impl<'a> PartitionScan<'a> {
         };
         let scan = self.scan;
         let copy = [TopicPartition::new(self.topic.target.clone(), self.partition.partition)];
-        let target = Log {
-            offsets: scan
-                .request(|| Ok(scan.target.starts(&copy)?.remove(0)?.0..scan.target.ends(&copy)?.remove(0)?.0))?,
-            fetch: &|offset| scan.fetch(Side::Target, &copy[0], offset),
+        let target_offsets = || {
+            let start = scan.target.starts(&copy)?.remove(0)?;
+            let end = scan.target.ends(&copy)?.remove(0)?;
+            Ok(start.0..end.0)
         };
+        let target =
+            Log { offsets: scan.request(target_offsets)?, fetch: &|offset| scan.fetch(Side::Target, &copy[0], offset) };
         let history = committed.filter(|offset| offset.owner().is_some()).map(|offset| &offset.rules);
         let transform = Transform::of(&scan.view.config, &self.partition.topic, &self.topic.target, history)?;
         let at_switch = known

@@ -7,6 +7,7 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use common::batch_filter::BatchFilter;
 use common::ids::{Revision, RouteName, TopicId, TopicName};
@@ -40,9 +41,17 @@ pub struct HandedTopic {
     /// Whether a switch back has returned it to the route.
     pub is_returned: bool,
     /// How the old source has lost records that may have been stranded, until an operator dismisses them.
-    pub loss: Option<String>,
+    pub loss: Option<Loss>,
     /// By partition.
     pub cursors: Vec<Cursor>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Loss {
+    /// It ends if the topic appears again with its id, as when a starting broker had outdated metadata.
+    TopicDeleted,
+    /// Retention or a truncation has removed offsets. The text names them.
+    Offsets(String),
 }
 
 /// The stranded records of one partition.
@@ -130,6 +139,15 @@ impl HandedTopic {
     pub fn is_settled(&self) -> bool {
         let is_scanned = self.is_missing || self.cursors.iter().all(Cursor::is_at_end);
         self.is_returned && self.is_confirmed() && is_scanned && self.records() == 0 && self.loss.is_none()
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TopicDeleted => f.write_str("the topic was deleted or the cluster was rebuilt"),
+            Self::Offsets(text) => f.write_str(text),
+        }
     }
 }
 

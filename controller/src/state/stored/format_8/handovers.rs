@@ -8,7 +8,7 @@ use proto::store as m;
 
 use super::message::{Stored, choices, messages, required};
 use crate::state::types::format::Unreadable;
-use crate::state::types::handover::{Cursor, HandedTopic, Handover, LastKnown, Recovers, StrandedAction};
+use crate::state::types::handover::{Cursor, HandedTopic, Handover, LastKnown, Loss, Recovers, StrandedAction};
 
 messages! {
     Handover as Handover { id, changed, reverse, finds_topics, accepts_unknown, topics };
@@ -41,5 +41,21 @@ impl Stored<Vec<m::HandedTopic>> for BTreeMap<TopicName, HandedTopic> {
 
     fn load(topics: Vec<m::HandedTopic>) -> Result<Self, Unreadable> {
         topics.into_iter().map(|topic| Ok((Stored::load(topic.name.clone())?, Stored::load(topic)?))).collect()
+    }
+}
+
+/// Format 12 stores a loss as text, and controllers of 0.3.0 compare this one. It must never change.
+const TOPIC_DELETED: &str = "the topic was deleted or the cluster was rebuilt";
+
+impl Stored<String> for Loss {
+    fn store(&self) -> String {
+        match self {
+            Self::TopicDeleted => TOPIC_DELETED.to_owned(),
+            Self::Offsets(text) => text.clone(),
+        }
+    }
+
+    fn load(text: String) -> Result<Self, Unreadable> {
+        Ok(if text == TOPIC_DELETED { Self::TopicDeleted } else { Self::Offsets(text) })
     }
 }
