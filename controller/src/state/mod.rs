@@ -44,6 +44,7 @@ mod types;
 
 pub(crate) use commands::beyond;
 pub use queries::desired_state::DesiredState;
+pub use queries::direction::Direction;
 pub use queries::topic_state::TopicState;
 pub use queries::{invariants, provenance_paths};
 pub use rows::{

@@ -17,6 +17,7 @@ mod machine;
 mod machine_test;
 mod neighbours;
 mod observation;
+mod own_topics;
 mod readiness;
 #[cfg(test)]
 mod readiness_test;
@@ -28,3 +29,4 @@ pub use machine::{Machine, QUIET, Stage, Step};
 pub use neighbours::Neighbours;
 pub use observation::{Listing, Observation};
 pub use readiness::readiness;
+pub use own_topics::OwnTopics;

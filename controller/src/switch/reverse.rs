@@ -82,10 +82,12 @@ fn with_reversed_schemas(mut options: RouteOptions, topics: &[v1::Topic]) -> Rou
 
 /// The note on a reverse route that is added for a whole route.
 pub fn note_on_patterns(request: &v1::AddRouteRequest) -> Option<String> {
-    let update = command!("replisome route update {} --include REGEX --rename TEMPLATE", request.name);
-    let note =
-        format!("route {} will have no patterns, so it finds no new topics; to change that: {update}", request.name);
-    request.include.is_empty().then_some(note)
+    request.include.is_empty().then(|| note_without_patterns(&request.name))
+}
+
+pub fn note_without_patterns(route: &str) -> String {
+    let update = command!("replisome route update {} --include REGEX --rename TEMPLATE", route);
+    format!("route {route} will have no patterns, so it finds no new topics; to change that: {update}")
 }
 
 #[cfg(test)]

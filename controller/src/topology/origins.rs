@@ -7,7 +7,7 @@ use common::config::{RouteSettings, TOPIC};
 use common::ids::{ClusterName, TopicName};
 
 use crate::name_matcher::NameMatcher;
-use crate::state::{Route, State};
+use crate::state::{Direction, Route, State};
 
 /// What each route copies. Empty if no route needs to know.
 #[derive(Clone, Debug, Default)]
@@ -16,8 +16,7 @@ pub struct Origins(Vec<Writer>);
 #[derive(Clone, Debug)]
 struct Writer {
     settings: RouteSettings,
-    /// Whether it was added as the reverse of an older route. `None` if the other route of its switch is removed.
-    is_reverse: Option<bool>,
+    direction: Direction,
     /// Only for routes that rename topics.
     matcher: Option<NameMatcher>,
     removed: BTreeSet<TopicName>,
@@ -28,13 +27,10 @@ struct Writer {
 impl Origins {
     pub fn of(state: &State) -> Self {
         let routes = state.routes();
-        let is_reverse = |route: &Route| match &route.settings.way_back_of {
-            Some(name) => routes.get(name).map(|switched| switched.offsets_since < route.offsets_since),
-            None => Some(false),
-        };
         let needs_origins = |route: &Route| {
             let feeds = |other: &Route| feeds_from_third_cluster(&other.settings, &route.settings);
-            route.settings.rename.is_some() || is_reverse(route) == Some(true) && routes.values().any(feeds)
+            route.settings.rename.is_some()
+                || state.direction(route) == Direction::Reverse && routes.values().any(feeds)
         };
         if !routes.values().any(needs_origins) {
             return Self::default();
@@ -42,7 +38,7 @@ impl Origins {
         let writer = |route: &Route| {
             let renames = route.settings.rename.is_some();
             Writer {
-                is_reverse: is_reverse(route),
+                direction: state.direction(route),
                 matcher: renames.then(|| NameMatcher::new(&route.settings.filter).ok()).flatten(),
                 removed: route.removed_topics.clone(),
                 sources: route.sources.clone(),
@@ -59,20 +55,21 @@ impl Origins {
 
     /// Whether it is a reverse route whose source is fed by a third cluster.
     pub fn may_find_foreign_topics(&self, route: &RouteSettings) -> bool {
-        self.0.iter().any(|writer| writer.is_reverse == Some(true) && writer.settings == *route)
+        self.0.iter().any(|writer| writer.direction == Direction::Reverse && writer.settings == *route)
             && self.0.iter().any(|writer| feeds_from_third_cluster(&writer.settings, route))
     }
 
     /// Whether a reverse route finds a topic that other clusters feed, and that its own target never had.
-    fn is_of_third_cluster(&self, route: &RouteSettings, topic: &TopicName) -> bool {
+    pub fn is_of_third_cluster(&self, route: &RouteSettings, topic: &TopicName) -> bool {
         if !self.may_find_foreign_topics(route) {
             return false;
         }
         let writes_topic =
             |writer: &&Writer| writer.settings.target == route.source && writer.source_of(topic).is_some();
         let writers = Vec::from_iter(self.0.iter().filter(writes_topic));
-        let is_foreign =
-            |writer: &&Writer| writer.is_reverse == Some(false) && feeds_from_third_cluster(&writer.settings, route);
+        let is_foreign = |writer: &&Writer| {
+            writer.direction == Direction::Forward && feeds_from_third_cluster(&writer.settings, route)
+        };
         !writers.is_empty() && writers.iter().all(is_foreign)
     }
 
@@ -175,7 +172,7 @@ mod tests {
     fn origins(routes: &[(&RouteSettings, &[(&str, &str)])]) -> Origins {
         let writer = |(settings, copied): &(&RouteSettings, &[(&str, &str)])| Writer {
             settings: (*settings).clone(),
-            is_reverse: Some(false),
+            direction: Direction::Forward,
             matcher: settings.rename.as_ref().and_then(|_| NameMatcher::new(&settings.filter).ok()),
             removed: BTreeSet::new(),
             sources: copied.iter().map(|(target, source)| (topic(target), topic(source))).collect(),

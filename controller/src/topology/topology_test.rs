@@ -69,6 +69,7 @@ impl Table {
             named: BTreeSet::new(),
             is_whole: true,
             paused: BTreeSet::new(),
+            left_out: BTreeSet::new(),
         });
         for topic in topics {
             self.copy(reverse, topic.as_str(), topic.as_str());

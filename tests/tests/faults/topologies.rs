@@ -38,6 +38,12 @@ impl Sites {
     }
 
     #[track_caller]
+    fn remove(&self, route: &str) {
+        self.ok(&format!("route remove {route}"));
+        wait::until_true("it is removed", TIMEOUT, || self.0.json_or_none(&["route", "describe", route]).is_none());
+    }
+
+    #[track_caller]
     fn copy(&self, route: &str, pattern: &str) {
         self.add(route, &format!("--include {pattern}")).expect(0, &[]);
         self.ok(&format!("route wait {route}"));
@@ -56,6 +62,16 @@ fn bootstrap(cluster: &str) -> &'static str {
 fn create(cluster: &str, topic: &str) {
     Admin::new(bootstrap(cluster)).create_topic(topic, 1, &[]);
     write(cluster, topic, 10);
+}
+
+/// Afterwards, the route to `target` has also seen each earlier topic.
+fn create_and_wait_for_copy(source: &str, topic: &str, target: &str) {
+    create(source, topic);
+    wait::until_true(topic, TIMEOUT, || !topics(target, topic).is_empty() && count(target, topic) == 10);
+}
+
+fn topics(cluster: &str, prefix: &str) -> Vec<String> {
+    Admin::new(bootstrap(cluster)).topics().into_keys().filter(|topic| topic.starts_with(prefix)).collect()
 }
 
 fn write(cluster: &str, topic: &str, records: usize) {
@@ -107,9 +123,50 @@ fn a_reverse_route_creates_no_topic_of_another_region() {
     create("c", "apart-c");
     sites.ok("route wait ac");
     sites.ok("route wait bc-back");
-    let mut topics = Admin::new(bootstrap("b")).topics();
-    topics.retain(|topic, _| topic.starts_with("apart-"));
-    assert_eq!(Vec::from_iter(topics.keys()), ["apart-b", "apart-c"]);
+    assert_eq!(topics("b", "apart-"), ["apart-b", "apart-c"]);
+
+    sites.remove("bc");
+    create("a", "apart-last");
+    sites.0.wait_for_topic("ac", "apart-last", "replicating", None);
+    create_and_wait_for_copy("c", "apart-d", "b");
+    assert_eq!(topics("b", "apart-"), ["apart-b", "apart-c", "apart-d"]);
+
+    sites.remove("ac");
+    create_and_wait_for_copy("c", "apart-e", "b");
+    assert_eq!(topics("b", "apart-"), ["apart-b", "apart-c", "apart-d", "apart-e"]);
+}
+
+#[test]
+fn a_reverse_route_leaves_the_own_topics_of_the_target_alone() {
+    create("a", "tenant-app");
+    create("a", "tenant-early");
+    create("b", "tenant-other");
+    create("b", "tenant-wanted");
+    let mut sites = Sites::start(1);
+    sites.copy("ab", "tenant-.*");
+    sites.ok("route switch ab --topic tenant-early --now");
+    let named = ["tenant-other, tenant-wanted", "topic add --route ab-back tenant-other"];
+    let checks = sites.ok("route switch ab --dry-run -o json").stdout;
+    assert!(named.iter().all(|text| checks.contains(text)), "{checks}");
+    sites.run("route switch ab").expect(0, &named);
+    sites.0.kill_controllers();
+    sites.0.start_controllers();
+    sites.ok("topic add --route ab-back tenant-wanted");
+    create_and_wait_for_copy("b", "tenant-new", "a");
+    sites.ok("route wait ab-back");
+    assert_eq!(topics("a", "tenant-"), ["tenant-app", "tenant-early", "tenant-new", "tenant-wanted"]);
+    assert_eq!(count("a", "tenant-wanted"), 10);
+
+    sites.ok("route switch ab-back");
+    let stranded = || sites.0.json(&["route", "recover", "ab-back"])["stranded_records"].clone();
+    assert_eq!(stranded(), 0);
+    create("b", "tenant-second");
+    assert_eq!(stranded(), 0);
+    sites.ok("route wait ab");
+    sites.run("route switch ab --now").expect(0, &["topic add --route ab-back tenant-second"]);
+    sites.remove("ab");
+    create_and_wait_for_copy("b", "tenant-newer", "a");
+    assert_eq!(topics("a", "tenant-"), ["tenant-app", "tenant-early", "tenant-new", "tenant-newer", "tenant-wanted"]);
 }
 
 #[test]

@@ -304,6 +304,7 @@ async fn compare(
 /// Removes a route.
 pub async fn remove(api: &Api, asked: v1::RemoveRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let route: RouteName = parse::name(&asked.name)?;
+    route_conflicts::check_removed_route(&api.leading().await?.handle.state(), &route)?;
     let mut notes = stranded::check_removal(api, &route).await?;
     notes.extend(groups::note_on_removal(api, route.clone(), None).await?);
     notes.extend(schemas::note_on_removal(&api.leading().await?.handle.state(), &route));

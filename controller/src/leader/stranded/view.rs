@@ -6,7 +6,7 @@ use common::config::{Engine, RouteConfig};
 use common::ids::{Revision, RouteName, TopicId, TopicName, TopicPartition};
 
 use crate::leader::topics::NameMatcher;
-use crate::state::{HandedTopic, Handover, Route, State};
+use crate::state::{Direction, HandedTopic, Handover, Route, State};
 use crate::topology::origins::Origins;
 
 pub(super) struct View {
@@ -19,6 +19,7 @@ pub(super) struct View {
     pub recovery: Option<Recovery>,
     topics: BTreeSet<TopicName>,
     origins: Origins,
+    direction: Direction,
 }
 
 pub(super) struct Reverse {
@@ -62,6 +63,7 @@ impl View {
             recovery,
             topics: state.topics_of(name).map(|(topic, _)| topic.clone()).collect(),
             origins: Origins::of(state),
+            direction: state.direction(route),
         })
     }
 
@@ -82,18 +84,21 @@ impl View {
         let Some(matcher) = NameMatcher::new(&settings.filter).ok().filter(|_| handover.finds_topics) else {
             return topics;
         };
-        // Once the source was seen, new topics that such a route writes are its own. Their records would not tell.
-        let anonymous = self
-            .reverses
-            .get(&handover.reverse)
-            .filter(|reverse| reverse.engine == Engine::Records && topics.values().any(HandedTopic::is_confirmed));
+        let was_source_seen = topics.values().any(HandedTopic::is_confirmed);
+        let reverse = self.reverses.get(&handover.reverse);
+        let is_watched_if_new = |name: &TopicName| match reverse.filter(|reverse| reverse.sources.contains_key(name)) {
+            // The copies of the engine `records` would look like stranded records.
+            Some(writer) => writer.engine != Engine::Records,
+            // After a switch back, the new topics of the standby are its own.
+            None => self.direction != Direction::Reverse,
+        };
         for name in listing.keys() {
             let is_known =
                 topics.contains_key(name) || self.topics.contains(name) || self.route.removed_topics.contains(name);
             if is_known || !matcher.matches(name) || self.origins.excludes(settings, name) {
                 continue;
             }
-            if anonymous.is_none_or(|reverse| !reverse.sources.contains_key(name)) {
+            if !was_source_seen || is_watched_if_new(name) {
                 let target = matcher.renamed(settings.rename.as_deref(), name).unwrap_or_else(|| name.clone());
                 topics.insert(name.clone(), HandedTopic::new(target, TopicId::NONE));
             }

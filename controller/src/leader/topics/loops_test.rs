@@ -130,6 +130,7 @@ fn a_way_back_gets_a_topic_of_the_opposite_route_by_a_switch_and_not_by_a_pause(
         named: [].into(),
         is_whole: false,
         paused: [].into(),
+        left_out: [].into(),
     };
     inspect(&mut state, "ab", "moved", "moved", (3, 4));
     inspect(&mut state, "ab", "t", "t", (1, 2));

@@ -164,8 +164,11 @@ impl State {
             Command::RemoveToken { name } => self.remove_token(stamp, &name),
             Command::Stranded { route, action } => self.apply_stranded(stamp, &route, action),
             Command::ForgetTopic { route, topic } => self.forget_topic(&route, &topic),
-            Command::Switch { route, back, settings, topics, named, is_whole, paused } => {
+            Command::Switch { route, back, settings, topics, named, is_whole, paused, left_out } => {
                 let effect = self.switch(stamp, (&route, &back), settings, (&topics, &named), is_whole)?;
+                for topic in &left_out {
+                    self.leave_out(&back, topic);
+                }
                 for topic in paused.intersection(&topics) {
                     self.pause_on_reverse_route(stamp, &route, &back, topic);
                 }

@@ -113,8 +113,9 @@ impl State {
             return Ok(Effect::Exists);
         }
         if route.settings.rename.is_some() {
-            self.keep_copies_away(name);
+            self.leave_out_renamed_copies(name);
         }
+        self.keep_directions(name);
         self.cancel_recovery(stamp, name)?;
         let before = self.left_out_by_route();
         self.routes.leave(name, keep_offsets);
@@ -129,25 +130,6 @@ impl State {
         }
         self.drop_if_empty(name);
         Ok(Effect::Done)
-    }
-
-    /// Makes routes in the opposite direction leave out the topics that a route has renamed. Without it, nothing tells that they are
-    /// copies.
-    fn keep_copies_away(&mut self, name: &RouteName) {
-        let removed = &self.routes[name];
-        let settings = &removed.settings;
-        let back = self
-            .routes
-            .iter()
-            .filter(|(_, other)| other.settings.source == settings.target && other.settings.target == settings.source);
-        let topics = |back: &RouteName| {
-            let is_known = |topic: &&TopicName| self.topics.contains_key(&(back.clone(), (*topic).clone()));
-            removed.sources.keys().filter(|topic| !is_known(topic)).cloned().collect::<Vec<_>>()
-        };
-        let copies: Vec<(RouteName, Vec<TopicName>)> = back.map(|(back, _)| (back.clone(), topics(back))).collect();
-        for (back, topics) in copies {
-            topics.iter().for_each(|topic| self.routes.exclude(&back, topic));
-        }
     }
 
     pub(super) fn set_route_paused(

@@ -123,9 +123,7 @@ impl State {
         self.routes.set_recovers(&name, Recovers { route: route.clone(), handover: id });
         for (target, topic) in sources {
             for other in &outgoing {
-                if !self.topics.contains_key(&(other.clone(), target.clone())) {
-                    self.routes.exclude(other, &target);
-                }
+                self.leave_out(other, &target);
             }
             self.ensure_topic(&name, &topic, target);
             self.topics.add_by_name(&name, &topic, None);

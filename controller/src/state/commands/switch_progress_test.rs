@@ -79,7 +79,16 @@ fn the_first_cutover_is_final_and_tells_the_loss() {
     let named = BTreeSet::new();
     done(
         &mut state,
-        Command::Switch { route: route(0), back: route(1), settings, topics, named, is_whole: true, paused: [].into() },
+        Command::Switch {
+            route: route(0),
+            back: route(1),
+            settings,
+            topics,
+            named,
+            is_whole: true,
+            paused: [].into(),
+            left_out: [].into(),
+        },
     );
     assert_eq!(switches(&state), []);
     assert_eq!(refused(&mut state, note(300)), Rejection::StaleCheckpoint(id(0)));

@@ -22,6 +22,7 @@ fn switch(from: u8) -> Command {
         named,
         is_whole: false,
         paused: [].into(),
+        left_out: [].into(),
     }
 }
 

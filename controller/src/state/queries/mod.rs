@@ -1,6 +1,7 @@
 //! What follows from the table. Nothing here changes it.
 
 pub mod desired_state;
+pub mod direction;
 mod handovers;
 pub mod invariants;
 mod members;

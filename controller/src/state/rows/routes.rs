@@ -25,7 +25,7 @@ pub struct Route {
     /// Whether the table contains all topics from the first complete inspection of the source. Topics found later are
     /// new, so they are copied from the earliest record.
     pub surveyed: bool,
-    /// Topics that an operator removed. The filter does not add them again.
+    /// Topics that an operator removed, or that do not belong at the target. The filter does not add them.
     pub removed_topics: BTreeSet<TopicName>,
     /// The source topic that writes to each target topic.
     pub sources: BTreeMap<TopicName, TopicName>,
@@ -45,6 +45,8 @@ pub struct Route {
     /// The switches that can have left records at the source, the oldest first.
     pub handovers: Vec<Handover>,
     pub recovers: Option<Recovers>,
+    /// Whether it was added as the reverse of a route that is removed now.
+    pub has_outlived_original: bool,
     pub later: Later,
 }
 
@@ -86,6 +88,7 @@ impl Rows<RouteName, Route> {
             switches: Vec::new(),
             handovers: Vec::new(),
             recovers: None,
+            has_outlived_original: false,
             later: Later::default(),
         };
         self.0.insert(name, route);
@@ -115,6 +118,10 @@ impl Rows<RouteName, Route> {
     pub fn set_switched(&mut self, name: &RouteName) {
         let route = self.row(name);
         (route.paused, route.switched) = (true, true);
+    }
+
+    pub fn set_outlived_original(&mut self, name: &RouteName) {
+        self.row(name).has_outlived_original = true;
     }
 
     pub fn set_source_seen(&mut self, name: &RouteName, seen: SourceSeen) {

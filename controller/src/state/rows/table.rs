@@ -14,7 +14,7 @@ use super::{
 };
 use crate::state::types::checkpoint::Checkpoint;
 use crate::state::types::event::Event;
-use crate::state::types::format::{FAILOVER, TOPOLOGIES};
+use crate::state::types::format::{FAILOVER, TARGETS, TOPOLOGIES};
 use crate::state::types::request_id::RequestId;
 
 /// The fleet id of a table before the fleet is created.
@@ -121,6 +121,11 @@ impl State {
     /// Whether the leader may write what format 13 has added. In an upgraded fleet, an operator must allow that first.
     pub fn keeps_topology_state(&self) -> bool {
         self.enabled_format >= TOPOLOGIES
+    }
+
+    /// The same for format 15.
+    pub fn keeps_target_state(&self) -> bool {
+        self.enabled_format >= TARGETS
     }
 
     /// A checkpoint without what the enabled format cannot store.

@@ -259,6 +259,8 @@ pub enum Command {
         is_whole: bool,
         /// Those of `topics` that `back` gets paused, because other routes write their target topics.
         paused: BTreeSet<TopicName>,
+        /// The target's own topics, which the patterns of `back` must not select.
+        left_out: BTreeSet<TopicName>,
     },
     /// Allows the leader to write a data format by itself.
     EnableFormat {

@@ -7,13 +7,18 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::plural::listed;
 use common::route_options::{Offsets, RouteOptions, Schemas};
+use kafka::error::Error;
 use proto::{Malformed, v1};
 
 use crate::api::admin::{record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
+use crate::api::base::probes::TIMEOUT;
 use crate::state::{Command, State};
-use crate::switch::reverse;
+use crate::switch::{OwnTopics, reverse};
+
+/// For the names of the target's own topics. The command must fit into a log entry of 1 MiB.
+const LEFT_OUT_BYTES_MAX: usize = 512 << 10;
 
 /// The reverse route's start offsets must be committed before `command` is proposed.
 pub struct Handover {
@@ -52,10 +57,29 @@ pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1:
     }
     let proposed = request.back.ok_or_else(|| Malformed::missing("back"))?;
     let route: RouteName = parse::name(&request.name)?;
-    let handover = prepare(api, &route, &parse::names(&request.topics)?, proposed).await?;
+    let topics: BTreeSet<TopicName> = parse::names(&request.topics)?;
+    let back: RouteName = parse::name(&proposed.name)?;
+    let own = own_topics(api, &route, Some(&back), topics.is_empty()).await?;
+    let own = own.map_err(|error| ApiError::Conflict(error.to_string()))?;
+    let handover = prepare(api, &route, &topics, proposed, own).await?;
     check_released(&api.leading().await?.handle.state(), &route, &handover)?;
     route_start::at_ends(api, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
     api.change(context, handover.command, handover.notes).await
+}
+
+/// The topics of the target that the reverse route must leave out. The inner error is that of the target.
+pub async fn own_topics(
+    api: &Api,
+    route: &RouteName,
+    back: Option<&RouteName>,
+    is_whole: bool,
+) -> Result<Result<BTreeSet<TopicName>, Error>, ApiError> {
+    let handle = api.leading().await?.handle;
+    let Some(own) = OwnTopics::of(&handle.state(), route, back, is_whole) else { return Ok(Ok(BTreeSet::new())) };
+    let name = lookup::route(&handle.state(), route)?.settings.target.clone();
+    let target = lookup::cluster(&handle.state(), &name)?;
+    let found = api.probes.ask(target, TIMEOUT, move |admin| Ok(own.among(admin.topics()?.into_keys()))).await;
+    Ok(found.map_err(|error| error.context(format_args!("listing the topics of cluster {name}"))))
 }
 
 /// `named` is empty for the whole route. `proposed` is the reverse route, in case it does not exist.
@@ -64,12 +88,13 @@ pub async fn prepare(
     route: &RouteName,
     named: &BTreeSet<TopicName>,
     proposed: v1::AddRouteRequest,
+    own_topics: BTreeSet<TopicName>,
 ) -> Result<Handover, ApiError> {
     let back: RouteName = parse::name(&proposed.name)?;
     let is_whole = named.is_empty();
     let leading = api.confirmed().await?;
     let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
-    let (settings, notes) = match known {
+    let (mut settings, mut notes) = match known {
         Some((mut known, is_paused)) => {
             let notes = add_needs(&back, &mut known, is_paused, &proposed)?;
             (continued(route, known, is_paused, proposed, is_whole), notes)
@@ -86,6 +111,16 @@ pub async fn prepare(
             (settings, note.into_iter().chain(notes).collect())
         }
     };
+    notes.extend(OwnTopics::describe(back.as_str(), &own_topics));
+    let mut left_out = BTreeSet::new();
+    if own_topics.iter().map(|topic| topic.as_str().len()).sum::<usize>() > LEFT_OUT_BYTES_MAX {
+        settings.filter.include.clear();
+        notes.push(reverse::note_without_patterns(back.as_str()));
+    } else if leading.handle.state().keeps_target_state() {
+        left_out = own_topics;
+    } else {
+        settings.filter.exclude.extend(own_topics.iter().map(|topic| regex::escape(topic.as_str())));
+    }
     let matcher = parse::matcher(&settings.filter)?;
     let state = leading.handle.state();
     if lookup::route(&state, route)?.settings.target != settings.source {
@@ -107,6 +142,7 @@ pub async fn prepare(
         settings: settings.clone(),
         is_whole,
         paused: BTreeSet::new(),
+        left_out,
     };
     Ok(Handover { command, notes, source: lookup::cluster(&state, &settings.source)?, settings, topics })
 }

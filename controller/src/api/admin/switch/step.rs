@@ -152,11 +152,19 @@ impl Execution<'_> {
         if topics.is_empty() && !plan.is_whole() {
             return Err(Rejection::RouteChanged(route.clone()).into());
         }
+        let own_topics = match handover::own_topics(self.api, route, Some(&plan.back), plan.is_whole()).await? {
+            Ok(topics) => topics,
+            Err(error) => {
+                let obstacle = Obstacle::WaitingFor(error.to_string());
+                return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed));
+            }
+        };
         let schema_notes = match schemas::hand_over(self.api, handle, route, plan, &mut self.work.schemas).await {
             Ok(notes) => notes,
             Err(obstacle) => return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed)),
         };
-        let mut handover = handover::prepare(self.api, route, &topics, reverse::request(listing, plan)).await?;
+        let mut handover =
+            handover::prepare(self.api, route, &topics, reverse::request(listing, plan), own_topics).await?;
         if !plan.accepted.contains(&Risk::SharedTarget) && handle.state().keeps_topology_state() {
             // A failover passes this check without the operator's consent.
             handover.start_paused(route_check::neighbours(self.api, route, &topics).await?.topics_with_shared_target());

@@ -73,7 +73,7 @@ choices! {
         RemoveToken as RemoveToken { name },
         ForgetTopic as ForgetTopic { route, topic },
         Stranded as Stranded { route, action },
-        Switch as Switch { route, back, settings, topics, named, is_whole, paused },
+        Switch as Switch { route, back, settings, topics, named, is_whole, paused, left_out },
         EnableFormat as EnableFormat { format },
         NoteTombstones as NoteTombstones { route, topic, facts, checks },
         StartSwitch as StartSwitch { route, plan },

@@ -1,0 +1,60 @@
+//! Finds the target's own topics: those that the patterns of the reverse route match at a switch, although the route
+//! has not copied them. Topics that appear later are taken for those of the moved applications.
+
+use std::collections::BTreeSet;
+
+use common::command;
+use common::ids::{RouteName, TopicName};
+use common::plural::{counted, listed};
+
+use crate::name_matcher::NameMatcher;
+use crate::state::{Direction, Route, State};
+
+pub struct OwnTopics {
+    matcher: NameMatcher,
+    /// The topics of the target that one of the two routes copies or has excluded.
+    known: BTreeSet<TopicName>,
+}
+
+impl OwnTopics {
+    /// `None` unless the switch makes inherited patterns apply to the target.
+    pub fn of(state: &State, route: &RouteName, back: Option<&RouteName>, is_whole: bool) -> Option<Self> {
+        let route = state.routes().get(route)?;
+        let reverse = back.and_then(|back| state.routes().get(back));
+        let filter = match reverse {
+            Some(reverse) if !reverse.settings.filter.include.is_empty() => {
+                let starts_again = reverse.switched && state.direction(reverse) == Direction::Reverse;
+                starts_again.then_some(&reverse.settings.filter)?
+            }
+            Some(reverse) if reverse.settings.way_back_of.is_none() => return None,
+            _ if is_whole && route.settings.rename.is_none() => &route.settings.filter,
+            _ => return None,
+        };
+        if filter.include.is_empty() {
+            return None;
+        }
+        let known = route.sources.keys().chain(reverse.into_iter().flat_map(known_source_topics));
+        Some(Self { matcher: NameMatcher::new(filter).ok()?, known: known.cloned().collect() })
+    }
+
+    pub fn among(&self, target_topics: impl Iterator<Item = TopicName>) -> BTreeSet<TopicName> {
+        target_topics.filter(|topic| !self.known.contains(topic) && self.matcher.matches(topic)).collect()
+    }
+
+    /// What a switch says about them. `None` if there are none.
+    pub fn describe(back: &str, topics: &BTreeSet<TopicName>) -> Option<String> {
+        let add = command!("replisome topic add --route {} {}", back, topics.first()?);
+        Some(format!(
+            "route {back} leaves out {} that the target had before the switch: {}; to copy one too, add it after the \
+             switch: {add}",
+            counted(topics.len(), "other topic"),
+            listed(topics)
+        ))
+    }
+}
+
+/// Includes the topics that only the count of stranded records has found.
+fn known_source_topics(route: &Route) -> impl Iterator<Item = &TopicName> {
+    let handed_over = route.handovers.iter().flat_map(|handover| handover.topics.keys());
+    route.sources.values().chain(&route.removed_topics).chain(handed_over)
+}
