@@ -11,6 +11,7 @@ pub mod deleted;
 pub mod keys;
 mod log;
 mod partition;
+pub mod transactions;
 
 pub use log::Log;
 pub use partition::{CopiedPartition, RouteCopies, list_offset, readable_offsets};

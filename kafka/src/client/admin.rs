@@ -115,6 +115,15 @@ pub trait ClusterAdmin: Send + Sync {
     /// entry.
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error>;
 
+    /// Returns the producer of the oldest open transaction of distinct partitions, or `None` if there is none (KIP-664).
+    /// Needs Kafka 3.0.
+    fn oldest_transactions(
+        &self,
+        _partitions: &[TopicPartition],
+    ) -> Result<Vec<Result<Option<ActiveProducer>, Error>>, Error> {
+        Err(Error::new(ErrorKind::Unsupported, "the cluster does not describe producers"))
+    }
+
     /// The live members of a consumer group; empty when there are none or the group is unknown.
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error>;
 
@@ -285,6 +294,16 @@ pub struct StartOffset {
     pub offset: Option<NextOffset>,
     /// False if the group has finished records after `offset` out of order, or if that is unknown.
     pub is_exact: bool,
+}
+
+/// A producer with an open transaction in a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ActiveProducer {
+    pub id: i64,
+    pub transaction_start_offset: i64,
+    pub last_sequence: i32,
+    /// Of its last batch in the partition, as the producer has set it. Negative if there is none.
+    pub last_timestamp_ms: i64,
 }
 
 /// A live member of a consumer group.

@@ -14,7 +14,7 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, ApiVersionsRequest, ConsumerGroupDescribeRequest, CreateAclsRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest, DescribeGroupsRequest,
+    DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeProducersRequest,
     DescribeShareGroupOffsetsRequest, DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest,
     IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest,
     MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
@@ -58,6 +58,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<DescribeAclsRequest>,
     decode::<DescribeConfigsRequest>,
     decode::<DescribeGroupsRequest>,
+    decode::<DescribeProducersRequest>,
     decode::<DescribeShareGroupOffsetsRequest>,
     decode::<DescribeUserScramCredentialsRequest>,
     decode::<FindCoordinatorRequest>,

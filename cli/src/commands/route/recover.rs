@@ -22,6 +22,8 @@ use crate::output::{self, grouped, units};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// How long a list waits for a count, and a recovery for a cluster that has just returned.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long both wait for open transactions to end.
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(clap::Args)]
 pub struct RecoverArgs {
@@ -87,13 +89,19 @@ impl Stranded {
     }
 
     async fn count(&self, limit: Duration) -> Result<ListStrandedReply, Failure> {
-        self.list_when(|account| !account.counting || self.started.elapsed() >= limit).await
+        self.list_when(|account| self.is_counted(account) || self.started.elapsed() >= limit).await
     }
 
-    /// Recovers the records of the first complete count. A producer that goes on writing cannot prolong that.
+    /// Whether waiting would not add to the count soon.
+    fn is_counted(&self, account: &ListStrandedReply) -> bool {
+        !account.counting && (account.open_transactions == 0 || self.started.elapsed() >= TRANSACTION_TIMEOUT)
+    }
+
+    /// Recovers the records of the first count that reaches the last stable offsets. A producer that goes on writing
+    /// cannot prolong that.
     async fn recover(&self, template: &str) -> Result<(), Failure> {
         let first = self.list().await?;
-        if !first.unknown.is_empty() {
+        if !first.unknown.is_empty() && first.open_transactions == 0 {
             output::note(format!("waiting for the count: {}", first.unknown));
         }
         let mut recovered = 0;
@@ -103,9 +111,11 @@ impl Stranded {
             recovered +=
                 first.topics.iter().filter(|topic| !is_left(topic, &left)).map(|topic| topic.records).sum::<u64>();
         }
-        let goal = self
-            .list_when(|it| it.unknown.is_empty() || !it.counting && self.started.elapsed() >= COUNT_TIMEOUT)
-            .await?;
+        let is_goal = |account: &ListStrandedReply| {
+            let has_responded = account.unknown.is_empty() || account.open_transactions > 0;
+            self.is_counted(account) && (has_responded || self.started.elapsed() >= COUNT_TIMEOUT)
+        };
+        let goal = self.list_when(is_goal).await?;
         let mut left = goal.clone();
         for topic in &goal.topics {
             if is_left(topic, &left) {
@@ -183,6 +193,12 @@ impl Stranded {
         let done =
             format!("{} of route {route} recovered into {template}", counted(grouped(records), "stranded record"));
         print_notes(goal);
+        if goal.open_transactions > 0 {
+            let partitions = counted(goal.open_transactions, "partition");
+            return Err(Failure::failed(format!(
+                "{done}, but open transactions hide the rest of {partitions}; repeat the command when they have ended"
+            )));
+        }
         if goal.records.is_none() {
             let list = command!("replisome route recover {}", route);
             return Err(Failure::failed(format!("{done}, but others are lost or cannot be counted; see {list}")));

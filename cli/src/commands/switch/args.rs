@@ -71,6 +71,7 @@ fn help(risk: Risk) -> &'static str {
         Risk::StrandedRecords => "The target has stranded records that are neither recovered nor dismissed",
         Risk::SharedTarget => "Another route writes a target topic, and its records would be copied to the source",
         Risk::FedSource => "Another route writes a source topic, and its records would stay there",
+        Risk::OpenTransactions => "An open transaction at the target blocks consumers with read_committed",
         Risk::StaleKeys => "The target has keys that the source has deleted",
         Risk::MissingSchemas => {
             "The target's schema registry lacks schemas, has others under their ids, or does not tell"

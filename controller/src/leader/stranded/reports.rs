@@ -9,6 +9,7 @@ use kafka::error::Error;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::compare::transactions::OpenTransaction;
 use crate::leader::topics::configs::is_compacted;
 
 #[derive(Default)]
@@ -29,6 +30,8 @@ pub struct Report {
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
     pub obstacles: BTreeMap<TopicName, Obstacle>,
+    /// Where counts stop for now. The records before them can be recovered.
+    pub open_transactions: BTreeMap<TopicName, Vec<OpenTransaction>>,
     /// For the topics with stranded records.
     pub cleanups: BTreeMap<TopicName, Cleanup>,
 }

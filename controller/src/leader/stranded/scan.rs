@@ -24,6 +24,7 @@ use super::observe::{Committed, Observed, Offsets, committed, offsets, partition
 use super::reports::{Cleanup, Findings, Obstacle};
 use super::view::View;
 use crate::compare::Log;
+use crate::compare::transactions::{self, OpenTransaction};
 use crate::leader::clusters::{Cluster, ClusterAccess};
 use crate::state::{Cursor, EventKind, HandedTopic, Handover, LastKnown, Loss, NewEvent};
 
@@ -37,6 +38,15 @@ pub(super) struct Scanned {
     pub changed: BTreeMap<Revision, BTreeMap<TopicName, HandedTopic>>,
     pub events: Vec<NewEvent>,
     pub findings: Findings,
+    /// The last stable offsets at which counts have stopped.
+    blocked: BTreeMap<TopicPartition, i64>,
+}
+
+/// How far a partition is counted.
+enum Counted {
+    All,
+    /// Up to the open transaction at this offset.
+    Stable(i64),
 }
 
 pub(super) fn scan(
@@ -67,6 +77,13 @@ pub(super) fn scan(
                 Err(error) => drop(scanned.findings.obstacles.insert(name, error.into())),
             }
         }
+    }
+    let blocked = std::mem::take(&mut scanned.blocked).into_iter();
+    let mut open =
+        Vec::from_iter(blocked.map(|(partition, offset)| OpenTransaction { partition, offset, producer: None }));
+    transactions::add_producers(source.admin(), &mut open);
+    for open in open {
+        scanned.findings.open_transactions.entry(open.partition.topic.clone()).or_default().push(open);
     }
     Ok(scanned)
 }
@@ -104,8 +121,14 @@ impl Scan<'_> {
         for (partition, cursor) in partitions_of(&name).zip(&mut topic.cursors).filter(|_| !before.is_missing) {
             let mut scan =
                 PartitionScan { scan: self, handover, topic: &before, partition, lost: Vec::new(), late_copies: 0 };
-            if let Err(obstacle) = scan.advance(cursor) {
-                scanned.findings.obstacles.insert(name.clone(), obstacle);
+            match scan.advance(cursor) {
+                Ok(Counted::All) => {}
+                Ok(Counted::Stable(offset)) => {
+                    scanned.blocked.insert(scan.partition.clone(), offset);
+                }
+                Err(obstacle) => {
+                    scanned.findings.obstacles.insert(name.clone(), obstacle);
+                }
             }
             if let Some(Range { start, end }) = scan.lost.first() {
                 let partition = scan.partition.partition;
@@ -159,7 +182,7 @@ impl Scan<'_> {
 }
 
 impl<'a> PartitionScan<'a> {
-    fn advance(&mut self, cursor: &mut Cursor) -> Result<(), Obstacle> {
+    fn advance(&mut self, cursor: &mut Cursor) -> Result<Counted, Obstacle> {
         let scan = self.scan;
         let partition = self.partition.clone();
         let high_watermark = scan.high_watermarks[&partition].clone()?.0;
@@ -183,6 +206,10 @@ impl<'a> PartitionScan<'a> {
         }
         let reverse = reverse.and_then(|offset| offset.offset_syncs);
         if let Some(known) = cursor.unconfirmed.clone() {
+            // A lost marker reopens a transaction whose records were copied. That must not look like a truncation.
+            if log.offsets.end < high_watermark.min(known.acked_offset.unwrap_or(0)) {
+                return Ok(Counted::Stable(log.offsets.end));
+            }
             // Where the log ended when the source came back, or later.
             let returned_at =
                 reverse.map_or(high_watermark, |offset_syncs| offset_syncs.first().target.min(high_watermark));
@@ -204,9 +231,9 @@ impl<'a> PartitionScan<'a> {
             count::count(cursor, &log, end, reverse.as_ref(), &transform.map_err(Error::from)?)?;
         }
         if cursor.scanned >= end {
-            Ok(())
+            Ok(Counted::All)
         } else if cursor.scanned >= log.offsets.end {
-            Err(Obstacle::Pending(format!("{partition} has an open transaction at offset {}", log.offsets.end)))
+            Ok(Counted::Stable(log.offsets.end))
         } else {
             Err(Obstacle::Pending(format!("{partition} is counted up to offset {} of {end}", cursor.scanned)))
         }

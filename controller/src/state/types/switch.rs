@@ -36,6 +36,7 @@ common::named_enums! {
         FedSource = "fed-source",
         StaleKeys = "stale-keys",
         MissingSchemas = "missing-schemas",
+        OpenTransactions = "open-transactions",
     }
 }
 

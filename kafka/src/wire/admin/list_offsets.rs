@@ -2,20 +2,18 @@
 //! not add up.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::time::Duration;
 
-use common::ids::{TopicName, TopicPartition};
+use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
 use tokio::time::Instant;
 
+use super::leaders::Leaders;
 use super::pool::{Broker, Pool};
 use super::responses::{READ_TIMEOUT, check_code, deadline_after, in_order, key, omitted_error};
-use super::topics;
 use crate::client::admin::OffsetQuery;
-use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 use crate::wire::link::unreachable;
 use crate::wire::messages::IsolationLevel::{self, ReadCommitted, ReadUncommitted};
@@ -51,18 +49,11 @@ pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult
 }
 
 fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<OffsetResult>, Error> {
-    let leaders = leaders(pool, queries, deadline)?;
-    let brokers = pool.brokers();
-    let leader = |partition: &TopicPartition| {
-        let ids = leaders[&partition.topic].as_ref().map_err(Error::clone)?;
-        let id = ids.get(partition.partition.0 as usize).ok_or(Code::UNKNOWN_TOPIC_OR_PART);
-        id.and_then(|id| brokers.get(id).ok_or(Code::LEADER_NOT_AVAILABLE))
-            .map_err(|code| Error::new(code.kind(), code))
-    };
+    let leaders = Leaders::look_up(pool, queries.iter().map(|(partition, _)| partition), deadline)?;
     let mut results = vec![Err(omitted_error()); queries.len()];
     let mut requests_by_leader = BTreeMap::<&Broker, LeaderRequests<'_>>::new();
     for (index, (partition, query)) in queries.iter().copied().enumerate() {
-        match leader(partition) {
+        match leaders.of(partition) {
             Ok(broker) => requests_by_leader.entry(broker).or_default().add(index, partition, *query),
             Err(error) => results[index] = Err(with_context(error, partition)),
         }
@@ -83,32 +74,6 @@ fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<Off
         }
     }
     Ok(results)
-}
-
-/// The leaders of the partitions of each topic.
-type Leaders<'a> = HashMap<&'a TopicName, Result<Arc<[i32]>, Error>>;
-
-/// Returns the leaders for the queries. Requests metadata for the topics whose leaders are not cached.
-fn leaders<'a>(pool: &Pool, queries: &[&'a Query], deadline: Instant) -> Result<Leaders<'a>, Error> {
-    let mut leaders = Leaders::new();
-    let mut uncached = Vec::new();
-    let cache = pool.leaders.lock();
-    for (TopicPartition { topic, .. }, _) in queries.iter().copied() {
-        if leaders.contains_key(topic) {
-            continue;
-        }
-        let cached = cache.get(topic.as_str()).cloned();
-        if cached.is_none() {
-            uncached.push(topic);
-        }
-        leaders.insert(topic, cached.ok_or_else(omitted_error));
-    }
-    drop(cache);
-    for chunk in uncached.chunks(topics::TOPICS_MAX) {
-        let described = topics::describe(pool, chunk, deadline)?.into_iter();
-        leaders.extend(chunk.iter().copied().zip(described.map(|topic| Ok(topic?.leaders))));
-    }
-    Ok(leaders)
 }
 
 fn with_context(error: Error, partition: &TopicPartition) -> Error {
@@ -195,7 +160,7 @@ impl<'a> LeaderRequests<'a> {
 
 #[cfg(test)]
 mod tests {
-    use common::ids::Partition;
+    use common::ids::{Partition, TopicName};
     use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 
     use super::*;

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   WireAdmin ───┬─ topics, acls ─────────────────── any broker, or the controller ─┐
-//!                ├─ list_offsets ─────────────────── the leaders of partitions ─────┼─ pool ── Link (a connection)
+//!                ├─ list_offsets, producers ──────── the leaders of partitions ─────┼─ pool ── Link (a connection)
 //!   WireOffsets ─┴─ offsets, groups ─ coordinators ─ the coordinators of groups ────┘
 //! ```
 //!
@@ -14,11 +14,13 @@
 mod acls;
 mod coordinators;
 mod groups;
+mod leaders;
 mod list_offsets;
 mod markers;
 mod offsets;
 mod pool;
 mod producer_expiry;
+mod producers;
 mod responses;
 mod share_groups;
 mod topic_defaults;
@@ -35,8 +37,8 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest
 
 use crate::client::acl::{Acl, ScramUser};
 use crate::client::admin::{
-    ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, StartOffsets, TopicConfigs,
-    TopicDescription,
+    ActiveProducer, ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, StartOffsets,
+    TopicConfigs, TopicDescription,
 };
 use crate::error::Error;
 use crate::settings::Settings;
@@ -149,6 +151,13 @@ impl ClusterAdmin for WireAdmin {
 
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error> {
         list_offsets::look_up(&self.0, queries)
+    }
+
+    fn oldest_transactions(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Result<Option<ActiveProducer>, Error>>, Error> {
+        producers::oldest_transactions(&self.0, partitions)
     }
 
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error> {

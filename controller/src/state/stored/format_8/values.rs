@@ -40,7 +40,7 @@ enumerations! {
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
     Risk { GroupsAhead, UnreadRecords, LostRecords, OtherCluster, SplitGroups, OffsetsDiffer, StrandedRecords,
-        SharedTarget, FedSource, StaleKeys, MissingSchemas }
+        SharedTarget, FedSource, StaleKeys, MissingSchemas, OpenTransactions }
 }
 
 choices! {
