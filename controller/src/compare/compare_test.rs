@@ -64,6 +64,7 @@ fn compare(source: &Log<'_>, target: &[Row], other: &[Row], copied_until: i64, k
         other_sources: &[Log { offsets: 0..end(other), fetch: &|offset| fetch(other, offset) }],
         schema_ids: kafka::transform::IdComparison::Ignore,
         is_foreign: &|_, _| false,
+        is_stranded: &|_, _, _| false,
         source_alone_until: 0,
         target_alone_until: 0,
         keys_max,

@@ -33,6 +33,8 @@ pub struct KeyComparison<'a> {
     pub other_sources: &'a [Log<'a>],
     /// Whether the target's record of this producer at this offset is known to be no copy of the route.
     pub is_foreign: &'a dyn Fn(i64, i64) -> bool,
+    /// Whether such a record of a side was stranded by a switch, and is not expected at the other one.
+    pub is_stranded: &'a dyn Fn(Side, i64, i64) -> bool,
     /// A side can begin with records that the other one has deleted or never got. They are before these offsets, and
     /// before the first record that both have.
     pub source_alone_until: i64,
@@ -53,6 +55,8 @@ pub struct ComparedKeys {
     pub skipped: u64,
     /// Those that another route or producer writes.
     pub foreign: u64,
+    /// Those that differ because their last record on one side is a stranded one.
+    pub stranded: u64,
     /// The first source offset that is not copied yet, if there is one.
     pub uncopied_from: Option<i64>,
     /// At most `DIFFERENCES_MAX`, by their offsets.
@@ -83,6 +87,7 @@ struct Last {
     has_append_time: bool,
     is_tombstone: bool,
     is_foreign: bool,
+    is_stranded: bool,
     /// Whether the route's filter drops it. The target may then have an earlier value of its key.
     is_dropped: bool,
 }
@@ -95,6 +100,7 @@ enum Outcome {
     Dropped,
     Skipped,
     Foreign,
+    Stranded,
     Uncopied(i64),
     Differs,
 }
@@ -212,6 +218,7 @@ impl KeyComparison<'_> {
                     last.has_append_time = batch.header.has_append_time();
                     last.is_foreign =
                         is_foreign || side == Side::Target && (self.is_foreign)(batch.header.producer, last.offset);
+                    last.is_stranded = (self.is_stranded)(side, batch.header.producer, last.offset);
                     if last.offset >= log.offsets.start {
                         visit(side, key, last);
                     }
@@ -227,6 +234,7 @@ impl KeyComparison<'_> {
 
     fn judge(&self, entry: &Entry) -> Outcome {
         let is_foreign = |last: Option<Last>| last.is_some_and(|last| last.is_foreign);
+        let is_stranded = |last: Option<Last>| last.is_some_and(|last| last.is_stranded);
         if value_offset(entry.source).is_none() && value_offset(entry.target).is_none() {
             return Outcome::Deleted;
         }
@@ -238,6 +246,7 @@ impl KeyComparison<'_> {
             (None, _) if self.partition.transform.drops_tombstones() => Outcome::Dropped,
             _ if entry.equal_records().is_some() => Outcome::Equal,
             (source, target) if is_foreign(source) || is_foreign(target) => Outcome::Foreign,
+            (source, target) if is_stranded(source) || is_stranded(target) => Outcome::Stranded,
             (Some(source), _) if source.offset >= self.partition.copied_until => Outcome::Uncopied(source.offset),
             (Some(source), _) if source.offset < self.source_alone_until => Outcome::Skipped,
             (None, Some(target)) if target.offset < self.target_alone_until => Outcome::Deleted,
@@ -253,6 +262,7 @@ impl ComparedKeys {
             Outcome::Equal => self.equal += 1,
             Outcome::Skipped => self.skipped += 1,
             Outcome::Foreign => self.foreign += 1,
+            Outcome::Stranded => self.stranded += 1,
             Outcome::Uncopied(offset) => self.uncopied_from = Some(self.uncopied_from.unwrap_or(offset).min(offset)),
             Outcome::Deleted | Outcome::Dropped | Outcome::Differs => {}
         }
@@ -292,6 +302,7 @@ fn each_keyed_record(batch: &Batch, mut visit: impl FnMut(&[u8], Last)) -> Resul
                 has_append_time: false,
                 is_tombstone: record.value.is_none(),
                 is_foreign: false,
+                is_stranded: false,
                 is_dropped: false,
             };
             visit(key, last);

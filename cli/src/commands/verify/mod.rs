@@ -9,11 +9,13 @@
 //!
 //! It reads the clusters itself, with the client properties that the fleet has for them.
 
+mod blocked;
 mod compare;
 mod plan;
 mod progress;
 mod report;
 mod schemas;
+mod stranded;
 mod verifier;
 
 use common::ids::{RouteName, TopicName};
@@ -31,8 +33,8 @@ use verifier::Verifier;
 #[command(after_help = "\
 It runs while records are copied. This machine must reach both clusters, and have the files and variables that their \
 properties refer to. Compacted topics are compared by the last record of each key. With --offsets identical, \
-offsets are compared too. Records that a filter has dropped, or that other routes write to the same topic, \
-are no difference.\n\n\
+offsets are compared too. Records that a filter has dropped, that other routes write to the same topic, \
+or that `route recover` has recovered or dismissed, are no difference.\n\n\
 The exit code is 1 if there are differences, if records cannot be read, or if none can be compared.")]
 pub struct VerifyCommand {
     /// The route

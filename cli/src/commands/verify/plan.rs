@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClientProperties, ClusterConfig};
-use common::ids::{RouteName, TopicName};
+use common::ids::{RouteName, TopicName, TopicPartition};
 use common::route_options::RouteOptions;
 use controller::topology::Relation;
 use kafka::transform::Provenance;
 use proto::v1::{
     Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
-    ListTopicsRequest, Route, Topic,
+    ListTopicsRequest, Route, SettledRange, Topic,
 };
 use tonic::{Code, Response};
 
+use super::stranded::Stranded;
 use crate::client::{self, Admin, Fleet};
 use crate::input::start;
 use crate::output::failure::{Exit, Failure};
@@ -41,6 +42,8 @@ pub struct Plan {
     pub starts_at_switch: bool,
     pub is_switched: bool,
     pub is_reverse: bool,
+    /// By source topic and partition.
+    settled: BTreeMap<(String, u32), Vec<SettledRange>>,
 }
 
 pub struct OtherSource {
@@ -94,7 +97,8 @@ impl Plan {
         let all_routes = client::routes(fleet).await?;
         let starts_at_switch = all_routes.iter().any(|other| is_filtered_pair(&route, other));
         let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
-        let GetTopologyReply { mut neighbours, formerly_shared_topics, .. } = topology(fleet, &name).await?;
+        let GetTopologyReply { mut neighbours, formerly_shared_topics, settled_ranges, .. } =
+            topology(fleet, &name).await?;
         neighbours.retain(|neighbour| Relation::parse(&neighbour.relation) == Some(Relation::WritesTarget));
         for writer in neighbours {
             // The header tells the records of other clusters apart.
@@ -106,6 +110,10 @@ impl Plan {
                 let other = OtherSource { cluster: cluster(&writer.source)?, topic };
                 other_sources.entry(shared.topic).or_default().push(other);
             }
+        }
+        let mut settled = BTreeMap::<_, Vec<SettledRange>>::new();
+        for range in settled_ranges {
+            settled.entry((range.topic.clone(), range.partition)).or_default().push(range);
         }
         Ok(Self {
             format: fleet.format,
@@ -123,7 +131,12 @@ impl Plan {
             starts_at_switch,
             is_switched: route.switched,
             is_reverse: !route.way_back_of.is_empty(),
+            settled,
         })
+    }
+
+    pub fn stranded(&self, source: &TopicPartition) -> Stranded<'_> {
+        Stranded(self.settled.get(&(source.topic.to_string(), source.partition.0)).map_or(&[], Vec::as_slice))
     }
 }
 

@@ -1,17 +1,25 @@
 //! The result of `verify`, as text and as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use common::plural::{counted, counted_with};
+use common::ids::ClusterName;
+use common::plural::{and_more, counted, counted_with, listed};
 use common::printable;
 use controller::compare::CopiedPartition;
 use controller::compare::keys::{ComparedKeys, KeyDifference};
+use controller::compare::transactions::OpenTransaction;
+use jiff::Timestamp;
 use serde::Serialize;
 
 use super::compare::{Compared, Difference, Kind};
+use super::stranded::Stranded;
 use crate::output::failure::Failure;
 use crate::output::print::{self, Column, Format, Row};
 use crate::output::{self, grouped, units};
+
+/// How many differences the table has, and how many notes of one kind are printed. JSON has all.
+const ROWS_MAX: usize = 50;
+const NOTES_MAX: usize = 10;
 
 #[derive(Default, Serialize)]
 pub struct Report {
@@ -32,9 +40,33 @@ pub struct Report {
     pub unpaired: u64,
     /// Records of the target that are taken for those of other routes.
     pub of_other_routes: u64,
+    /// Stranded records that were recovered or dismissed. They are no difference.
+    pub stranded: u64,
+    pub recovered_topics: BTreeSet<String>,
+    /// Offsets behind open transactions.
+    pub unreadable: u64,
+    pub open_transactions: Vec<TransactionRow>,
     pub differences: Vec<DifferenceRow>,
     /// Topics that were not compared, with the reason.
     pub left_out: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub has_dismissed: bool,
+    /// Notes on the partitions with more differences than are described.
+    #[serde(skip)]
+    pub cut: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub struct TransactionRow {
+    cluster: String,
+    topic: String,
+    partition: u32,
+    offset: i64,
+    producer_id: Option<i64>,
+    /// Whether it keeps copied records from being compared.
+    hides_copies: bool,
+    detail: String,
+    remedy: String,
 }
 
 #[derive(Serialize)]
@@ -58,8 +90,10 @@ impl Report {
         self.unpaired += compared.unpaired;
         self.of_other_routes += compared.foreign;
         if compared.is_cut {
-            let name = format!("{}-{}", partition.source.topic, partition.source.partition);
-            output::note(format!("note: {name} was not compared to its end, because there are too many differences"));
+            self.cut.push(format!(
+                "{} was not compared to its end, because there are too many differences",
+                partition.source
+            ));
         }
         let rows = compared.differences.into_iter().map(|difference| DifferenceRow::new(partition, difference, None));
         self.differences.extend(rows);
@@ -71,7 +105,7 @@ impl Report {
         self.of_other_routes += compared.foreign;
         if compared.differing > compared.differences.len() as u64 {
             let keys = counted_with(grouped(compared.differing), "key", ["differs", "differ"]);
-            output::note(format!("note: {}: {keys}, and only some are listed", partition.source));
+            self.cut.push(format!("{}: {keys}, and only some are listed", partition.source));
         }
         for KeyDifference { source_offset, target_offset, key } in compared.differences {
             let kind = match (source_offset, target_offset) {
@@ -84,19 +118,51 @@ impl Report {
         }
     }
 
-    /// Fails if there are differences, or with `is_nothing`.
+    pub fn add_stranded(&mut self, stranded: Stranded<'_>, records: u64) {
+        if records == 0 {
+            return;
+        }
+        self.stranded += records;
+        for range in stranded.0 {
+            if range.recovered_topic.is_empty() {
+                self.has_dismissed = true;
+            } else {
+                self.recovered_topics.insert(range.recovered_topic.clone());
+            }
+        }
+    }
+
+    pub fn add_transaction(&mut self, cluster: &ClusterName, open: &OpenTransaction, hides_copies: bool) {
+        self.open_transactions.push(TransactionRow {
+            cluster: cluster.to_string(),
+            topic: open.partition.topic.to_string(),
+            partition: open.partition.partition.0,
+            offset: open.offset,
+            producer_id: open.producer.map(|producer| producer.id),
+            hides_copies,
+            detail: open.describe(Timestamp::now().as_millisecond()),
+            remedy: open.remedy(cluster),
+        });
+    }
+
+    /// Fails if there are differences, if copies cannot be read yet, or with `is_nothing`.
     pub fn print(&self, format: Format, is_nothing: bool) -> Result<(), Failure> {
         self.print_notes();
         let equal = records(self.equal, ["is", "are"]);
+        let hidden = self.open_transactions.iter().filter(|open| open.hides_copies).count();
         match format {
             Format::Json => print::json(self)?,
-            Format::Table if is_nothing && self.differences.is_empty() => {}
+            Format::Table if (is_nothing || hidden > 0) && self.differences.is_empty() => {}
             Format::Table if self.differences.is_empty() => {
                 output::result(format!("no differences: {equal} equal ({} read)", units::bytes(Some(self.bytes))))?;
             }
-            Format::Table => output::result(print::table(&self.differences, 0))?,
+            Format::Table => self.print_differences()?,
         }
         match self.differences.len() {
+            0 if hidden > 0 => Err(Failure::failed(format!(
+                "the rest of {} cannot be read yet, and {equal} equal; repeat the command when the open transactions have ended",
+                counted(hidden, "partition")
+            ))),
             0 if is_nothing => {
                 Err(Failure::failed("no record could be compared; if that is expected, add --allow-empty"))
             }
@@ -105,9 +171,38 @@ impl Report {
         }
     }
 
+    fn print_differences(&self) -> Result<(), Failure> {
+        let (shown, omitted) = self.differences.split_at(self.differences.len().min(ROWS_MAX));
+        output::result(print::table(shown, 0))?;
+        if let Some(more) = and_more(omitted.len()) {
+            let topics: BTreeSet<&String> = omitted.iter().map(|row| &row.topic).collect();
+            output::note(format!("{more} in {}; -o json lists them", listed(topics)));
+        }
+        Ok(())
+    }
+
     fn print_notes(&self) {
-        for (topic, why) in &self.left_out {
-            output::note(format!("note: topic {topic} was not compared: {why}"));
+        print_first_notes(self.cut.iter().cloned());
+        print_first_notes(self.left_out.iter().map(|(topic, why)| format!("topic {topic} was not compared: {why}")));
+        if self.stranded > 0 {
+            let stranded = counted_with(grouped(self.stranded), "stranded record", ["is", "are"]);
+            let recovered = format!("recovered into {}", listed(&self.recovered_topics));
+            let how = match (self.recovered_topics.is_empty(), self.has_dismissed) {
+                (true, _) => "dismissed".to_owned(),
+                (false, true) => format!("{recovered}, or dismissed"),
+                (false, false) => recovered,
+            };
+            output::note(format!("note: {stranded} on one side only, which is no difference: {how}"));
+        }
+        if self.unreadable > 0 {
+            let offsets = counted(grouped(self.unreadable), "offset");
+            output::note(format!("note: {offsets} behind open transactions cannot be read yet"));
+        }
+        print_first_notes(
+            self.open_transactions.iter().map(|open| format!("cluster {}: {}", open.cluster, open.detail)),
+        );
+        if let Some(open) = self.open_transactions.first() {
+            output::note(format!("note: {}", open.remedy));
         }
         if self.deleted > 0 {
             let about = if self.deleted_is_estimate { "about " } else { "" };
@@ -182,6 +277,15 @@ impl Row for DifferenceRow {
             self.target_topic.clone(),
             self.key.clone().unwrap_or_default(),
         ]
+    }
+}
+
+fn print_first_notes(mut notes: impl Iterator<Item = String>) {
+    for note in notes.by_ref().take(NOTES_MAX) {
+        output::note(format!("note: {note}"));
+    }
+    if let Some(more) = and_more(notes.count()) {
+        output::note(format!("note: {more}"));
     }
 }
 

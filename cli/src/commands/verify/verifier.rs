@@ -25,11 +25,13 @@ use kafka::error::{Error, ErrorKind};
 use kafka::transform::{IdComparison, Transform, rules_of};
 use proto::v1::Assignment;
 
+use super::blocked::{Blocked, copied_before, report_blocked, stable_offsets};
 use super::compare::{Bounds, Compared, Feed, MayLack, compare, compare_by_offset, compare_shared};
 use super::plan::Plan;
 use super::progress::VerifyProgress;
 use super::report::Report;
 use super::schemas::ExpectedIds;
+use super::stranded::Stranded;
 use crate::commands::batch_reader::{Span, Throttled};
 use crate::output;
 use crate::output::failure::Failure;
@@ -64,6 +66,9 @@ struct Extent {
     source: Range<i64>,
     target: Range<i64>,
     may_lack: MayLack,
+    /// How many further offsets are behind an open transaction.
+    source_unstable: u64,
+    target_unstable: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -106,8 +111,10 @@ impl<'a> Verifier<'a> {
         let plan = self.plan;
         let mut report = Report { left_out: plan.left_out.clone(), ..Report::default() };
         let mut kind = TopicKind::Plain;
+        let mut source_blocked = BTreeMap::new();
+        let mut target_blocked = BTreeMap::new();
         for assignment in &plan.partitions {
-            let (partition, is_position_known) = self.describe(assignment)?;
+            let (mut partition, is_position_known) = self.describe(assignment)?;
             let topic = partition.source.topic.as_str();
             let name = format!("{topic}-{}", partition.source.partition);
             let failed = |error: Error| Failure::failed(format!("{name}: {error}"));
@@ -125,7 +132,18 @@ impl<'a> Verifier<'a> {
                 self.progress.get_mut().skip();
                 continue;
             }
-            let lag = self.verify(&partition, kind == TopicKind::Compacted, &mut report).map_err(failed)?;
+            let extent = self.extent(&partition).map_err(failed)?;
+            if extent.source_unstable > 0 {
+                let hides_copies = self.is_source_hidden(&partition, &extent);
+                let blocked = Blocked { offsets: extent.source_unstable, hides_copies };
+                source_blocked.insert(partition.source.clone(), blocked);
+            }
+            if extent.target_unstable > 0 {
+                target_blocked
+                    .insert(partition.target.clone(), Blocked { offsets: extent.target_unstable, hides_copies: true });
+                partition.copied_until = copied_before(&partition, extent.target.end);
+            }
+            let lag = self.verify(&partition, extent, kind == TopicKind::Compacted, &mut report).map_err(failed)?;
             self.expected_ids.finish_partition().map_err(failed)?;
             self.progress.get_mut().finish();
             if !is_position_known && lag > 0 {
@@ -135,6 +153,8 @@ impl<'a> Verifier<'a> {
             }
             report.lag += lag;
         }
+        report_blocked(&plan.source.name, &*self.source, &source_blocked, &mut report)?;
+        report_blocked(&plan.target.name, &*self.target, &target_blocked, &mut report)?;
         report.bytes = self.throttled.get_mut().bytes();
         Ok(report)
     }
@@ -205,8 +225,13 @@ impl<'a> Verifier<'a> {
     }
 
     /// Returns how many offsets are not copied yet.
-    fn verify(&self, partition: &CopiedPartition, is_compacted: bool, report: &mut Report) -> Result<u64, Error> {
-        let mut extent = self.extent(partition)?;
+    fn verify(
+        &self,
+        partition: &CopiedPartition,
+        mut extent: Extent,
+        is_compacted: bool,
+        report: &mut Report,
+    ) -> Result<u64, Error> {
         let deleted = self.count_deleted(partition, &extent, is_compacted)?;
         report.deleted += deleted.map_or(0, |deleted| deleted.records);
         report.deleted_is_estimate |= deleted.is_none_or(|deleted| deleted.is_estimate);
@@ -226,15 +251,22 @@ impl<'a> Verifier<'a> {
         if compares_records {
             let compared = self.compare_records(partition, &extent, is_compacted)?;
             uncopied_from = compared.uncopied_from;
+            report.add_stranded(self.plan.stranded(&partition.source), compared.stranded);
             report.add_records(partition, compared);
         }
-        if is_compacted {
+        // A hidden record can be the last one of any key.
+        if is_compacted && !self.is_source_hidden(partition, &extent) {
             let compared = self.compare_keys(partition, &extent)?;
             if !compares_records {
                 uncopied_from = compared.uncopied_from;
                 report.equal += compared.equal;
             }
+            report.add_stranded(self.plan.stranded(&partition.source), compared.stranded);
             report.add_keys(partition, compared);
+        }
+        if extent.target_unstable > 0 {
+            // The rest may be copied, and counts as unreadable.
+            return Ok(0);
         }
         Ok(uncopied_from.map_or(0, |from| u64::try_from(extent.source.end - from).unwrap_or(0)))
     }
@@ -256,6 +288,11 @@ impl<'a> Verifier<'a> {
         extent.source.start.abs_diff(before)
     }
 
+    /// Whether the target can have records that an open transaction hides at the source. Only a switch causes that.
+    fn is_source_hidden(&self, partition: &CopiedPartition, extent: &Extent) -> bool {
+        extent.source_unstable > 0 && (self.plan.is_switched || partition.copied_until > extent.source.end)
+    }
+
     /// Whether records of other routes can lie between the copies. With identical offsets, those are a difference.
     fn is_interleaved(&self, partition: &CopiedPartition) -> bool {
         partition.is_shared && !self.plan.options.keeps_offsets()
@@ -264,8 +301,8 @@ impl<'a> Verifier<'a> {
     /// All of the target, and the source from `--since` on.
     fn extent(&self, partition: &CopiedPartition) -> Result<Extent, Error> {
         // The target first: what it has then, the source has, too.
-        let target = readable_offsets(&*self.target, &partition.target)?;
-        let mut source = readable_offsets(&*self.source, &partition.source)?;
+        let (target, target_unstable) = stable_offsets(&*self.target, &partition.target)?;
+        let (mut source, source_unstable) = stable_offsets(&*self.source, &partition.source)?;
         let is_partial = !self.plan.complete.contains(partition.source.topic.as_str());
         let is_partial_copy = self.plan.partial_copies.contains(partition.source.topic.as_str());
         let may_lack = MayLack {
@@ -275,7 +312,7 @@ impl<'a> Verifier<'a> {
         if let Some(time) = self.since_ms {
             source.start = list_offset(&*self.source, &partition.source, OffsetQuery::Time(time))?;
         }
-        Ok(Extent { source, target, may_lack })
+        Ok(Extent { source, target, may_lack, source_unstable, target_unstable })
     }
 
     /// `None` if the number is unknown.
@@ -339,6 +376,7 @@ impl<'a> Verifier<'a> {
             starts: (extent.source.start, extent.target.start),
             may_lack: extent.may_lack,
             keeps_offsets: self.plan.options.keeps_offsets(),
+            is_source_hidden: self.is_source_hidden(partition, extent),
         };
         let mut throttled = self.throttled.borrow_mut();
         let mut progress = self.progress.borrow_mut();
@@ -350,6 +388,7 @@ impl<'a> Verifier<'a> {
             transform: &partition.transform,
             schema_ids: IdComparison::Expect(&target_ids),
             progress: &mut progress,
+            stranded: self.plan.stranded(&partition.source),
         };
         if is_compacted {
             compare_by_offset(&mut sides, bounds, extent.target.end)
@@ -388,6 +427,7 @@ impl<'a> Verifier<'a> {
         // A route that began later has not written the target's earlier records.
         let source_start = extent.source.start.max(i64::from(is_partial || self.plan.partial_copies.contains(topic)));
         let target_ids = |schema| self.expected_ids.get(self.plan, partition, schema);
+        let stranded = self.plan.stranded(&partition.source);
         let comparison = KeyComparison {
             partition,
             source: &source,
@@ -395,6 +435,7 @@ impl<'a> Verifier<'a> {
             schema_ids: IdComparison::Expect(&target_ids),
             other_sources: &other_sources,
             is_foreign: &is_foreign,
+            is_stranded: &|side, producer, offset| stranded.contains(side, producer, offset),
             source_alone_until: if is_partial || extent.may_lack.target { i64::MAX } else { 0 },
             target_alone_until: partition.target_bound(source_start),
             keys_max: KEYS_MAX,
@@ -439,6 +480,7 @@ struct Sides<'a> {
     transform: &'a Transform,
     schema_ids: IdComparison<'a>,
     progress: &'a mut VerifyProgress,
+    stranded: Stranded<'a>,
 }
 
 impl Feed for Sides<'_> {
@@ -454,6 +496,10 @@ impl Feed for Sides<'_> {
                 return Ok(Some(copies));
             }
         }
+    }
+
+    fn is_stranded(&self, side: Side, producer: i64, offset: i64) -> bool {
+        self.stranded.contains(side, producer, offset)
     }
 
     fn take_gap(&mut self) -> bool {

@@ -5,7 +5,7 @@ use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
-use crate::state::State;
+use crate::state::{Route, State};
 use crate::topology::{Link, Relation, Topology};
 
 pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTopologyReply, ApiError> {
@@ -14,7 +14,7 @@ pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTo
         let state = leading.handle.state();
         let mut reply = graph(&state);
         if let Some(route) = &route {
-            lookup::route(&state, route)?;
+            reply.settled_ranges = settled_ranges(&state, route, lookup::route(&state, route)?);
             reply.neighbours = neighbours(&state, route);
             let shared = state.topics_of(route).filter(|(_, row)| !row.former_writers.is_empty());
             reply.formerly_shared_topics = shared.map(|(topic, _)| topic.to_string()).collect();
@@ -55,6 +55,34 @@ fn neighbours(state: &State, route: &RouteName) -> Vec<v1::Neighbour> {
         }
     }
     neighbours
+}
+
+/// Those of the route are at its source, and those of opposite routes at its target.
+fn settled_ranges(state: &State, name: &RouteName, route: &Route) -> Vec<v1::SettledRange> {
+    let topology = Topology::of(state);
+    let opposite = topology.opposite_routes(&route.settings).map(|(_, other)| other);
+    let mut ranges = Vec::new();
+    for switched in opposite.chain([route]) {
+        let at_target = switched.settings.source == route.settings.target;
+        for settled in &switched.settled {
+            let topic = if at_target { route.sources.get(&settled.topic) } else { Some(&settled.topic) };
+            let Some(flow) = topic.and_then(|topic| topology.flow(name, topic)) else { continue };
+            let topic_id = if at_target { flow.target.id } else { flow.source.id };
+            if topic_id.contradicts(settled.topic_id) {
+                continue;
+            }
+            ranges.extend(settled.ranges.iter().map(|range| v1::SettledRange {
+                topic: flow.source.topic.to_string(),
+                partition: range.partition.0,
+                at_target,
+                start_offset: range.from,
+                end_offset: range.until,
+                copy_producers: range.reverse_producers.clone(),
+                recovered_topic: settled.recovered_into.as_ref().map(ToString::to_string).unwrap_or_default(),
+            }));
+        }
+    }
+    ranges
 }
 
 fn shared_topic(Link { own, other }: &Link) -> v1::SharedTopic {

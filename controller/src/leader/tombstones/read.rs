@@ -91,6 +91,7 @@ impl Reads<'_> {
             schema_ids: IdComparison::Ignore,
             other_sources: &other_sources,
             is_foreign: &|producer, offset| self.is_foreign(job, producer, offset),
+            is_stranded: &|_, _, _| false,
             source_alone_until: 0,
             target_alone_until: partition.target_bound(source.offsets.start),
             keys_max: KEYS_MAX,

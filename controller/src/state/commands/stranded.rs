@@ -14,7 +14,9 @@ use common::route_options::{RouteOptions, Schemas};
 
 use crate::state::rows::{AssignmentState, PartitionRow, State, UnassignedReason};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
-use crate::state::types::handover::{Cursor, HandedTopic, Handover, LastKnown, Recovers, StrandedAction};
+use crate::state::types::handover::{
+    Cursor, HandedTopic, Handover, LastKnown, Recovers, SettledRecords, StrandedAction,
+};
 use crate::state::types::outcome::{Effect, Rejection};
 
 impl State {
@@ -162,6 +164,7 @@ impl State {
         let running = self.recovery_of(route).filter(|(name, _)| *name == recovery);
         let recovers = running.and_then(|(_, row)| row.recovers.as_ref());
         let id = recovers.ok_or_else(|| Rejection::UnknownRoute(recovery.clone()))?.handover;
+        let mut settled = Vec::new();
         if let Some(handover) = self.routes.handover_mut(route, id) {
             handover.changed = stamp.revision;
             for (name, topic) in &mut handover.topics {
@@ -170,9 +173,10 @@ impl State {
                 let records = counted(topic.records(), "stranded record");
                 let text = format!("{records} of topic {name} recovered into topic {}", copied.target);
                 self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_topic(route, name));
-                topic.cursors.iter_mut().for_each(Cursor::settle);
+                settled.extend(topic.settle(name, Some(copied.target.clone())));
             }
         }
+        self.note_settled(route, settled);
         self.cancel_recovery(stamp, route)?;
         Ok(Effect::Done)
     }
@@ -180,6 +184,7 @@ impl State {
     fn dismiss_stranded(&mut self, stamp: &Stamp, route: &RouteName, with_unknown: bool) -> Result<Effect, Rejection> {
         self.cancel_recovery(stamp, route)?;
         let mut events = Vec::new();
+        let mut settled = Vec::new();
         for handover in self.routes.handovers_mut(route) {
             handover.changed = stamp.revision;
             handover.accepts_unknown |= with_unknown;
@@ -190,9 +195,10 @@ impl State {
                     let text = format!("{what} of topic {name} dismissed");
                     events.push(NewEvent::new(EventKind::Audit, text).on_topic(route, name));
                 }
-                topic.cursors.iter_mut().for_each(Cursor::settle);
+                settled.extend(topic.settle(name, None));
             }
         }
+        self.note_settled(route, settled);
         if with_unknown {
             let text = format!("an unknown number of stranded records of route {route} dismissed");
             events.push(NewEvent::new(EventKind::Audit, text).on_route(route));
@@ -201,6 +207,12 @@ impl State {
             self.events.record(stamp, event);
         }
         Ok(Effect::Done)
+    }
+
+    fn note_settled(&mut self, route: &RouteName, settled: Vec<SettledRecords>) {
+        if self.keeps_target_state() {
+            self.routes.add_settled(route, settled);
+        }
     }
 
     /// Removes the internal route that copies the stranded records of this one, if there is one.

@@ -8,8 +8,11 @@ use common::ids::{ClusterName, Epoch, Revision, RouteName, TopicName};
 
 use super::{Later, Retired, Rows, Switch};
 use crate::state::types::checkpoint::SourceSeen;
-use crate::state::types::handover::{Handover, Recovers};
+use crate::state::types::handover::{Handover, Recovers, SettledRecords};
 use crate::state::types::synced::Synced;
+
+/// How many recoveries and dismissals are kept for each topic. A failover usually needs one or two.
+const SETTLED_PER_TOPIC_MAX: usize = 16;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Route {
@@ -44,6 +47,8 @@ pub struct Route {
     pub switches: Vec<Switch>,
     /// The switches that can have left records at the source, the oldest first.
     pub handovers: Vec<Handover>,
+    /// The oldest first.
+    pub settled: Vec<SettledRecords>,
     pub recovers: Option<Recovers>,
     /// Whether it was added as the reverse of a route that is removed now.
     pub has_outlived_original: bool,
@@ -87,6 +92,7 @@ impl Rows<RouteName, Route> {
             source_seen: None,
             switches: Vec::new(),
             handovers: Vec::new(),
+            settled: Vec::new(),
             recovers: None,
             has_outlived_original: false,
             later: Later::default(),
@@ -147,6 +153,20 @@ impl Rows<RouteName, Route> {
 
     pub fn handover_mut(&mut self, name: &RouteName, id: Revision) -> Option<&mut Handover> {
         self.handovers_mut(name).iter_mut().find(|handover| handover.id == id)
+    }
+
+    /// Adds settled records, and forgets the oldest ones of a topic that has too many.
+    pub fn add_settled(&mut self, name: &RouteName, records: Vec<SettledRecords>) {
+        let settled = &mut self.row(name).settled;
+        let mut counts = BTreeMap::<TopicName, usize>::new();
+        for records in std::mem::take(settled).into_iter().chain(records).rev() {
+            let count = counts.entry(records.topic.clone()).or_default();
+            *count += 1;
+            if *count <= SETTLED_PER_TOPIC_MAX {
+                settled.push(records);
+            }
+        }
+        settled.reverse();
     }
 
     pub fn set_recovers(&mut self, name: &RouteName, recovers: Recovers) {

@@ -114,7 +114,7 @@ frozen! {
         epoch_floor: Epoch,
         leaving: bool,
         keep_offsets: bool,
-    } new { switched, source_seen, switches, handovers, recovers, synced, has_outlived_original, later };
+    } new { switched, source_seen, switches, handovers, recovers, synced, has_outlived_original, settled, later };
 
     struct Topic {
         target: TopicName,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use common::batch_filter::BatchFilter;
-use common::ids::{Revision, RouteName, TopicId, TopicName};
+use common::ids::{Partition, Revision, RouteName, TopicId, TopicName};
 
 use super::checkpoint::ShortOffsetSyncs;
 
@@ -89,6 +89,26 @@ pub struct LastKnown {
     pub is_clean: bool,
 }
 
+/// The stranded records of a topic that one command has recovered or dismissed. They stay in the topic, so a comparison
+/// of the clusters must know them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SettledRecords {
+    pub topic: TopicName,
+    pub topic_id: TopicId,
+    /// `None` if they were dismissed.
+    pub recovered_into: Option<TopicName>,
+    pub ranges: Vec<SettledRange>,
+}
+
+/// The fields are those of the partition's `Cursor`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SettledRange {
+    pub partition: Partition,
+    pub from: i64,
+    pub until: i64,
+    pub reverse_producers: Vec<i64>,
+}
+
 /// Marks an internal route that copies stranded records.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovers {
@@ -129,6 +149,22 @@ impl HandedTopic {
     /// The stranded records that are counted so far.
     pub fn records(&self) -> u64 {
         if self.is_missing { 0 } else { self.cursors.iter().map(|cursor| cursor.records).sum() }
+    }
+
+    /// Passes the counted records, and returns where they are. `None` if there were none.
+    pub fn settle(&mut self, name: &TopicName, recovered_into: Option<TopicName>) -> Option<SettledRecords> {
+        let mut ranges = Vec::new();
+        for (partition, cursor) in (0..).map(Partition).zip(&mut self.cursors) {
+            if cursor.records > 0 {
+                let reverse_producers = cursor.reverse_producers.clone();
+                ranges.push(SettledRange { partition, from: cursor.from, until: cursor.until, reverse_producers });
+            }
+            cursor.settle();
+        }
+        if ranges.is_empty() {
+            return None;
+        }
+        Some(SettledRecords { topic: name.clone(), topic_id: self.source_topic_id, recovered_into, ranges })
     }
 
     /// Whether the copied position of each partition is known.

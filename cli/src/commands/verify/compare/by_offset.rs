@@ -24,6 +24,9 @@ pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds, target_end: i64) 
         source.pop_front_if(|_| order.is_le());
         target.pop_front_if(|_| order.is_ge());
         match there.filter(|_| order.is_eq()) {
+            // The comparison of keys counts it.
+            _ if feed.is_stranded(Side::Source, here.producer, here.offset) => {}
+            Some(there) if feed.is_stranded(Side::Target, there.producer, there.offset) => {}
             None if here.offset >= target_end && there.is_none() => {
                 let source_offset = Some(here.offset);
                 compared.add(Difference { kind: Kind::Missing, source_offset, target_offset: None, records: 1 });

@@ -3,6 +3,7 @@ use kafka::batch::{Builder, Codec, RawRecord};
 use super::*;
 
 const ALL: Bounds = Bounds {
+    is_source_hidden: false,
     copied_until: i64::MAX,
     starts: (0, 0),
     may_lack: MayLack { source: false, target: false },

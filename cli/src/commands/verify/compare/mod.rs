@@ -41,12 +41,18 @@ pub trait Feed {
 
     /// Whether records were removed before they could be read, since the last call.
     fn take_gap(&mut self) -> bool;
+
+    /// Whether a switch has stranded this record, so that the other side may lack it.
+    fn is_stranded(&self, _side: Side, _producer: i64, _offset: i64) -> bool {
+        false
+    }
 }
 
 /// A record, as far as it is compared.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Item {
     offset: i64,
+    producer: i64,
     /// A hash of key, value and headers.
     body: u64,
     /// `None` if the broker has set it.
@@ -102,6 +108,8 @@ pub struct Compared {
     pub unpaired: u64,
     /// How many records of a shared target are not from this source.
     pub foreign: u64,
+    /// How many stranded records only one side has.
+    pub stranded: u64,
     /// The first source offset that is not copied yet, if there is one.
     pub uncopied_from: Option<i64>,
 }
@@ -116,6 +124,8 @@ pub struct Bounds {
     pub may_lack: MayLack,
     /// Whether equal records must have the same offset.
     pub keeps_offsets: bool,
+    /// Whether an open transaction at the source hides records that the target has.
+    pub is_source_hidden: bool,
 }
 
 /// Whether a side may lack the first records of the other one.
@@ -138,6 +148,7 @@ pub fn compare(feed: &mut impl Feed, terms: Bounds) -> Result<Compared, Error> {
         starts: terms.starts,
         may_lack: terms.may_lack,
         keeps_offsets: terms.keeps_offsets,
+        is_source_hidden: terms.is_source_hidden,
     };
     while comparer.step()? {}
     Ok(comparer.compared)
@@ -161,6 +172,7 @@ struct Comparer<'a, F> {
     /// Applies to the next difference.
     may_lack: MayLack,
     keeps_offsets: bool,
+    is_source_hidden: bool,
 }
 
 impl<F: Feed> Comparer<'_, F> {
@@ -172,10 +184,7 @@ impl<F: Feed> Comparer<'_, F> {
         self.read_ahead(1)?;
         match (self.source.items.front(), self.target.items.front()) {
             (None, None) => Ok(false),
-            (Some(here), None) if here.offset >= self.copied_until => {
-                self.compared.uncopied_from = Some(here.offset);
-                Ok(false)
-            }
+            (None, Some(_)) if self.is_source_hidden => Ok(false),
             (Some(here), Some(there)) if here.matches(there) => {
                 self.past.push(*there);
                 self.count((here.offset, there.offset), 1);
@@ -183,8 +192,26 @@ impl<F: Feed> Comparer<'_, F> {
                 self.target.items.pop_front();
                 Ok(true)
             }
+            (Some(here), _) if self.is_stranded(Side::Source, here) => {
+                self.compared.stranded += 1;
+                self.source.items.pop_front();
+                Ok(true)
+            }
+            (_, Some(there)) if self.is_stranded(Side::Target, there) => {
+                self.compared.stranded += 1;
+                self.target.items.pop_front();
+                Ok(true)
+            }
+            (Some(here), None) if here.offset >= self.copied_until => {
+                self.compared.uncopied_from = Some(here.offset);
+                Ok(false)
+            }
             _ => self.differ(),
         }
+    }
+
+    fn is_stranded(&self, side: Side, item: &Item) -> bool {
+        self.feed.is_stranded(side, item.producer, item.offset)
     }
 
     /// Compares whole batches. Returns whether they are the same.
@@ -274,6 +301,10 @@ impl<F: Feed> Comparer<'_, F> {
                 break places;
             }
             let copied = source.items.partition_point(|item| item.offset < self.copied_until);
+            if self.is_source_hidden && source.has_ended && (target.has_ended || ahead >= AHEAD_MAX) {
+                self.target = Queue { items: VecDeque::new(), has_ended: true };
+                break (copied, 0);
+            }
             if target.has_ended && (source.has_ended || copied < source.items.len()) {
                 break (copied, target.items.len());
             }
@@ -290,6 +321,10 @@ impl<F: Feed> Comparer<'_, F> {
         };
         let mut here: Vec<Item> = self.source.items.drain(..here).collect();
         let mut there: Vec<Item> = self.target.items.drain(..there).collect();
+        let unmatched = here.len() + there.len();
+        here.retain(|item| !self.is_stranded(Side::Source, item));
+        there.retain(|item| !self.is_stranded(Side::Target, item));
+        self.compared.stranded += (unmatched - here.len() - there.len()) as u64;
         let may_lack = std::mem::take(&mut self.may_lack);
         if may_lack.target {
             self.compared.skipped += std::mem::take(&mut here).len() as u64;
@@ -337,6 +372,7 @@ fn items(batch: &Batch) -> Result<Vec<Item>, Error> {
     let records = batch.records().map_err(damaged)?;
     let item = |record: kafka::batch::RawRecord<'_>| Item {
         offset: record.offset,
+        producer: batch.header.producer,
         body: record.fingerprint(true),
         time: has_time.then_some(record.timestamp_ms),
     };

@@ -24,8 +24,13 @@ pub fn compare_shared(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, 
         while !has_source_ended && pending.len() < AHEAD_MAX {
             match feed.next(Side::Source)? {
                 Some(batch) => {
-                    let wanted = items(&batch)?.into_iter().filter(|item| item.offset >= bounds.starts.0);
-                    pending.extend(wanted.map(|item| (item.body, item.time, item.offset)));
+                    for item in items(&batch)?.into_iter().filter(|item| item.offset >= bounds.starts.0) {
+                        if feed.is_stranded(Side::Source, item.producer, item.offset) {
+                            compared.stranded += 1;
+                        } else {
+                            pending.insert((item.body, item.time, item.offset));
+                        }
+                    }
                 }
                 None => has_source_ended = true,
             }

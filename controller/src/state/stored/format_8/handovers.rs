@@ -8,7 +8,9 @@ use proto::store as m;
 
 use super::message::{Stored, choices, messages, required};
 use crate::state::types::format::Unreadable;
-use crate::state::types::handover::{Cursor, HandedTopic, Handover, LastKnown, Loss, Recovers, StrandedAction};
+use crate::state::types::handover::{
+    Cursor, HandedTopic, Handover, LastKnown, Loss, Recovers, SettledRange, SettledRecords, StrandedAction,
+};
 
 messages! {
     Handover as Handover { id, changed, reverse, finds_topics, accepts_unknown, topics };
@@ -19,6 +21,8 @@ messages! {
     };
     LastKnown as LastKnown { acked_offset, source_end, offset_syncs as trail, sequence, is_clean };
     BatchFilter as BatchFilter { producers, from_offset, end_offset };
+    SettledRecords as SettledRecords { topic, topic_id, recovered_into, ranges };
+    SettledRange as SettledRange { partition, from, until, reverse_producers };
     Recovers as Recovers { route, handover };
 }
 

@@ -23,7 +23,7 @@ use crate::state::types::format::Unreadable;
 messages! {
     Route as Route {
         settings, incarnation, offsets_since, paused, surveyed, removed_topics, sources, slots, epoch_floor, leaving,
-        keep_offsets, switched, source_seen, switches, handovers, recovers, synced, has_outlived_original,
+        keep_offsets, switched, source_seen, switches, handovers, recovers, synced, has_outlived_original, settled,
     } + later;
     Switch as SwitchInProgress { id, plan, started_ms, started_by, pause };
     SwitchPause as SwitchPause { route, topics, start_offsets };

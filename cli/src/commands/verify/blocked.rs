@@ -1,0 +1,61 @@
+//! Finds out what open transactions keep `verify` from reading. Blocks.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::thread;
+
+use common::ids::{ClusterName, TopicPartition};
+use controller::compare::transactions::{self, WATCH_TIME};
+use controller::compare::{CopiedPartition, list_offset};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::Error;
+
+use super::report::Report;
+use crate::output::failure::Failure;
+
+/// A partition that had an open transaction when it was compared.
+pub struct Blocked {
+    /// How many offsets were behind it.
+    pub offsets: u64,
+    /// Whether the other side can have these records. Otherwise they are only not copied yet.
+    pub hides_copies: bool,
+}
+
+/// The offsets that can be read, and how many follow behind an open transaction.
+pub fn stable_offsets(admin: &dyn ClusterAdmin, partition: &TopicPartition) -> Result<(Range<i64>, u64), Error> {
+    // Requested first, so that new records do not look like a transaction.
+    let high_watermark = list_offset(admin, partition, OffsetQuery::HighWatermark)?;
+    let offsets =
+        admin.offsets(&[OffsetQuery::Earliest, OffsetQuery::LastStable].map(|query| (partition.clone(), query)))?;
+    let start = offsets[0].clone()?.0;
+    let last_stable = offsets[1].clone()?.0;
+    Ok((start..last_stable, u64::try_from(high_watermark - last_stable).unwrap_or(0)))
+}
+
+/// A source offset before which all records have their copies before this target offset.
+pub fn copied_before(partition: &CopiedPartition, target_offset: i64) -> i64 {
+    let syncs = partition.offset_syncs.iter().flat_map(|syncs| syncs.entries());
+    let newest = syncs.filter(|sync| sync.target <= target_offset).map(|sync| sync.source).max();
+    newest.unwrap_or(0).min(partition.copied_until)
+}
+
+/// Counts what could not be read on one cluster, and names the transactions that make no progress.
+pub fn report_blocked(
+    cluster: &ClusterName,
+    admin: &dyn ClusterAdmin,
+    blocked: &BTreeMap<TopicPartition, Blocked>,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let failed = |error: Error| Failure::failed(format!("cluster {cluster}: {error}"));
+    report.unreadable += blocked.values().map(|blocked| blocked.offsets).sum::<u64>();
+    let open = transactions::find(admin, &Vec::from_iter(blocked.keys().cloned())).map_err(failed)?;
+    if open.is_empty() {
+        return Ok(());
+    }
+    thread::sleep(WATCH_TIME);
+    for open in transactions::unchanged(admin, &open).map_err(failed)? {
+        let hides_copies = blocked[&open.partition].hides_copies;
+        report.add_transaction(cluster, &open, hides_copies);
+    }
+    Ok(())
+}
