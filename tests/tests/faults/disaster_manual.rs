@@ -114,6 +114,7 @@ impl Operator {
         assert_eq!(Admin::new(self.west.bootstrap()).committed("billing", "orders")[&0].offset, 1_300);
         fill(self.west.bootstrap(), "orders", 1, 10, 0);
         self.manual.run("route wait");
+        self.manual.run("verify");
         let west = contents::read(self.west.bootstrap(), "orders");
         let not_stranded = [&west[..1_000], &west[1_250..1_350], &west[1_355..]].concat();
         assert_equal(&not_stranded, &contents::read(self.east.bootstrap(), "orders"));

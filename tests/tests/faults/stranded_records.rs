@@ -1,15 +1,19 @@
 //! Records that a switch leaves at the old source are reported, and are recovered once.
 
+use std::thread;
+use std::time::Duration;
+
 use replisome_tests::admin::Admin;
 use replisome_tests::contents::{self, Record};
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{FROZEN, each, write_ledger};
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::load::fill;
+use replisome_tests::load::{fill, millis_ago, numbered};
+use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::Proxy;
 use replisome_tests::{wait, with_both_engines};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const RECOVER: &[&str] = &["route", "recover", "r", "--to", "{topic}.recovered"];
 
@@ -126,7 +130,7 @@ fn after_a_lost_site_each_record_is_once_in_the_live_or_the_recovered_topic() {
     sites.fleet.start_all();
     assert_eq!(sites.count(), written - total(east()));
     assert_eq!(sites.list()["at_most"], false);
-    assert!(sites.problems().contains("7 stranded records in topic left-unseen"), "{}", sites.problems());
+    assert!(sites.problems().contains("7 in topic left-unseen"), "{}", sites.problems());
     assert!(sites.events().contains("of topic left-plain after the switch"), "{}", sites.events());
     sites.fleet.cli(&["route", "remove", "r"]).expect(4, &["stranded", "--dismiss"]);
     sites.fleet.ok(&["route", "wait", "r-back"]);
@@ -239,6 +243,91 @@ fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
     assert_each_once(kept, kept);
     sites.fleet.ok(&["route", "recover", "r", "--dismiss"]);
     assert_eq!(sites.count(), 0);
+}
+
+#[test]
+fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_back() {
+    let topics @ [blocked, plain, table] = ["unended-blocked", "unended-plain", "unended-table"];
+    let at_west = Admin::new(west());
+    at_west.create_topic(blocked, 2, &[]);
+    at_west.create_topic(plain, 1, &[]);
+    at_west.create_topic(table, 1, &FROZEN);
+    let write = |cluster, records| {
+        for topic in topics {
+            fill(cluster, topic, 1, records, 0);
+        }
+    };
+    write(west(), 10);
+    let producer = Producer::transactional(west(), "unended");
+    let mut sites = Sites::start(&topics, &["--include", "unended-.*"]);
+    sites.fleet.ok(&["route", "wait", "r"]);
+    sites.west.set_down(true);
+    sites.fleet.worker("w1").kill();
+    write(west(), 5);
+    producer.begin();
+    let timestamp = Some(millis_ago(Duration::from_secs(7_200)));
+    for topic in [blocked, table] {
+        producer.send_all(topic, &[NewRecord { timestamp, ..numbered(0, 0) }]);
+    }
+    fill(west(), blocked, 2, 3, 0);
+    sites.fleet.ok(&["route", "switch", "r", "--now"]);
+    write(east(), 200);
+    sites.west.set_down(false);
+    sites.fleet.worker("w1").start();
+    let fleet = &sites.fleet;
+    fleet.ok(&["route", "wait", "r-back"]);
+
+    let named = ["open transaction at offset 15 of producer", "2 hours old", "kafka-transactions"];
+    wait::until_true("status tells", TIMEOUT, || sites.problems().contains("18 stranded records: 8 in topic"));
+    assert!(named.iter().all(|text| sites.problems().contains(text)), "{}", sites.problems());
+    let partial = fleet.cli(RECOVER);
+    eprintln!("{partial}\n{}", fleet.cli(&["status"]));
+    partial.expect(1, &["18 stranded records of route r recovered", "repeat the command"]);
+    partial.expect(1, &named);
+    assert_eq!(topics.map(|topic| records(east(), &[&format!("{topic}.recovered")]).len()), [8, 5, 5]);
+    for route in ["r", "r-back"] {
+        let verified = fleet.cli(&["verify", "--route", route, "-o", "json"]);
+        assert_eq!(verified.json()["differences"], json!([]), "{verified}");
+        verified.expect(1, &["the rest of 2 partitions cannot be read yet"]);
+        verified.expect(1, &named);
+    }
+    let refused = fleet.cli(&["route", "switch", "r-back"]);
+    eprintln!("{refused}");
+    refused.expect(4, &["open-transactions"]);
+
+    producer.commit();
+    assert_eq!(sites.count(), 5);
+    assert_eq!(fleet.json(RECOVER)["recovered_records"], 5);
+    each(&topics, |topic| assert_each_once(topic, topic));
+    let assert_verified = |route| {
+        let report = fleet.json(&["verify", "--route", route]);
+        assert_eq!(report["stranded"], 23, "{report}");
+        assert_eq!(report["recovered_topics"], json!(topics.map(|topic| format!("{topic}.recovered"))));
+    };
+    assert_verified("r-back");
+    fleet.ok(&["route", "switch", "r-back"]);
+    write(west(), 10);
+    fleet.ok(&["route", "wait", "r"]);
+    assert_verified("r");
+
+    // Other differences still count, and the table has only the first ones.
+    fill(east(), table, 1, 300, 0);
+    let verified = fleet.cli(&["verify", "--route", "r"]);
+    verified.expect(1, &["differ in 300 places", "and 250 more"]);
+    assert_eq!(verified.stdout.lines().count(), 51);
+
+    // Short transactions at the target are no finding, however old their timestamps are.
+    let producer = Producer::transactional(east(), "unended");
+    let dry_run = thread::scope(|scope| {
+        let dry_run = scope.spawn(|| fleet.cli(&["route", "switch", "r", "--dry-run"]));
+        while !dry_run.is_finished() {
+            producer.begin();
+            producer.send_all(plain, &[NewRecord { timestamp, ..numbered(0, 0) }]);
+            producer.commit();
+        }
+        dry_run.join().unwrap()
+    });
+    assert!(dry_run.to_string().contains("writers") && !dry_run.to_string().contains("open transaction"), "{dry_run}");
 }
 
 with_both_engines!(a_worker_that_was_cut_off_waits_for_the_controllers_for_a_bounded_time);

@@ -61,8 +61,9 @@ impl Operator<'_> {
         }
         let problems = self.problems();
         for topic in listed.keys() {
-            let text = format!("stranded records in topic {topic}");
-            assert!(problems.iter().any(|problem| problem.contains(&text)), "`status` does not name the {text}");
+            let text = format!("in topic {topic}");
+            let names_it = |problem: &String| problem.contains("stranded record") && problem.contains(&text);
+            assert!(problems.iter().any(names_it), "`status` names no stranded records {text}");
         }
         self.run(&format!("{FAIL_BACK} --dry-run")).expect(4, &["stranded-records"]);
         for route in ROUTES {
