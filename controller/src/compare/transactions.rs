@@ -18,7 +18,7 @@ pub const WATCH_TIME: Duration = Duration::from_secs(2);
 /// Half of the default `transaction.timeout.ms`, and of the time that a switch waits.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// The number of partitions in one request.
-const PARTITIONS_MAX: usize = 1_000;
+const PARTITIONS_MAX: usize = 10_000;
 
 /// The oldest open transaction of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]

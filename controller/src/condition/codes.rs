@@ -194,6 +194,11 @@ codes! {
 
     // Switches and failovers
 
+    /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or return to.
+    BlockingTransaction = "blocking-transaction" => Rule::new(Topics, Warning).stops("transactions", Risk::OpenTransactions),
+    /// The target has topics of its own that match the route's patterns. The reverse route leaves them out, so this never fails.
+    OwnTopics = "own-topics" => Rule::at_switch(Topics).warns("own-topics"),
+
     // Permissions and quotas
 
     /// With `--acls on`, the ACLs of the target do not follow the source.

@@ -28,5 +28,5 @@ pub use check::{Check, Verdict, refusal, refusal_by};
 pub use machine::{Machine, QUIET, Stage, Step};
 pub use neighbours::Neighbours;
 pub use observation::{Listing, Observation};
-pub use readiness::readiness;
 pub use own_topics::OwnTopics;
+pub use readiness::readiness;

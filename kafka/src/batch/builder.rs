@@ -66,10 +66,11 @@ impl Builder {
         self.finish_with_header(base_offset, leader_epoch, |_| ())
     }
 
-    /// Builds the batch with the base offset, the leader epoch and the timestamp type of another one.
+    /// Builds the batch with the base offset, the leader epoch, the producer id and the timestamp type of another one.
     pub(crate) fn finish_like(self, other: &Header) -> Result<Batch, String> {
         self.finish_with_header(other.base_offset, other.leader_epoch, |header| {
             header.attributes |= other.attributes & APPEND_TIME;
+            header.producer = other.producer;
         })
     }
 

@@ -16,7 +16,9 @@ pub mod delivery;
 pub mod identical;
 pub mod marker_check;
 pub mod members;
+mod open_transactions;
 pub mod outages;
+pub mod own_topics;
 #[cfg(test)]
 mod problems_test;
 pub mod quotas;

@@ -11,7 +11,10 @@ use kafka::error::Error;
 use proto::v1;
 
 use super::access::{Access, compare};
-use super::{deleted_records, marker_check, schemas, settings_check, standing, stranded, tombstones};
+use super::{
+    deleted_records, marker_check, open_transactions, own_topics, schemas, settings_check, standing, stranded,
+    tombstones,
+};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup, parse};
@@ -39,7 +42,7 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     let name = route.clone();
     let RouteView { settings, clusters, topics, source_ids, target_ids } =
         api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
-    let (source, target, deleted, tombstones, access, markers, of_topics, of_schemas, stranded) = tokio::join!(
+    let (source, target, deleted, tombstones, access, markers, of_topics, of_schemas, stranded, transactions, own) = tokio::join!(
         identity(api, &route, Code::SourceReplaced, clusters.0.clone(), source_ids),
         identity(api, &route, Code::TargetReplaced, clusters.1.clone(), target_ids),
         deleted_records::check(api, &route, &moving),
@@ -48,7 +51,9 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
         marker_check::check(api, &route, &moving),
         settings_check::check(api, &route, &moving),
         schemas::check(api, &route, &moving),
-        stranded::check(api, &route)
+        stranded::check(api, &route),
+        open_transactions::check(api, &route, &moving),
+        own_topics::check(api, &route, moving.is_empty())
     );
     // The check of a cluster names the cause, and stops the switch. The target alone can show that it has deleted copies.
     let is_known = |condition: &Condition| condition.state != ConditionState::Unknown;
@@ -60,7 +65,9 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     fresh.extend(markers?);
     fresh.extend(of_topics?);
     fresh.extend(of_schemas?);
-    fresh.extend(deleted?.into_iter().filter(|condition| has_target || is_known(condition)));
+    fresh.extend(
+        deleted?.into_iter().chain(transactions?).chain(own?).filter(|condition| has_target || is_known(condition)),
+    );
     fresh.extend(tombstones?.filter(|condition| has_both || is_known(condition)));
     fresh.extend(of_routes);
     let conditions = merge_topics(refresh(earlier(api, &route, &moving).await?, fresh));

@@ -1,5 +1,6 @@
 //! Reports stranded records: the list, the problems in `status`, and the check before a switch back.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use common::command;
@@ -9,11 +10,13 @@ use common::plural::{counted, listed};
 use proto::v1::{self, ListStrandedReply, StrandedTopic};
 use tokio::time::{Instant, timeout};
 
+use super::open_transactions;
 use super::outages::without_address_advice;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
-use crate::condition::{Code, Condition};
+use crate::condition::{Code, Condition, ConditionState};
+use crate::leader::now_ms;
 use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
 use crate::state::{HandedTopic, Handover, Route, State};
 
@@ -48,6 +51,12 @@ fn all<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = (&'a 
 pub fn account(state: &State, name: &RouteName, route: &Route, report: Option<Report>) -> ListStrandedReply {
     let report = report.filter(|report| Some(report.revision) >= route.handovers_changed() || report.findings.is_err());
     let findings = report.map_or(Err(Obstacle::Outdated), |report| report.findings);
+    let open = match &findings {
+        Ok(findings) if route.handovers_changed().is_some() => {
+            Vec::from_iter(findings.open_transactions.values().flatten())
+        }
+        _ => Vec::new(),
+    };
     let mut obstacles = Vec::new();
     let mut topics = Vec::new();
     let mut notes = Vec::new();
@@ -58,7 +67,7 @@ pub fn account(state: &State, name: &RouteName, route: &Route, report: Option<Re
         }
         for (topic, handed) in &handover.topics {
             let row = topic_row(route, handover, topic, handed, findings.as_ref());
-            if !handed.is_confirmed() {
+            if !handed.is_confirmed() && row.unknown.is_empty() {
                 obstacles.push(&Obstacle::Outdated);
             }
             if row.records > 0 || !row.loss.is_empty() || !row.unknown.is_empty() && findings.is_ok() {
@@ -76,13 +85,14 @@ pub fn account(state: &State, name: &RouteName, route: &Route, report: Option<Re
         }
     }
     notes.dedup();
+    notes.extend(open.first().map(|open| open.remedy(&route.settings.source)));
     let failure = obstacles.iter().find(|obstacle| matches!(obstacle, Obstacle::Failed(_)));
     let unknown = match failure.or(obstacles.first()) {
         Some(obstacle) => without_address_advice(&obstacle.to_string()),
         None if has_unaccounted_switch(state, name, route) => {
             "the route was switched before the fleet had data format 12".to_owned()
         }
-        None => String::new(),
+        None => open.first().map(|open| open.describe(now_ms())).unwrap_or_default(),
     };
     let is_known = unknown.is_empty() && topics.iter().all(|topic| topic.loss.is_empty());
     ListStrandedReply {
@@ -93,6 +103,7 @@ pub fn account(state: &State, name: &RouteName, route: &Route, report: Option<Re
         counting: failure.is_none() && !obstacles.is_empty(),
         recovery: state.recovery_of(name).map(|(recovery, _)| recovery.to_string()).unwrap_or_default(),
         notes,
+        open_transactions: open.len() as u32,
     }
 }
 
@@ -111,6 +122,7 @@ fn topic_row(
     let cursors = (0..).zip(&topic.cursors).filter(|(_, cursor)| cursor.records > 0 && !topic.is_missing);
     let cleanup = findings.ok().and_then(|findings| findings.cleanups.get(name)).copied().unwrap_or_default();
     let obstacle = findings.map_or_else(Some, |findings| findings.obstacles.get(name));
+    let open = findings.ok().and_then(|findings| findings.open_transactions.get(name)?.first());
     let oldest_ms = cursors.clone().filter_map(|(_, cursor)| cursor.oldest_ms).min();
     StrandedTopic {
         topic: name.to_string(),
@@ -118,8 +130,8 @@ fn topic_row(
         active_cluster: route.active_cluster(name).to_string(),
         records: topic.records(),
         at_most: cursors.clone().any(|(_, cursor)| cursor.is_upper_bound),
-        unknown: obstacle.map(Obstacle::to_string).unwrap_or_default(),
-        loss: topic.loss.clone().unwrap_or_default(),
+        unknown: obstacle.map(Obstacle::to_string).or(open.map(|open| open.describe(now_ms()))).unwrap_or_default(),
+        loss: topic.loss.as_ref().map(ToString::to_string).unwrap_or_default(),
         expires_ms: oldest_ms.zip(cleanup.retention_ms).and_then(|(oldest, retention)| oldest.checked_add(retention)),
         retention_bytes: cleanup.retention_bytes,
         compacted: cleanup.is_compacted,
@@ -168,6 +180,17 @@ pub fn standing(state: &State, reports: &Reports) -> Vec<Condition> {
                 )
                 .on_route(route),
             );
+        }
+        if account.open_transactions > 0
+            && let Some(Report { findings: Ok(findings), .. }) = reports.last(route)
+        {
+            let blocked = open_transactions::condition(cluster, findings.open_transactions.values().flatten());
+            let abandoned = blocked.filter(|blocked| blocked.state == ConditionState::Failed);
+            problems.extend(abandoned.map(|abandoned| abandoned.on_route(route)));
+            if findings.obstacles.is_empty() {
+                // Nothing else keeps the count from being complete.
+                continue;
+            }
         }
         // The first count after a planned switch or an election takes a moment, and is no problem.
         let handovers = &state.routes()[route].handovers;
@@ -228,11 +251,20 @@ pub async fn check_removal(api: &Api, name: &RouteName) -> Result<Vec<String>, A
     Ok(Vec::from_iter(route.handovers_changed().map(|_| note)))
 }
 
+/// The total, and then the topics with the most records.
 fn describe_stranded<'a>(topics: impl Iterator<Item = &'a StrandedTopic>) -> Option<String> {
-    listed_if_any(topics.filter(|topic| topic.records > 0).map(|topic| {
-        let bound = if topic.at_most { "at most " } else { "" };
-        format!("{bound}{} in topic {}", counted(topic.records, "stranded record"), topic.topic)
-    }))
+    let mut topics = Vec::from_iter(topics.filter(|topic| topic.records > 0));
+    topics.sort_by_key(|topic| Reverse(topic.records));
+    let bound = if topics.iter().any(|topic| topic.at_most) { "at most " } else { "" };
+    let total = counted(topics.iter().map(|topic| topic.records).sum::<u64>(), "stranded record");
+    match topics[..] {
+        [] => None,
+        [only] => Some(format!("{bound}{total} in topic {}", only.topic)),
+        _ => {
+            let parts = topics.iter().map(|topic| format!("{} in topic {}", topic.records, topic.topic));
+            Some(format!("{bound}{total}: {}", listed(parts)))
+        }
+    }
 }
 
 fn listed_if_any(topics: impl Iterator<Item = String>) -> Option<String> {

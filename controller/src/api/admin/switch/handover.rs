@@ -7,13 +7,12 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::plural::listed;
 use common::route_options::{Offsets, RouteOptions, Schemas};
-use kafka::error::Error;
 use proto::{Malformed, v1};
 
 use crate::api::admin::{record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
-use crate::api::base::probes::TIMEOUT;
+use crate::api::checks::own_topics;
 use crate::state::{Command, State};
 use crate::switch::{OwnTopics, reverse};
 
@@ -59,27 +58,12 @@ pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1:
     let route: RouteName = parse::name(&request.name)?;
     let topics: BTreeSet<TopicName> = parse::names(&request.topics)?;
     let back: RouteName = parse::name(&proposed.name)?;
-    let own = own_topics(api, &route, Some(&back), topics.is_empty()).await?;
+    let own = own_topics::find(api, &route, Some(&back), topics.is_empty()).await?;
     let own = own.map_err(|error| ApiError::Conflict(error.to_string()))?;
     let handover = prepare(api, &route, &topics, proposed, own).await?;
     check_released(&api.leading().await?.handle.state(), &route, &handover)?;
     route_start::at_ends(api, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
     api.change(context, handover.command, handover.notes).await
-}
-
-/// The topics of the target that the reverse route must leave out. The inner error is that of the target.
-pub async fn own_topics(
-    api: &Api,
-    route: &RouteName,
-    back: Option<&RouteName>,
-    is_whole: bool,
-) -> Result<Result<BTreeSet<TopicName>, Error>, ApiError> {
-    let handle = api.leading().await?.handle;
-    let Some(own) = OwnTopics::of(&handle.state(), route, back, is_whole) else { return Ok(Ok(BTreeSet::new())) };
-    let name = lookup::route(&handle.state(), route)?.settings.target.clone();
-    let target = lookup::cluster(&handle.state(), &name)?;
-    let found = api.probes.ask(target, TIMEOUT, move |admin| Ok(own.among(admin.topics()?.into_keys()))).await;
-    Ok(found.map_err(|error| error.context(format_args!("listing the topics of cluster {name}"))))
 }
 
 /// `named` is empty for the whole route. `proposed` is the reverse route, in case it does not exist.

@@ -14,7 +14,7 @@ use crate::api::admin::{assignments, groups, routes, topics};
 use crate::api::base::errors::ApiError;
 use crate::api::base::switches::SwitchWork;
 use crate::api::base::{Api, Leadership, lookup};
-use crate::api::checks::{route_check, schemas};
+use crate::api::checks::{own_topics, route_check, schemas};
 use crate::leader::last_copy::Searches;
 use crate::leader::{Asked, LeaderHandle};
 use crate::state::{Command, Rejection, Risk, State, Switch, SwitchChange};
@@ -152,7 +152,7 @@ impl Execution<'_> {
         if topics.is_empty() && !plan.is_whole() {
             return Err(Rejection::RouteChanged(route.clone()).into());
         }
-        let own_topics = match handover::own_topics(self.api, route, Some(&plan.back), plan.is_whole()).await? {
+        let own_topics = match own_topics::find(self.api, route, Some(&plan.back), plan.is_whole()).await? {
             Ok(topics) => topics,
             Err(error) => {
                 let obstacle = Obstacle::WaitingFor(error.to_string());

@@ -1,0 +1,80 @@
+//! Checks that no open transaction blocks the consumers that move to the target.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use common::config::ClusterConfig;
+use common::ids::{RouteName, TopicName, TopicPartition};
+use common::plural::{counted, listed};
+use kafka::error::Error;
+use tokio::time::sleep;
+
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::TIMEOUT;
+use crate::api::base::{Api, lookup};
+use crate::compare::transactions::{self, OpenTransaction, WATCH_TIME};
+use crate::condition::{Code, Condition};
+use crate::leader::now_ms;
+use crate::state::State;
+
+/// `None` if there is no such transaction. `moving` is empty for the whole route.
+pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
+    let route = route.clone();
+    let moving = moving.clone();
+    let (target, partitions) =
+        api.look(move |leading| target_partitions(&leading.handle.state(), &route, &moving)).await??;
+    let cluster = &target.name;
+    Ok(match without_progress(api, &target, partitions).await {
+        Ok(open) => condition(cluster, open.iter()),
+        Err(error) => {
+            let detail = format!("cluster {cluster} may have open transactions: {error}");
+            Some(Condition::unknown(Code::BlockingTransaction, detail))
+        }
+    })
+}
+
+/// It is unknown as long as all of these transactions may be slow ones. `None` if there are none.
+pub fn condition<'a>(cluster: &impl Display, open: impl Iterator<Item = &'a OpenTransaction>) -> Option<Condition> {
+    let now_ms = now_ms();
+    let mut open = Vec::from_iter(open);
+    open.sort_by_key(|open| !open.is_abandoned(now_ms));
+    let (first, others) = open.split_first()?;
+    let mut detail =
+        format!("consumers with read_committed are blocked on cluster {cluster}: {}", first.describe(now_ms));
+    if !others.is_empty() {
+        let names = listed(others.iter().map(|open| &open.partition));
+        detail += &format!(" (likewise {}: {names})", counted(others.len(), "other partition"));
+    }
+    let remedy = first.remedy(cluster);
+    Some(if first.is_abandoned(now_ms) {
+        Condition::failed(Code::BlockingTransaction, detail, remedy)
+    } else {
+        Condition::unknown(Code::BlockingTransaction, detail).with_remedy(remedy)
+    })
+}
+
+fn target_partitions(
+    state: &State,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<(ClusterConfig, Vec<TopicPartition>), ApiError> {
+    let target = lookup::cluster(state, &lookup::route(state, route)?.settings.target)?;
+    let topics = state.switchable_topics(route).filter(|(name, _)| moving.is_empty() || moving.contains(*name));
+    let partitions = topics.flat_map(|(name, topic)| {
+        state.slots_of(route, name).map(|(id, _)| TopicPartition::new(topic.target.clone(), id.partition))
+    });
+    Ok((target, partitions.collect()))
+}
+
+async fn without_progress(
+    api: &Api,
+    cluster: &ClusterConfig,
+    partitions: Vec<TopicPartition>,
+) -> Result<Vec<OpenTransaction>, Error> {
+    let open = api.probes.ask(cluster.clone(), TIMEOUT, move |admin| transactions::find(admin, &partitions)).await?;
+    if open.is_empty() {
+        return Ok(open);
+    }
+    sleep(WATCH_TIME).await;
+    api.probes.ask(cluster.clone(), TIMEOUT, move |admin| transactions::unchanged(admin, &open)).await
+}

@@ -1,0 +1,49 @@
+//! Lists the topics of a target that a switch leaves out of the reverse route.
+
+use std::collections::BTreeSet;
+
+use common::ids::{RouteName, TopicName};
+use kafka::error::Error;
+
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::TIMEOUT;
+use crate::api::base::{Api, lookup};
+use crate::condition::{Code, Condition};
+use crate::state::State;
+use crate::switch::{OwnTopics, reverse};
+use crate::topology::Topology;
+
+/// The topics of the target that the reverse route must leave out. The inner error is that of the target.
+pub async fn find(
+    api: &Api,
+    route: &RouteName,
+    back: Option<&RouteName>,
+    is_whole: bool,
+) -> Result<Result<BTreeSet<TopicName>, Error>, ApiError> {
+    let handle = api.leading().await?.handle;
+    let Some(own) = OwnTopics::of(&handle.state(), route, back, is_whole) else { return Ok(Ok(BTreeSet::new())) };
+    let name = lookup::route(&handle.state(), route)?.settings.target.clone();
+    let target = lookup::cluster(&handle.state(), &name)?;
+    let found = api.probes.ask(target, TIMEOUT, move |admin| Ok(own.among(admin.topics()?.into_keys()))).await;
+    Ok(found.map_err(|error| error.context(format_args!("listing the topics of cluster {name}"))))
+}
+
+/// Names them before the switch. `None` if there are none.
+pub async fn check(api: &Api, route: &RouteName, is_whole: bool) -> Result<Option<Condition>, ApiError> {
+    let back = existing_reverse(&api.leading().await?.handle.state(), route);
+    let name = back.as_ref().map_or_else(|| reverse::default_name(route.as_str()), ToString::to_string);
+    Ok(match find(api, route, back.as_ref(), is_whole).await? {
+        Ok(topics) => OwnTopics::describe(&name, &topics).map(|detail| Condition::ok(Code::OwnTopics, detail)),
+        Err(error) => Some(Condition::unknown(Code::OwnTopics, error)),
+    })
+}
+
+/// The request for checks does not name the reverse route.
+fn existing_reverse(state: &State, name: &RouteName) -> Option<RouteName> {
+    let settings = &state.routes().get(name)?.settings;
+    let topology = Topology::of(state);
+    let found = topology.opposite_routes(settings).find(|(other_name, other)| {
+        settings.way_back_of.as_ref() == Some(*other_name) || other.settings.way_back_of.as_ref() == Some(name)
+    });
+    found.map(|(reverse, _)| reverse.clone())
+}
