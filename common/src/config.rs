@@ -96,6 +96,9 @@ pub struct RouteSettings {
     pub had_record_filter: bool,
     /// Whether an update has begun the translation of schema ids. Earlier copies have the ids of the source.
     pub translates_since_update: bool,
+    /// Whether `auto` widens target topics and gives them the replicas of their sources. Routes from before data format
+    /// 15 lack it, so that an upgrade changes no topic.
+    pub has_target_defaults: bool,
 }
 
 /// The place of the name in `RouteSettings::rename`.
@@ -125,6 +128,7 @@ impl RouteSettings {
             way_back_of: None,
             had_record_filter: false,
             translates_since_update: false,
+            has_target_defaults: false,
         }
     }
 

@@ -27,6 +27,7 @@ pub mod plural;
 pub mod printable;
 pub mod reason;
 pub mod record_rules;
+mod replication_factor;
 pub mod route_options;
 pub mod scrape;
 pub mod shell;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::PoolName;
 use crate::offsets::StartPosition;
+use crate::replication_factor::ReplicationFactor;
 
 /// Which values an option can have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,6 +23,7 @@ pub enum Kind {
     Patterns,
     Pool,
     Start,
+    Replicas,
 }
 
 /// The value of any option.
@@ -36,6 +38,7 @@ pub enum Value {
     Patterns(Vec<String>),
     Pool(PoolName),
     Start(StartPosition),
+    Replicas(ReplicationFactor),
 }
 
 impl fmt::Display for Value {
@@ -50,6 +53,7 @@ impl fmt::Display for Value {
             Self::Patterns(patterns) => write!(f, "{patterns:?}"),
             Self::Pool(pool) => write!(f, "{pool}"),
             Self::Start(start) => write!(f, "{start}"),
+            Self::Replicas(factor) => write!(f, "{factor}"),
         }
     }
 }
@@ -89,6 +93,7 @@ option_types! {
     Vec<String> => Patterns,
     PoolName => Pool,
     StartPosition => Start,
+    ReplicationFactor => Replicas,
 }
 
 /// An enum whose variants users choose by name.

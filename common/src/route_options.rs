@@ -23,6 +23,7 @@ use crate::offsets::StartPosition;
 pub use crate::option_value::{Choice, Kind, Rate, Value};
 use crate::option_value::{OptionType, choice};
 use crate::record_rules::RecordFilter;
+pub use crate::replication_factor::ReplicationFactor;
 
 /// Defines the types and lists of the diagram above from rows of the form `name: type = default, { … }`. The braces
 /// contain fields of [`RouteOption`]: first `format` (for an extended option), `help` and `heading`, then any others.
@@ -271,6 +272,27 @@ route_options! {
         heading: Heading::TargetTopics,
         label: Some("Follow settings"),
     }
+    widen_topics: WidenTopics = WidenTopics::Auto, {
+        format: 15,
+        help: "Raise limits that a target topic inherits from its brokers, until it keeps and accepts all that its \
+               source does. auto: on, except for routes that were added before 0.4.0",
+        heading: Heading::TargetTopics,
+        label: Some("Widen topics"),
+    }
+    shorter_retention: Vec<String> = Vec::new(), {
+        format: 15,
+        help: "Source topics whose copies are meant to keep fewer records. That is then neither corrected nor reported",
+        heading: Heading::TargetTopics,
+        label: Some("Shorter retention"),
+    }
+    replication_factor: ReplicationFactor = ReplicationFactor::Auto, {
+        format: 15,
+        help: "Replicas of new target topics. target: the default of its brokers. auto: those of the source as far as \
+               the target has brokers, and at least that default",
+        heading: Heading::TargetTopics,
+        label: Some("Replicas"),
+        update_note: Some("Existing topics keep their replicas"),
+    }
     keep_header: Vec<String> = Vec::new(), {
         format: 14,
         help: "Copy only records with this header, and tombstones without it. REGEX must match the whole value",
@@ -368,6 +390,18 @@ choice! {
         AtLeastOnce = "at-least-once",
         /// Nothing is lost, and each record arrives once.
         ExactlyOnce = "exactly-once",
+    }
+}
+
+choice! {
+    /// Whether a route raises the limits that its target topics inherit.
+    WidenTopics {
+        /// It depends on `RouteSettings::has_target_defaults`.
+        Auto = "auto",
+        /// It does.
+        On = "on",
+        /// It only reports them.
+        Off = "off",
     }
 }
 

@@ -56,7 +56,12 @@ impl CheckpointWriter {
             let name = TopicName::new(name).map_err(|error| Error::new(ErrorKind::Config, error))?;
             if !existing.contains_key(&name) {
                 let configs = [("cleanup.policy".to_owned(), "compact".to_owned())].into();
-                target.create_topic(&NewTopic { name: name.clone(), partitions: 1, configs })?;
+                target.create_topic(&NewTopic {
+                    name: name.clone(),
+                    partitions: 1,
+                    replication_factor: None,
+                    configs,
+                })?;
             }
             Ok::<_, Error>(name)
         };

@@ -21,6 +21,7 @@ pub fn parse(kind: Kind, text: &str) -> Result<Value, String> {
         Kind::Text => Ok(Value::Text(text.to_owned())),
         Kind::Patterns => Ok(Value::Patterns(vec![text.to_owned()])),
         Kind::Pool => PoolName::new(text).map(Value::Pool).map_err(|error| error.to_string()),
+        Kind::Replicas => text.parse().map(Value::Replicas),
         Kind::Start => {
             StartPosition::try_from(start::parse(text)?).map(Value::Start).map_err(|error| error.to_string())
         }
@@ -39,8 +40,11 @@ pub fn from_toml(option: &RouteOption, value: toml::Value) -> Result<Value, toml
         Kind::Patterns => value.try_into().map(Value::Patterns),
         // The errors of these kinds contain the value.
         Kind::Choice(_) | Kind::Pool => parse(option.kind, &value.try_into::<String>()?).map_err(Error::custom),
-        Kind::Time | Kind::Rate | Kind::Text | Kind::Start => {
-            let text: String = value.try_into()?;
+        Kind::Time | Kind::Rate | Kind::Text | Kind::Start | Kind::Replicas => {
+            let text: String = match value {
+                toml::Value::Integer(number) if option.kind == Kind::Replicas => number.to_string(),
+                other => other.try_into()?,
+            };
             parse(option.kind, &text).map_err(|why| Error::custom(format!("{} {text:?}: {why}", option.key())))
         }
     }

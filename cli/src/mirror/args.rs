@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgAction;
-use common::route_options::{EngineChoice, Offsets, Rate};
+use common::route_options::{EngineChoice, Offsets, Rate, ReplicationFactor, WidenTopics};
 
 use crate::commands::route::flags::FilterFlags;
 use crate::input::values::{LogFormatArg, Switch, choice, host_and_port, memory_bytes, rate};
@@ -65,6 +65,21 @@ pub struct MirrorArgs {
     /// Create missing target topics, and add partitions to mirrored topics when the source grows
     #[arg(long, value_name = "on|off", default_value = "on", hide_possible_values = true)]
     pub manage_topics: Switch,
+
+    /// Raise limits that a target topic inherits from its brokers, until it keeps and accepts all that its source does.
+    /// auto: on, except for topics that an earlier run has copied
+    #[arg(long, value_parser = choice::<WidenTopics>(), value_name = "auto|on|off", default_value = "auto",
+          hide_possible_values = true)]
+    pub widen_topics: WidenTopics,
+
+    /// Topics whose copies are meant to keep fewer records, in the same form as --whitelist
+    #[arg(long, value_name = "REGEX")]
+    pub shorter_retention: Vec<String>,
+
+    /// Replicas of new target topics. target: the default of its brokers. auto: those of the source as far as the
+    /// target has brokers, and at least that default
+    #[arg(long, value_name = "N|source|target|auto", default_value = "auto")]
+    pub replication_factor: ReplicationFactor,
 
     /// How records are copied: in whole batches (no duplicates after a crash, less CPU time), or one by one. auto: whole batches
     /// if both clusters support them

@@ -72,6 +72,7 @@ impl MirrorConfig {
             start,
             manage_topics: args.manage_topics == Switch::On,
             accept_foreign_offsets: args.accept_foreign_offsets,
+            has_target_defaults: true,
             commit_interval: args.commit_interval(),
             ..RouteSettings::new(source.name.clone(), target.name.clone(), property(&source.properties, "group.id"))
         };
@@ -84,8 +85,16 @@ impl MirrorConfig {
 }
 
 fn route_options(args: &MirrorArgs) -> Result<RouteOptions, Failure> {
-    let options = RouteOptions { offsets: args.offsets, rate_limit: args.rate_limit, ..RouteOptions::default() }
-        .with_record_filter(args.filter.record_filter());
+    let shorter = args.shorter_retention.iter().map(|topics| whitelist::pattern("--shorter-retention", topics));
+    let options = RouteOptions {
+        offsets: args.offsets,
+        widen_topics: args.widen_topics,
+        shorter_retention: shorter.collect::<Result<_, _>>()?,
+        replication_factor: args.replication_factor,
+        rate_limit: args.rate_limit,
+        ..RouteOptions::default()
+    }
+    .with_record_filter(args.filter.record_filter());
     kafka::transform::check_options(&options).map_err(Failure::usage)?;
     if let Some(flag) = options.record_rule_flag().filter(|_| args.offsets == Offsets::Identical) {
         return Err(Failure::usage(format!(

@@ -140,10 +140,6 @@ codes! {
     ExtraMarkers = "extra-markers" => Rule::at_switch(Topics).warns("markers").action("markers"),
     /// The target takes no transaction markers, so offsets differ from the first gap on.
     MarkersRefused = "markers-refused" => Rule::at_switch(Topics).action("lacks"),
-    /// A target topic replaces the timestamps of records.
-    TimestampsReplaced = "timestamps-replaced" => Rule::new(Topics, Warning),
-    /// A target topic lacks settings that its route would give it.
-    SettingsNotApplied = "settings-not-applied" => Rule::new(Topics, Warning),
     /// A target topic is less strict than its source, because it must accept copies.
     SettingsRelaxed = "settings-relaxed" => Rule::at_switch(Topics).warns("settings"),
 
@@ -189,6 +185,27 @@ codes! {
 
     /// A target topic has more partitions than its source, so producers send keys to other partitions after a switch.
     TargetWider = "target-wider" => Rule::new(Topics, Warning).warns("partitions").action("differs"),
+    /// A target topic deletes or compacts records that its source keeps.
+    TargetKeepsLess = "target-keeps-less" =>
+        Rule::new(Topics, Critical).stops("retention", Risk::LostRecords).action("differs"),
+    /// The topic that the applications have left keeps less than somebody has set on the one that they use now.
+    OriginalKeepsLess = "original-keeps-less" => Rule::new(Topics, Warning).warns("retention").action("differs"),
+    /// A target topic is not compacted although its source is, so it grows with each update of a key.
+    TargetNotCompacted = "target-not-compacted" => Rule::new(Topics, Warning).warns("retention").action("differs"),
+    /// A target topic refuses records that its source has accepted, for their size or their timestamps.
+    TargetAcceptsLess = "target-accepts-less" => Rule::new(Topics, Warning).warns("limits").action("differs"),
+    /// A target topic replaces the timestamps of the records by the time of the copy.
+    TargetRestamps = "target-restamps" => Rule::new(Topics, Warning).warns("timestamps").action("differs"),
+    /// A target topic has fewer replicas than its source, or than `--replication-factor`.
+    TargetFewerReplicas = "target-fewer-replicas" => Rule::new(Topics, Warning).warns("replicas").action("differs"),
+    /// The `min.insync.replicas` of a target topic exceeds its replicas, or is needlessly below that of its source.
+    TargetMinInSync = "target-min-insync" => Rule::new(Topics, Warning).warns("replicas").action("differs"),
+    /// A cluster refuses to show the settings of a topic, so the target may keep less than the source.
+    SettingsHidden = "settings-hidden" => Rule::new(Topics, Warning).warns("retention").action("unknown"),
+    /// With identical offsets, a target topic does not follow a lower `retention.bytes`, because its markers need room.
+    LimitNotFollowed = "limit-not-followed" => Rule::new(Topics, Warning),
+    /// The copy of a compacted topic starts after its first record, so it lacks the keys that were not written since.
+    StartCutsKeys = "start-cuts-keys" => Rule::new(Topics, Warning).warns("start"),
 
     // Purged and deleted topics
 

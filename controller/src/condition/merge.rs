@@ -58,6 +58,7 @@ pub fn refresh(earlier: Vec<Condition>, mut fresh: Vec<Condition>) -> Vec<Condit
             && old.covers_any(&new.scope.topics)
     };
     let kept = Vec::from_iter(earlier.into_iter().filter(|old| !fresh.iter().any(|new| replaces(new, old))));
+    fresh.retain(|new| new.state != ConditionState::Ok || !new.detail.is_empty());
     fresh.extend(kept);
     fresh
 }

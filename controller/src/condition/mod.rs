@@ -75,6 +75,11 @@ impl Condition {
         Self::new(code, ConditionState::Ok, detail)
     }
 
+    /// It ends earlier conditions in `refresh`, and no view shows it.
+    pub fn cleared(code: Code) -> Self {
+        Self::ok(code, "")
+    }
+
     pub fn failed(code: Code, detail: impl Display, remedy: impl Display) -> Self {
         Self::new(code, ConditionState::Failed, detail).with_remedy(remedy)
     }

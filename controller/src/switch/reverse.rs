@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::record_rules::RecordFilter;
-use common::route_options::{RouteOptions, Schemas};
+use common::route_options::{ReplicationFactor, RouteOptions, Schemas};
 use kafka::registry::Contexts;
 use kafka::transform::is_schemaless;
 use proto::v1;
@@ -24,6 +24,9 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
         RouteOptions { on_delete: RouteOptions::default().on_delete, ..route.options.unwrap_or_default().into() };
     // With the filter, a switch back would lose records that were produced meanwhile.
     let options = options.with_record_filter(RecordFilter::default());
+    // Both describe the other cluster.
+    let options =
+        RouteOptions { shorter_retention: Vec::new(), replication_factor: ReplicationFactor::Auto, ..options };
     let options = with_reversed_schemas(options, &listing.topics);
     let mut request = v1::AddRouteRequest {
         name: plan.back.to_string(),

@@ -94,7 +94,12 @@ impl Check<'_> {
 
     fn create_topic(&mut self) -> bool {
         let create = |settings: &[(&str, &str)]| {
-            let topic = NewTopic { name: self.partition.topic.clone(), partitions: 1, configs: configs(settings) };
+            let topic = NewTopic {
+                name: self.partition.topic.clone(),
+                partitions: 1,
+                replication_factor: None,
+                configs: configs(settings),
+            };
             match self.admin.create_topic(&topic) {
                 // The name is unique, so this request has arrived twice.
                 Err(error) if error.kind == ErrorKind::TopicExists => Ok(()),

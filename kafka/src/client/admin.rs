@@ -24,6 +24,9 @@ pub type GroupOffsets = Vec<(TopicPartition, GroupOffset)>;
 /// The start offsets of a share group.
 pub type StartOffsets = Vec<(TopicPartition, StartOffset)>;
 
+/// A topic, and values to set on it.
+pub type ConfigChange = (TopicName, BTreeMap<String, String>);
+
 /// The admin client of one cluster.
 pub trait ClusterAdmin: Send + Sync {
     /// Returns the cluster id, or `None` if the cluster has none.
@@ -69,7 +72,12 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(None)
     }
 
-    /// Creates a topic with the cluster's default replication factor.
+    /// Returns what decides about the replicas of a new topic.
+    fn replica_defaults(&self) -> Result<ReplicaDefaults, Error> {
+        Ok(ReplicaDefaults::default())
+    }
+
+    /// Creates a topic.
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error>;
 
     /// Creates topics with distinct names in one request.
@@ -109,6 +117,11 @@ pub trait ClusterAdmin: Send + Sync {
 
     /// Sets single settings of a topic and leaves all others (KIP-339).
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error>;
+
+    /// Like `set_topic_configs`, for distinct topics in one request. Each topic gets all of its values or none.
+    fn set_configs_of_topics(&self, changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
+        Ok(changes.iter().map(|(topic, configs)| self.set_topic_configs(topic, configs)).collect())
+    }
 
     /// Lists offsets, within about five seconds in total. Each returned offset comes from the partition's leader. A
     /// partition that is missing or unauthorized, or whose leader does not respond (`Unreachable`), fails only its own
@@ -186,6 +199,8 @@ pub struct TopicDescription {
     /// The topic id; nil if the cluster has no topic ids.
     pub id: TopicId,
     pub partitions: u32,
+    /// The fewest replicas of any partition; `None` if the cluster lists none.
+    pub replication_factor: Option<u16>,
     /// Whether the client may read the topic; true if that is unknown.
     pub may_read: bool,
     /// Whether the client may write to the topic; true if that is unknown.
@@ -218,6 +233,12 @@ impl TopicConfigs {
         self.value("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
     }
 
+    /// The age beyond which records are deleted, if there is one.
+    pub fn retention_ms(&self) -> Option<i64> {
+        let limit = self.value("retention.ms")?.parse().ok()?;
+        (self.deletes() && (0..i64::MAX).contains(&limit)).then_some(limit)
+    }
+
     /// The size beyond which a partition loses its oldest records, if there is one.
     pub fn retention_bytes(&self) -> Option<u64> {
         self.value("retention.bytes").filter(|_| self.deletes())?.parse().ok()
@@ -234,11 +255,21 @@ impl TopicConfigs {
     }
 }
 
+/// What decides about the replicas of a new topic. A setting is `None` if the cluster does not show it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ReplicaDefaults {
+    pub live_brokers: u16,
+    pub replication_factor: Option<u16>,
+    pub min_in_sync: Option<u16>,
+}
+
 /// A topic to create.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewTopic {
     pub name: TopicName,
     pub partitions: u32,
+    /// `None` for the cluster's default.
+    pub replication_factor: Option<u16>,
     /// The configs that override the broker defaults.
     pub configs: BTreeMap<String, String>,
 }

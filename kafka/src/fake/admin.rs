@@ -57,6 +57,7 @@ impl ClusterAdmin for FakeAdmin {
             Ok(TopicDescription {
                 id: topic.id,
                 partitions: partitions(topic),
+                replication_factor: Some(1),
                 may_read: !state.read_denied.contains(name),
                 may_write: !state.write_denied.contains(name),
                 reports_authorized_operations: true,

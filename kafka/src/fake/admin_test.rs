@@ -35,7 +35,7 @@ fn a_topic_is_created_described_configured_and_grown() {
     let cluster = FakeCluster::new("c");
     let admin = FakeAdmin::new(cluster.clone());
     let configs = BTreeMap::from([("retention.ms".to_owned(), "1".to_owned())]);
-    let new = NewTopic { name: topic("a"), partitions: 2, configs: configs.clone() };
+    let new = NewTopic { name: topic("a"), partitions: 2, replication_factor: None, configs: configs.clone() };
     admin.create_topic(&new).unwrap();
     assert_eq!(admin.create_topic(&new).unwrap_err().kind, ErrorKind::TopicExists);
     admin.grow_topic(&topic("a"), 3).unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use common::offsets::StartPosition;
 use common::route_options::{
     Delivery, EngineChoice, GivenOptions, GivenSpec, Offsets, OnDelete, Provenance, Rate, RouteOptions, RouteSpec,
-    Schemas,
+    Schemas, WidenTopics,
 };
 
 use crate::v1;
@@ -26,6 +26,13 @@ impl From<GivenOptions> for v1::RouteOptions {
             identical_offsets: from.offsets.map(|offsets| offsets == Offsets::Identical),
             rate_limit_bytes: from.rate_limit.map(|rate| rate.map_or(0, Rate::bytes)),
             follow_settings: from.follow_settings,
+            widen_topics: from.widen_topics.map(|widen| match widen {
+                WidenTopics::Auto => v1::WidenTopics::Auto.into(),
+                WidenTopics::On => v1::WidenTopics::On.into(),
+                WidenTopics::Off => v1::WidenTopics::Off.into(),
+            }),
+            shorter_retention: from.shorter_retention.map(patterns_field),
+            replication_factor: from.replication_factor.map(|factor| factor.to_string()),
             keep_header: from.keep_header.map(patterns_field),
             drop_header: from.drop_header.map(patterns_field),
             keep_key: from.keep_key.map(patterns_field),
@@ -62,6 +69,13 @@ impl From<v1::RouteOptions> for GivenOptions {
             offsets: from.identical_offsets.map(|are| if are { Offsets::Identical } else { Offsets::Translated }),
             rate_limit: from.rate_limit_bytes.map(Rate::new),
             follow_settings: from.follow_settings,
+            widen_topics: from.widen_topics.and_then(|number| number.try_into().ok()).map(|widen| match widen {
+                v1::WidenTopics::Auto => WidenTopics::Auto,
+                v1::WidenTopics::On => WidenTopics::On,
+                v1::WidenTopics::Off => WidenTopics::Off,
+            }),
+            shorter_retention: from.shorter_retention.map(|list| list.patterns),
+            replication_factor: from.replication_factor.and_then(|text| text.parse().ok()),
             keep_header: from.keep_header.map(|list| list.patterns),
             drop_header: from.drop_header.map(|list| list.patterns),
             keep_key: from.keep_key.map(|list| list.patterns),

@@ -111,7 +111,8 @@ fn records_that_only_the_target_has_deleted_are_counted_and_stop_a_switch() {
     let refused = fleet.cli(&["route", "switch", "trimmed-plain"]);
     refused.expect(4, &[deleted]);
     wait::until_true("retention has deleted the copies", TIMEOUT, || target.offsets(expired, 0, false).0 == 100);
-    let tried = fleet.ok(&["route", "switch", expired, "--dry-run"]);
+    fleet.cli(&["route", "switch", expired, "--dry-run"]).expect(4, &["--accept lost-records"]);
+    let tried = fleet.ok(&["route", "switch", expired, "--accept", "lost-records", "--dry-run"]);
     assert!(tried.stdout.contains("100 records that the source still has, because its retention"), "{tried}");
     eprintln!("{refused}\n{tried}");
 }

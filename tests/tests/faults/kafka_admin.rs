@@ -94,7 +94,7 @@ fn permissions_are_reported_and_topics_without_any_are_hidden() {
     assert_eq!(own("hidden"), Ok((true, true)));
 
     let denied = |result: Result<(), kafka::error::Error>| result.expect_err("denied").kind;
-    let new = NewTopic { name: topic("alices-own"), partitions: 1, configs: BTreeMap::new() };
+    let new = NewTopic { name: topic("alices-own"), partitions: 1, replication_factor: None, configs: BTreeMap::new() };
     assert_eq!(denied(alice.create_topic(&new)), ErrorKind::TopicDenied);
     assert_eq!(denied(alice.grow_topic(&topic("to-read"), 5)), ErrorKind::TopicDenied);
     assert_eq!(
@@ -120,7 +120,7 @@ fn a_wrong_password_is_distinguished_from_an_unreachable_cluster() {
 fn topics_are_created_grown_and_configured() {
     let admin = admin();
     let configs = settings(&[("cleanup.policy", "compact"), ("retention.ms", "1000000000000")]);
-    let new = NewTopic { name: topic("made"), partitions: 3, configs };
+    let new = NewTopic { name: topic("made"), partitions: 3, replication_factor: None, configs };
     admin.create_topic(&new).expect("create");
     let kind = |result: Result<(), kafka::error::Error>| result.expect_err("refused").kind;
     assert_eq!(kind(admin.create_topic(&new)), ErrorKind::TopicExists);
@@ -129,7 +129,8 @@ fn topics_are_created_grown_and_configured() {
     assert_eq!(kind(admin.grow_topic(&topic("not-there"), 2)), ErrorKind::UnknownTopic);
     admin.set_topic_configs(&topic("made"), &settings(&[("max.message.bytes", "12345")])).expect("set");
     for bad in [("max.message.bytes", "many"), ("no.such.setting", "1")] {
-        let new = NewTopic { name: topic("unmade"), partitions: 1, configs: settings(&[bad]) };
+        let new =
+            NewTopic { name: topic("unmade"), partitions: 1, replication_factor: None, configs: settings(&[bad]) };
         assert_eq!(kind(admin.create_topic(&new)), ErrorKind::InvalidConfig);
         assert_eq!(kind(admin.set_topic_configs(&topic("made"), &settings(&[bad]))), ErrorKind::InvalidConfig);
     }

@@ -46,6 +46,7 @@ mod switch;
 mod switch_checks;
 mod switch_interruptions;
 mod switch_topics;
+mod target_keeps;
 mod target_settings;
 mod target_topics;
 mod test_helpers;

@@ -31,3 +31,4 @@ mod schema_evolution;
 mod stalls;
 mod three_brokers;
 mod tiered_storage;
+mod upgraded_targets;

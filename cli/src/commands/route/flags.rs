@@ -146,6 +146,7 @@ fn value_name(kind: Kind) -> &'static str {
         Kind::Patterns => "REGEX",
         Kind::Pool => "POOL",
         Kind::Start => "START",
+        Kind::Replicas => "N|source|target|auto",
     }
 }
 

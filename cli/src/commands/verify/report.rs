@@ -99,6 +99,13 @@ impl Report {
         self.differences.extend(rows);
     }
 
+    /// Adds copies that the target has deleted although it should keep them.
+    pub fn add_lost(&mut self, partition: &CopiedPartition, source_offset: i64, records: u64) {
+        let difference =
+            Difference { kind: Kind::Missing, source_offset: Some(source_offset), target_offset: None, records };
+        self.differences.push(DifferenceRow::new(partition, difference, None));
+    }
+
     pub fn add_keys(&mut self, partition: &CopiedPartition, compared: ComparedKeys) {
         self.equal_keys += compared.equal;
         self.skipped += compared.skipped;

@@ -15,10 +15,12 @@ use common::record_rules::RuleHistory;
 use controller::compare::deleted::{Counter, Deleted};
 use controller::compare::keys::{ComparedKeys, KeyComparison};
 use controller::compare::{CopiedPartition, Log, list_offset, readable_offsets};
+use controller::leader::topics::comparison::Comparison;
 use controller::leader::topics::configs::is_compacted;
+use controller::leader::topics::intent::{Intent, shorter_retention};
 use kafka::batch::Batch;
 use kafka::client::Clients;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
 use kafka::client::batches::Fetched;
 use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
@@ -197,15 +199,24 @@ impl<'a> Verifier<'a> {
     }
 
     fn kind_of(&self, partition: &CopiedPartition) -> Result<TopicKind, Error> {
-        let configs = |admin: &dyn ClusterAdmin, of: &TopicPartition| {
-            admin.topic_configs(std::slice::from_ref(&of.topic)).and_then(|mut all| all.remove(0))
-        };
         let source = match configs(&*self.source, &partition.source) {
             Err(error) if error.kind == ErrorKind::UnknownTopic => return Ok(TopicKind::Deleted),
             source => source?,
         };
         let is_either = is_compacted(&source) || is_compacted(&configs(&*self.target, &partition.target)?);
         Ok(if is_either { TopicKind::Compacted } else { TopicKind::Plain })
+    }
+
+    /// Two topics with the same retention delete a record at different times, which is no loss.
+    fn is_deletion_a_loss(&self, partition: &CopiedPartition) -> Result<bool, Error> {
+        if shorter_retention(&self.plan.options).is_ok_and(|topics| topics.matches(&partition.source.topic)) {
+            return Ok(false);
+        }
+        let source = &configs(&*self.source, &partition.source)?;
+        let target = &configs(&*self.target, &partition.target)?;
+        let keeps_for_ever = source.retention_ms().is_none() && source.retention_bytes().is_none();
+        let intent = &Intent { is_shared: partition.is_shared, ..Intent::default() };
+        Ok(keeps_for_ever || Comparison { source, target, intent }.loses_records())
     }
 
     fn connect_other_sources(&mut self, topic: &str) {
@@ -235,6 +246,13 @@ impl<'a> Verifier<'a> {
         let deleted = self.count_deleted(partition, &extent, is_compacted)?;
         report.deleted += deleted.map_or(0, |deleted| deleted.records);
         report.deleted_is_estimate |= deleted.is_none_or(|deleted| deleted.is_estimate);
+        if let Some(deleted) = deleted
+            && deleted.records > 0
+            && self.since_ms.is_none()
+            && self.is_deletion_a_loss(partition)?
+        {
+            report.add_lost(partition, extent.source.start, deleted.records);
+        }
         if let Some(time) = self.since_ms {
             let start = list_offset(&*self.target, &partition.target, OffsetQuery::Time(time))?;
             // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
@@ -505,4 +523,8 @@ impl Feed for Sides<'_> {
     fn take_gap(&mut self) -> bool {
         std::mem::take(&mut self.source.has_gap) | std::mem::take(&mut self.target.has_gap)
     }
+}
+
+fn configs(admin: &dyn ClusterAdmin, partition: &TopicPartition) -> Result<TopicConfigs, Error> {
+    admin.topic_configs(std::slice::from_ref(&partition.topic))?.remove(0)
 }

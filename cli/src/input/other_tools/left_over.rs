@@ -30,7 +30,7 @@ const REASONS: &[(&[&str], &str)] = &[
         "no enabled flow reads it at this place; a route has follow-settings for it"),
     (&["config.properties.exclude", "config.properties.blacklist", "config.property.filter.class", "use.defaults.from"],
         "a route copies the settings of topics, except those for brokers, storage and timestamps, and those changed at the target"),
-    (&["replication.factor"], "new topics get the default.replication.factor of the target's brokers"),
+    (&["replication.factor"], "new topics get the replicas of their sources; a route has replication-factor for it"),
     (&["refresh.topics.enabled", "refresh.groups.enabled"], "a route always finds new topics and groups that match its patterns"),
     (&["emit.heartbeats.enabled", "heartbeats.replication.enabled"], "no heartbeats are written; status and the metrics show the lag"),
     (&["emit.checkpoints.enabled"], "a route writes checkpoints only if you set groups and mm2-checkpoints = true"),

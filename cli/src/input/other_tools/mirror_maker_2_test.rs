@@ -111,7 +111,7 @@ fn each_key_is_taken_over_or_named_with_its_reason() {
         ("auto.offset.reset = latest", "ALIAS.consumer.auto.offset.reset"),
         ("sync.topic.acls.enabled = true", "acls = true"),
         ("refresh.topics.enabled = true", "without it"),
-        ("replication.factor = 3", "default.replication.factor"),
+        ("replication.factor = 3", "replication-factor"),
         ("b.producer.compression.type = zstd", "add it to its cluster"),
         ("a.client.rack = r", "add it to its cluster"),
         ("b.ssl.ca.location = other", "another key gives it"),

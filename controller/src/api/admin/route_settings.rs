@@ -6,7 +6,7 @@ use common::config::{Engine, NameFilter, RouteSettings, TOPIC};
 use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
 use common::plural::listed;
-use common::route_options::{GivenOptions, OnDelete, Schemas, Value};
+use common::route_options::{GivenOptions, OnDelete, ReplicationFactor, Schemas, Value, WidenTopics};
 use common::{command, shell};
 use kafka::engines::Wanted;
 use proto::{Malformed, v1};
@@ -14,6 +14,7 @@ use proto::{Malformed, v1};
 use super::{engines, record_options};
 use crate::api::base::errors::ApiError;
 use crate::api::base::parse;
+use crate::leader::topics::intent::shorter_retention;
 
 /// The longest grace period for deleted topics. It starts again with each leader, so a longer one would never end.
 const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
@@ -147,6 +148,7 @@ pub fn updated(
     to.groups = groups(patterns(asked.groups, known.include), patterns(asked.exclude_groups, known.exclude))?;
     to.rename = asked.rename.map_or(to.rename, rename);
     to = with_options(to, asked.options.unwrap_or_default())?;
+    to.has_target_defaults |= to.options.widen_topics == WidenTopics::On;
     let old_filter = from.options.record_filter();
     to.had_record_filter |= !old_filter.is_empty() && old_filter != to.options.record_filter();
     let has_source_ids = from.translates_since_update || matches!(from.options.schemas, Schemas::None | Schemas::Check);
@@ -169,6 +171,7 @@ pub fn dropped_pattern_notes(from: &RouteSettings, to: &RouteSettings) -> Vec<St
         ("--drop-header", &from.options.drop_header, &to.options.drop_header),
         ("--keep-key", &from.options.keep_key, &to.options.keep_key),
         ("--drop-key", &from.options.drop_key, &to.options.drop_key),
+        ("--shorter-retention", &from.options.shorter_retention, &to.options.shorter_retention),
         ("--subjects", &from.options.subjects, &to.options.subjects),
         ("--schemaless-topics", &from.options.schemaless_topics, &to.options.schemaless_topics),
         ("--ignore-schema-id", &from.options.ignore_schema_id, &to.options.ignore_schema_id),
@@ -210,6 +213,14 @@ fn rename(template: String) -> Option<String> {
 fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
     let has_on_delete = asked.on_delete.is_some();
     let has_schemas = asked.schemas.is_some();
+    if let Some(text) = &asked.replication_factor
+        && let Err(why) = text.parse::<ReplicationFactor>()
+    {
+        return Err(ApiError::Invalid(format!("--replication-factor {text:?}: {why}")));
+    }
+    if asked.widen_topics.is_some_and(|number| v1::WidenTopics::try_from(number).is_err()) {
+        return Err(ApiError::Invalid("--widen-topics: must be auto, on or off".into()));
+    }
     let given = GivenOptions::from(asked);
     if has_schemas && given.schemas.is_none() {
         return Err(ApiError::Invalid("--schemas: must be none, check, copy or translate".into()));
@@ -234,6 +245,7 @@ pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
     record_options::check(&settings.options)?;
     kafka::registry::check_options(&settings.options).map_err(ApiError::Invalid)?;
     let matcher = parse::matcher(&settings.filter)?;
+    shorter_retention(&settings.options).map_err(|why| ApiError::Invalid(format!("--shorter-retention: {why}")))?;
     if let Some(template) = &settings.rename {
         matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;
     }

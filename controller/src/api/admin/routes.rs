@@ -6,6 +6,7 @@ use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{PoolName, RouteName, TopicName};
 use common::plural::counted_with;
+use common::route_options::WidenTopics;
 use common::states::RouteState;
 use kafka::error::Error;
 use proto::v1;
@@ -23,6 +24,7 @@ use crate::api::checks::outages::without_address_advice;
 use crate::api::checks::task_errors::RouteErrors;
 use crate::api::checks::{admission, identical, marker_check, schemas, standing, stranded};
 use crate::condition::add_outlook;
+use crate::state::stored::TARGETS;
 use crate::state::{Command, Route, State, Switch, Topic};
 use crate::switch::reverse;
 
@@ -99,12 +101,16 @@ pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequ
     let leading = api.leading().await?;
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
+        // Storing it would end the way back to an earlier release, which is the operator's decision.
+        let mut has_target_defaults = state.enabled_format() >= TARGETS;
         if let Some(switched) =
             parse::filter::<RouteName>(&asked.way_back_of)?.and_then(|name| state.routes().get(&name))
         {
             reverse::inherit_schemas(&mut asked, &switched.settings.options);
+            has_target_defaults = switched.settings.has_target_defaults;
         }
-        let settings = route_settings::added(route, state.fleet(), asked)?;
+        let mut settings = route_settings::added(route, state.fleet(), asked)?;
+        settings.has_target_defaults = has_target_defaults || settings.options.widen_topics == WidenTopics::On;
         record_options::check_paths(&state, route, &settings)?;
         let clusters = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
         // No note for the default pool: its workers often start after the first route is added.

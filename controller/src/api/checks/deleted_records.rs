@@ -342,12 +342,11 @@ struct Retention {
 
 impl Retention {
     fn of(configs: &TopicConfigs) -> Self {
-        let deletes = configs.value("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
-        let limit = |key: &str| {
-            let limit = configs.value(key).and_then(|value| value.parse::<i64>().ok());
-            limit.filter(|limit| deletes && *limit >= 0).unwrap_or(i64::MAX)
-        };
-        Self { ms: limit("retention.ms"), bytes: limit("retention.bytes"), is_compacted: is_compacted(configs) }
+        Self {
+            ms: configs.retention_ms().unwrap_or(i64::MAX),
+            bytes: configs.retention_bytes().and_then(|bytes| bytes.try_into().ok()).unwrap_or(i64::MAX),
+            is_compacted: is_compacted(configs),
+        }
     }
 
     /// One percent allows for clocks that differ.

@@ -13,6 +13,7 @@ pub mod access;
 pub mod admission;
 mod deleted_records;
 pub mod delivery;
+mod gap_check;
 pub mod identical;
 pub mod marker_check;
 pub mod members;

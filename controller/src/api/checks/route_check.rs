@@ -63,7 +63,10 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     fresh.extend(compare(&settings, &topics, &access));
     fresh.extend(stranded?);
     fresh.extend(markers?);
-    fresh.extend(of_topics?);
+    let repeats_outage = |one: &Condition| {
+        !has_both && !is_known(one) && [Code::TargetKeepsLess, Code::SettingsHidden].contains(&one.code)
+    };
+    fresh.extend(of_topics?.into_iter().filter(|condition| !repeats_outage(condition)));
     fresh.extend(of_schemas?);
     fresh.extend(
         deleted?.into_iter().chain(transactions?).chain(own?).filter(|condition| has_target || is_known(condition)),

@@ -1,4 +1,5 @@
-//! What applications find different in their topics after a switch: more partitions, and less strict settings.
+//! What applications find different in their topics after a switch: more partitions, less strict settings, and the
+//! results of `gap_check`.
 //!
 //! The switch names the settings and does not restore them. A topic with `LogAppendTime` or a limit on timestamps would
 //! change or refuse recovered records, and the copies after a switch back.
@@ -11,18 +12,16 @@ use common::ids::{RouteName, TopicName};
 use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::Error;
 
+use super::gap_check::{GapCheck, Responses};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, lookup};
+use crate::api::base::{Api, Leadership, lookup};
 use crate::condition::{Code, Condition};
 use crate::leader::topics::configs::{listed, not_copied, relaxed};
-use crate::leader::topics::notes::Notes;
+use crate::leader::topics::late_start::Starts;
 use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
 use crate::state::{Route, State};
 use crate::topology::Topology;
-
-/// How many problems with settings one route has in the status.
-const PROBLEMS_MAX: usize = 10;
 
 type Configs = Vec<Result<TopicConfigs, Error>>;
 
@@ -41,22 +40,29 @@ struct Moving {
 pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
     let route = route.clone();
     let moving = moving.clone();
-    let read = move |state: &State| {
+    let read = move |leading: &Leadership| {
+        let state = &*leading.handle.state();
         let row = lookup::route(state, &route)?;
         let source = lookup::cluster(state, &row.settings.source)?;
         let target = lookup::cluster(state, &row.settings.target)?;
-        Ok::<_, ApiError>((source, target, topics(state, &route, row, &moving)))
+        let topics = topics(state, &route, row, &moving);
+        let gaps = GapCheck::new(leading, state, &route, topics.iter().map(|one| one.topic.clone()).collect());
+        Ok::<_, ApiError>((source, target, topics, gaps))
     };
-    let (source, target, topics) = api.look(move |leading| read(&leading.handle.state())).await??;
+    let (source, target, topics, gaps) = api.look(read).await??;
     if topics.is_empty() {
         return Ok(Vec::new());
     }
+    let starts = gaps.as_ref().map(GapCheck::late_starts).unwrap_or_default();
     let (at_source, at_target, counts) = tokio::join!(
-        configs(api, source, topics.iter().map(|one| one.topic.clone()).collect()),
-        configs(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect()),
+        request(api, source, topics.iter().map(|one| one.topic.clone()).collect(), starts),
+        request(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect(), Starts::new()),
         api.probes.ask(target, TIMEOUT, |admin| admin.topics())
     );
-    Ok(partitions(&topics, counts).into_iter().chain(settings(&topics, at_source, at_target)).collect())
+    let mut conditions = gaps.map(|gaps| gaps.conditions(&at_source, &at_target)).unwrap_or_default();
+    conditions.extend(partitions(&topics, counts));
+    conditions.extend(settings(&topics, at_source.configs, at_target.configs));
+    Ok(conditions)
 }
 
 fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<TopicName>) -> Vec<Moving> {
@@ -82,10 +88,10 @@ fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<Topi
     topics
 }
 
-async fn configs(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>) -> Configs {
+async fn request(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>, starts: Starts) -> Responses {
     let count = topics.len();
-    let request = move |admin: &dyn ClusterAdmin| admin.topic_configs(&topics);
-    api.probes.ask(cluster, TIMEOUT, request).await.unwrap_or_else(|error| vec![Err(error); count])
+    let read = move |admin: &dyn ClusterAdmin| Responses::read(admin, &topics, &starts);
+    api.probes.ask(cluster, TIMEOUT, read).await.unwrap_or_else(|error| Responses::failed(error, count))
 }
 
 fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>) -> Option<Condition> {
@@ -149,15 +155,4 @@ fn settings(topics: &[Moving], at_source: Configs, at_target: Configs) -> Vec<Co
     let unread = last_error
         .map(|error| Condition::unknown(Code::SettingsRelaxed, format_args!("the target may be less strict: {error}")));
     lacking.into_iter().map(check).chain(unread).collect()
-}
-
-/// Target topics that do not have the settings which their routes would give them.
-pub fn problems(notes: &BTreeMap<RouteName, Notes>) -> Vec<Condition> {
-    let mut problems = Vec::new();
-    for (route, notes) in notes {
-        for (what, remedy) in notes.settings.iter().take(PROBLEMS_MAX) {
-            problems.push(Condition::failed(Code::SettingsNotApplied, what, remedy).on_route(route));
-        }
-    }
-    problems
 }

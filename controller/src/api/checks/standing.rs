@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use common::command;
-use common::ids::{ClusterName, RouteName, TopicName};
+use common::ids::TopicName;
 use common::plural::counted;
 
-use super::{schemas, settings_check, stranded, tombstones};
+use super::{schemas, stranded, tombstones};
 use crate::api::base::Leadership;
 use crate::condition::{Code, Condition};
 use crate::leader::observed::incidents::{Kind, Subject};
-use crate::leader::topics::notes::Notes;
 use crate::state::State;
 
 /// The conditions of all routes. Those of single topics are not merged.
@@ -22,8 +21,6 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     conditions.extend(tombstones::standing(state, handle));
     conditions.extend(stranded::standing(state, handle.stranded()));
     conditions.extend(schemas::standing(state, handle.schemas()));
-    conditions.extend(of_timestamps(state, &notes));
-    conditions.extend(settings_check::problems(&notes));
     conditions.extend(notes.into_values().flat_map(|notes| notes.conditions));
     conditions
 }
@@ -70,28 +67,4 @@ fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Condit
         Some(condition.on_route(route).on_topic(topic))
     };
     incidents.iter().filter_map(describe).collect()
-}
-
-/// Target topics that replace the timestamps of the records.
-fn of_timestamps(state: &State, notes: &BTreeMap<RouteName, Notes>) -> Option<Condition> {
-    let restamped = notes.iter().flat_map(|(route, notes)| notes.restamped.iter().map(move |topic| (route, topic)));
-    let targets = restamped.filter_map(|(route, topic)| {
-        let row = state.topics().get(&(route.clone(), topic.clone()))?;
-        Some((&state.routes().get(route)?.settings.target, &row.target))
-    });
-    let targets: Vec<(&ClusterName, &TopicName)> = targets.collect();
-    let (cluster, topic) = targets.first()?;
-    let routes = notes.iter().filter(|(_, notes)| !notes.restamped.is_empty()).map(|(route, _)| route);
-    let what = match targets.len() {
-        1 => format!("target topic {topic} of cluster {cluster} replaces"),
-        count => format!("{count} target topics, such as {topic} of cluster {cluster}, replace"),
-    };
-    Some(Condition::failed(
-        Code::TimestampsReplaced,
-        format!("{what} the timestamps of the records by the time of the copy (message.timestamp.type=LogAppendTime)"),
-        format!(
-            "change it: `kafka-configs --bootstrap-server TARGET --alter --entity-type topics --entity-name {topic} --add-config \
-             message.timestamp.type=CreateTime`; records that are there already keep their new timestamps"
-        ),
-    ).affecting(routes))
 }

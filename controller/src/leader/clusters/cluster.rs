@@ -12,7 +12,7 @@ use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::acl::Acl;
 use kafka::client::admin::{
-    ClusterAdmin, GroupOffsets, GroupType, ListedGroup, OffsetQuery, TopicConfigs, TopicDescription,
+    ClusterAdmin, GroupOffsets, GroupType, ListedGroup, OffsetQuery, ReplicaDefaults, TopicConfigs, TopicDescription,
 };
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
@@ -59,6 +59,7 @@ pub(crate) struct Cluster {
     client: Client,
     topics: OnceLock<Result<BTreeMap<TopicName, u32>, Error>>,
     topic_defaults: OnceLock<Result<BTreeMap<String, String>, Error>>,
+    replica_defaults: OnceLock<Result<ReplicaDefaults, Error>>,
     acls: OnceLock<Result<Option<BTreeSet<Acl>>, Error>>,
     listed_groups: OnceLock<Result<Vec<ListedGroup>, Error>>,
     groups: OnceLock<Result<Vec<String>, Error>>,
@@ -78,6 +79,7 @@ impl Cluster {
             client,
             topics: OnceLock::new(),
             topic_defaults: OnceLock::new(),
+            replica_defaults: OnceLock::new(),
             acls: OnceLock::new(),
             listed_groups: OnceLock::new(),
             groups: OnceLock::new(),
@@ -117,6 +119,10 @@ impl Cluster {
 
     pub fn topic_defaults(&self) -> Result<&BTreeMap<String, String>, Error> {
         once(&self.topic_defaults, || self.admin().topic_defaults())
+    }
+
+    pub fn replica_defaults(&self) -> Result<ReplicaDefaults, Error> {
+        once(&self.replica_defaults, || self.admin().replica_defaults()).copied()
     }
 
     pub fn acls(&self) -> Result<Option<&BTreeSet<Acl>>, Error> {

@@ -85,11 +85,12 @@ impl Reports {
 
 impl Cleanup {
     pub fn of(configs: &TopicConfigs) -> Self {
-        let deletes = configs.value("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
-        let limit = |key| configs.value(key)?.parse().ok().filter(|limit| deletes && (0..i64::MAX).contains(limit));
         Self {
-            retention_ms: limit("retention.ms"),
-            retention_bytes: limit("retention.bytes"),
+            retention_ms: configs.retention_ms(),
+            retention_bytes: configs
+                .retention_bytes()
+                .and_then(|bytes| bytes.try_into().ok())
+                .filter(|bytes| *bytes < i64::MAX),
             is_compacted: is_compacted(configs),
         }
     }

@@ -8,7 +8,11 @@ use common::ids::TopicName;
 use super::observe::{Observed, partitions_of};
 use super::state_topics;
 use super::view::RouteView;
+use crate::condition::{Code, Condition};
 use crate::state::{EventKind, NewEvent};
+
+/// How many conditions one inspection logs. More would push other events out of the table.
+const CONDITIONS_MAX: usize = 100;
 
 /// Gives each warning once.
 pub(super) struct Advisor {
@@ -16,11 +20,13 @@ pub(super) struct Advisor {
     has_inspected: bool,
     /// The topics of tools that were reported.
     reported: BTreeSet<TopicName>,
+    /// The conditions of the last inspection.
+    standing: BTreeSet<(Code, TopicName)>,
 }
 
 impl Advisor {
     pub fn new(is_mirror: bool) -> Self {
-        Self { is_mirror, has_inspected: false, reported: BTreeSet::new() }
+        Self { is_mirror, has_inspected: false, reported: BTreeSet::new(), standing: BTreeSet::new() }
     }
 
     /// The warnings about topics that may be copied by mistake. `has_run` says whether the route has copied before.
@@ -56,6 +62,22 @@ impl Advisor {
                     self.leave_out(view, topic)
                 );
                 warnings.push(warning(view, topic, text));
+            }
+        }
+        warnings
+    }
+
+    /// The warnings about conditions that have begun. A mirror shows them in no other way.
+    pub fn new_conditions(&mut self, view: &RouteView, conditions: &[Condition]) -> Vec<NewEvent> {
+        let before = std::mem::take(&mut self.standing);
+        let mut warnings = Vec::new();
+        for Condition { code, scope, detail, remedy, .. } in conditions.iter().filter(|one| !one.remedy.is_empty()) {
+            for topic in &scope.topics {
+                let key = (*code, topic.clone());
+                if !before.contains(&key) && (self.is_mirror || warnings.len() < CONDITIONS_MAX) {
+                    warnings.push(warning(view, topic, format!("{detail}; {remedy}")));
+                }
+                self.standing.insert(key);
             }
         }
         warnings

@@ -1,5 +1,10 @@
-//! Watches the settings of copied topics. Later changes at the source are made at the target, too. Target topics whose settings change
-//! the copy are reported: topics that replace timestamps, and topics that drop records which the source topic keeps.
+//! Watches the settings of copied topics. Blocks.
+//!
+//! ```text
+//! read both topics --> follow changes of the source --> widen inherited values --> conditions for the remaining gaps
+//! ```
+//!
+//! A change of the source passes the table:
 //!
 //! ```text
 //! changed at the source --> pending in the table --> set at the target --> copied in the table
@@ -12,24 +17,30 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use common::command;
-use common::ids::{RouteName, TopicName};
+use common::ids::{RouteName, TopicId, TopicName};
 use common::plural;
 use kafka::client::admin::TopicConfigs;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::configs::{
-    CLEANUP_POLICY, RETENTION_BYTES, comparable, is_compacted, listed, not_copied, replaces_timestamps,
-};
+use super::alter::{self, Alteration, is_transient};
+use super::comparison::{Comparison, Contents, Gap};
+use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, comparable, is_compacted, listed, not_copied};
 use super::create::each;
+use super::gap_report::Reporter;
+use super::intent::{Intent, Widening};
 use super::marker_survey::Retention;
-use super::shared_target::{Peer, is_safe, widening};
+use super::offsets::empty_topics;
+use super::replicas::Replicas;
+use super::shared_target::{Peer, is_from_source, is_safe, widening};
+use crate::condition::{Code, Condition};
 use crate::leader::clusters::Cluster;
 use crate::state::{ConfigBaseline, SyncChange, Synced};
 
 /// How many topics one inspection reads the settings of.
 const TOPICS_MAX: usize = 200;
+/// The same for topics that this leader has not read yet, because their copies may wait for it.
+const UNREAD_TOPICS_MAX: usize = 1_000;
 
 /// How long the settings of a topic are not read again.
 const GOOD_FOR: Duration = Duration::from_secs(10);
@@ -43,16 +54,15 @@ pub struct ConfigSync(BTreeMap<TopicName, Known>);
 struct Known {
     /// When its settings were last read, or could not be read; `None` if they are due at once.
     read: Option<Instant>,
-    /// Whether it replaces timestamps.
-    restamps: bool,
-    /// Whether it drops older records of a key, and the source topic does not.
-    compacts: bool,
     baseline: ConfigBaseline,
-    /// Whether the last attempt to follow failed.
-    is_refused: bool,
-    /// Whether a cluster refused to tell the settings when they were last read.
-    is_hidden: bool,
-    /// Whether both clusters have responded, at least with a refusal.
+    /// The result of the last comparison; `None` before the first one.
+    conditions: Option<Vec<Condition>>,
+    /// The settings that the target refused at the last attempt.
+    refused: BTreeSet<String>,
+    is_source_compacted: bool,
+    /// The ids of the topics whose first copy waits or has waited for a comparison.
+    starting: Option<(TopicId, TopicId)>,
+    /// Whether both clusters have responded since then, at least with a refusal.
     is_compared: bool,
     retention: Option<Retention>,
     /// A lower limit that the target gets once it is approved.
@@ -63,26 +73,26 @@ struct Known {
     /// The settings that have changed at the source and are not safe for the peers, with their values at the target. An
     /// election drops them, so that the target stays as it is.
     deferred: BTreeMap<String, String>,
-    /// What a shared target needs for this source, and did not get.
-    lacking: BTreeMap<String, String>,
     /// Whether it was shared before the first copy, and is not widened for this source yet.
     is_joining: bool,
 }
 
 /// What decides about the changes of a target topic.
-pub struct Rules {
+pub struct Rules<'a> {
     pub mode: Mode,
     pub peers: Vec<Peer>,
-    pub keeps_offsets: bool,
+    pub intent: Intent,
+    pub replicas: Option<Replicas>,
+    pub target_partitions: u32,
+    pub reporter: Reporter<'a>,
 }
 
-/// A topic with its current settings on both clusters.
-struct Pair<'a> {
-    topic: &'a TopicName,
-    /// The target topic.
-    name: &'a TopicName,
-    source: &'a TopicConfigs,
-    target: &'a TopicConfigs,
+/// What a topic needs to follow its source.
+#[derive(Default)]
+struct Following {
+    changes: BTreeMap<String, String>,
+    /// The baseline once the target has the changes; `None` if it stays.
+    copied: Option<BTreeMap<String, String>>,
 }
 
 /// What an inspection may do with a topic.
@@ -94,7 +104,7 @@ pub enum Mode {
     Watch,
     /// The same, for a topic whose ids the table does not have. A baseline there belongs to an earlier topic.
     New,
-    /// Like `New`, but a shared target is widened before the first copy.
+    /// Like `New`, but the target is widened before the first copy.
     Join,
 }
 
@@ -119,7 +129,20 @@ impl ConfigSync {
         let mut due: Vec<_> = topics.map(|names| (self.0.get(names.0).and_then(|known| known.read), names)).collect();
         due.retain(|(read, _)| read.is_none_or(|read| read.elapsed() >= GOOD_FOR));
         due.sort_unstable();
-        due.into_iter().take(TOPICS_MAX).map(|(_, names)| names).collect()
+        let unread = due.iter().take_while(|(read, _)| read.is_none()).count();
+        due.into_iter().take(unread.clamp(TOPICS_MAX, UNREAD_TOPICS_MAX)).map(|(_, names)| names).collect()
+    }
+
+    /// Makes a topic due whose first copy is about to begin, until it `is_compared`.
+    pub fn note_starting(&mut self, topic: &TopicName, ids: (TopicId, TopicId)) {
+        let known = self.0.entry(topic.clone()).or_default();
+        if known.starting != Some(ids) {
+            known.starting = Some(ids);
+            known.is_compared = false;
+        }
+        if !known.is_compared {
+            known.read = None;
+        }
     }
 
     /// Reads the settings of the topics that are due, on both clusters. `synced` is `None` if the table keeps no
@@ -130,73 +153,45 @@ impl ConfigSync {
         target: &Cluster,
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
         synced: Option<&Synced>,
-        rules: impl Fn(&TopicName) -> Rules,
+        rules: impl Fn(&'a TopicName, &'a TopicName) -> Rules<'a>,
     ) -> News {
-        let (topics, now): (BTreeMap<_, _>, _) = (topics.collect(), Instant::now());
+        let topics = BTreeMap::from_iter(topics);
+        let now = Instant::now();
         self.0.retain(|topic, _| topics.contains_key(topic));
         let due = self.due(topics.into_iter());
         let at_target = settings(|names| target.topic_configs(names), due.iter().map(|(_, name)| *name));
         let at_source = settings(|names| source.topic_configs(names), due.iter().map(|(topic, _)| *topic));
+        let due = Vec::from_iter(due.into_iter().map(|(topic, name)| rules(topic, name)));
         let mut news = News::default();
-        for (topic, name) in due {
-            let rules = rules(topic);
-            let mode = rules.mode;
-            let restore = || {
-                let is_new = matches!(mode, Mode::New | Mode::Join);
-                let baseline = synced.filter(|_| !is_new).and_then(|synced| synced.baseline(topic));
-                Known { baseline: baseline.cloned().unwrap_or_default(), ..Known::default() }
-            };
-            let known = self.0.entry(topic.clone()).or_insert_with(restore);
+        let mut plans = Vec::new();
+        let mut alterations = Vec::new();
+        for rules in &due {
+            let Reporter { topic, name, .. } = rules.reporter;
+            let known = self.0.entry(topic.clone()).or_insert_with(|| Known::restore(rules, synced));
             known.read = Some(now);
-            let (of_source, of_target) = (&at_source[topic], &at_target[name]);
-            let mut errors = [of_source, of_target].into_iter().filter_map(|answer| answer.as_ref().err());
-            known.is_compared |= !errors.clone().any(|error| error.is_retryable());
-            match errors.find(|error| error.kind == ErrorKind::TopicDenied) {
-                Some(error) if !known.is_hidden && mode == Mode::Follow => {
-                    known.is_hidden = true;
-                    let text = format!("target topic {name} does not follow the settings of its source: {error}");
-                    news.warnings.push((topic.clone(), text));
+            known.retention = at_target[name].as_ref().ok().map(Retention::of).or(known.retention);
+            match (&at_source[topic], &at_target[name]) {
+                (Ok(source), Ok(target)) => {
+                    let comparison = Comparison { source, target, intent: &rules.intent };
+                    let Some(following) = known.plan(comparison, rules, synced, &mut news) else {
+                        known.read = None;
+                        news.awaits_table = true;
+                        continue;
+                    };
+                    let mut alteration = Alteration::new(name, comparison);
+                    alteration.want(following.changes.clone());
+                    alterations.push(alteration);
+                    plans.push((rules, following));
                 }
-                Some(_) => {}
-                None => known.is_hidden = false,
+                (Err(error), _) | (_, Err(error)) => known.on_read_error(error, &rules.reporter),
             }
-            // Without an answer, the last one stays valid.
-            let Ok(configs) = of_target else { continue };
-            let mut applied = BTreeMap::new();
-            if let Ok(of_source) = of_source {
-                known.settle_pending(configs);
-                known.note_peers(&rules.peers);
-                known.lower_retention = None;
-                known.lacking.clear();
-                let pair = Pair { topic, name, source: of_source, target: configs };
-                applied = if rules.peers.is_empty() {
-                    known.follow(target, &pair, &rules, synced, &mut news)
-                } else {
-                    known.follow_shared(target, &pair, &rules, synced.is_some(), &mut news)
-                };
-                // For a switch without the source.
-                known.baseline.copied.extend(not_copied(of_source));
-            }
-            let configs = &configs.with(&applied);
-            let before = known.clone();
-            known.restamps = replaces_timestamps(configs);
-            known.retention = Some(Retention::of(configs));
-            known.compacts =
-                is_compacted(configs) && of_source.as_ref().map_or(before.compacts, |source| !is_compacted(source));
-            if known.restamps && !before.restamps {
-                let text = format!(
-                    "target topic {name} replaces the timestamps of the records by the time of the copy; set \
-                     message.timestamp.type=CreateTime on it"
-                );
-                news.warnings.push((topic.clone(), text));
-            }
-            if known.compacts && !before.compacts {
-                let text = format!(
-                    "target topic {name} is compacted, the source topic is not: the target drops older records of a key; set \
-                     cleanup.policy=delete on it if it is to keep them"
-                );
-                news.warnings.push((topic.clone(), text));
-            }
+        }
+        alter::apply(target.admin(), &mut alterations);
+        widen(target, &Vec::from_iter(plans.iter().map(|(rules, _)| *rules)), &mut alterations);
+        for ((rules, following), alteration) in plans.into_iter().zip(alterations) {
+            let known = self.0.get_mut(rules.reporter.topic).expect("each due topic was inserted");
+            known.announce(rules, &alteration, &mut news);
+            known.settle(rules, following, &alteration);
         }
         if let Some(synced) = synced {
             news.synced = self.unrecorded(at_source.keys(), synced);
@@ -237,30 +232,119 @@ impl ConfigSync {
         }
     }
 
-    /// The shared target topics that could not be widened, each with the remedy.
-    pub fn problems(&self, targets: &BTreeMap<TopicName, TopicName>) -> Vec<(String, String)> {
-        let problem = |(topic, known): (&TopicName, &Known)| {
-            let name = &targets[topic];
-            let what = format!(
-                "target topic {name} is shared with route {}, and can lose or refuse records without {}",
-                plural::listed(&known.peers),
-                listed(&known.lacking)
-            );
-            let values = listed(&known.lacking).replace(' ', "");
-            let alter =
-                command!("kafka-configs --bootstrap-server TARGET --alter --topic {} --add-config {}", name, values);
-            (what, format!("the route may not change it: {alter}"))
-        };
-        self.0.iter().filter(|(_, known)| !known.lacking.is_empty()).map(problem).collect()
+    pub fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        self.0.values().flat_map(|known| known.conditions.iter().flatten())
     }
 
-    /// The topics whose target topic replaces timestamps.
-    pub fn restamped(&self) -> BTreeSet<TopicName> {
-        self.0.iter().filter(|(_, known)| known.restamps).map(|(topic, _)| topic.clone()).collect()
+    pub fn compacted_sources(&self) -> impl Iterator<Item = &TopicName> {
+        self.0.iter().filter(|(_, known)| known.is_source_compacted).map(|(topic, _)| topic)
+    }
+}
+
+/// Closes the gaps in inherited values. Both slices have the same topics.
+fn widen(target: &Cluster, rules: &[&Rules<'_>], alterations: &mut [Alteration<'_>]) {
+    let has_other_policy = |one: &Alteration<'_>| is_compacted(one.source) != is_compacted(&one.target);
+    let joining =
+        rules.iter().zip(&*alterations).filter(|(rules, one)| rules.mode == Mode::Join && has_other_policy(one));
+    let empty = empty_topics(target.admin(), joining.map(|(rules, one)| (one.name, rules.target_partitions)));
+    // A topic that is refused compaction needs an unlimited retention instead, which the second pass finds.
+    for _ in 0..2 {
+        for (rules, one) in rules.iter().zip(&mut *alterations) {
+            let is_active =
+                matches!(rules.mode, Mode::Follow | Mode::Join) && rules.intent.widening == Widening::Active;
+            if is_active && !one.errors.values().any(is_transient) {
+                let comparison = one.comparison();
+                let contents = if empty.contains(one.name) { Contents::Empty } else { Contents::Records };
+                let may_close = |gap: &Gap<'_>| comparison.is_widened(gap) && !one.errors.contains_key(gap.key);
+                let values = comparison.widening(contents, may_close);
+                one.want(values);
+            }
+        }
+        alter::apply(target.admin(), alterations);
     }
 }
 
 impl Known {
+    fn restore(rules: &Rules<'_>, synced: Option<&Synced>) -> Self {
+        let baseline = match rules.mode {
+            Mode::New | Mode::Join => None,
+            Mode::Follow | Mode::Watch => synced.and_then(|synced| synced.baseline(rules.reporter.topic)),
+        };
+        Self { baseline: baseline.cloned().unwrap_or_default(), ..Self::default() }
+    }
+
+    /// Without a response, the last result stays valid. A cluster that lacks the request has no remedy, so only the
+    /// plan and the switch mention it.
+    fn on_read_error(&mut self, error: &Error, reporter: &Reporter<'_>) {
+        self.is_compared |= !is_transient(error);
+        if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::UnknownTopic) {
+            return;
+        }
+        if !is_transient(error) || self.conditions.is_none() {
+            self.conditions = Some(vec![reporter.unread(error)]);
+        }
+    }
+
+    /// `None` if the changes wait until the table has them.
+    fn plan(
+        &mut self,
+        comparison: Comparison<'_>,
+        rules: &Rules<'_>,
+        synced: Option<&Synced>,
+        news: &mut News,
+    ) -> Option<Following> {
+        self.settle_pending(comparison.target);
+        self.note_peers(&rules.peers);
+        self.lower_retention = None;
+        if rules.peers.is_empty() {
+            self.follow(comparison, rules, synced)
+        } else {
+            Some(self.follow_shared(comparison, rules, synced.is_some(), news))
+        }
+    }
+
+    /// Adds the events about what the target has got, and about what it refuses for the first time.
+    fn announce(&self, rules: &Rules<'_>, alteration: &Alteration<'_>, news: &mut News) {
+        let Reporter { topic, name, .. } = rules.reporter;
+        let Alteration { applied, errors, .. } = alteration;
+        let sources = if self.peers.is_empty() { "its source" } else { "all its sources" };
+        if !applied.is_empty() {
+            news.followed.push((topic.clone(), format!("target topic {name} follows {sources}: {}", listed(applied))));
+        }
+        for (key, error) in errors.iter().filter(|(key, _)| !self.refused.contains(*key)) {
+            news.warnings
+                .push((topic.clone(), format!("target topic {name} cannot follow {sources} ({key}): {error}")));
+        }
+        if !self.peers.is_empty() && applied.contains_key(RETENTION_BYTES) && alteration.target.deletes() {
+            let text = format!(
+                "target topic {name} has no limit on its size any more, because one source would push out the records \
+                 of another; watch its disks, or limit it together with --shorter-retention"
+            );
+            news.warnings.push((topic.clone(), text));
+        }
+    }
+
+    /// Records what the target has now. A change that it has not got stays one for the next inspection.
+    fn settle(&mut self, rules: &Rules<'_>, following: Following, alteration: &Alteration<'_>) {
+        let Alteration { source, target, errors, .. } = alteration;
+        let Following { changes: mut missing, copied } = following;
+        missing.retain(|key, value| target.value(key) != Some(value));
+        if let Some(mut copied) = copied {
+            let earlier = std::mem::take(&mut self.baseline.copied);
+            copied.extend(earlier.into_iter().filter(|(key, _)| missing.contains_key(key)));
+            self.baseline.copied = copied;
+            self.baseline.pending.retain(|key, _| missing.contains_key(key));
+            self.is_joining &= !missing.is_empty();
+        }
+        // For a switch without the source.
+        self.baseline.copied.extend(not_copied(source));
+        self.refused = errors.keys().cloned().collect();
+        self.is_compared |= !errors.values().any(is_transient);
+        self.is_source_compacted = is_compacted(source);
+        self.retention = Some(Retention::of(target));
+        self.conditions = Some(rules.reporter.conditions(alteration.comparison(), rules.replicas, errors));
+    }
+
     /// Counts the pending values that the target has as copied, and drops the others.
     fn settle_pending(&mut self, target: &TopicConfigs) {
         let mut arrived = std::mem::take(&mut self.baseline.pending);
@@ -277,24 +361,18 @@ impl Known {
         self.peers = routes;
     }
 
-    /// Lets a target topic follow its only source. Returns the values that it has got.
-    fn follow(
-        &mut self,
-        cluster: &Cluster,
-        pair: &Pair<'_>,
-        rules: &Rules,
-        synced: Option<&Synced>,
-        news: &mut News,
-    ) -> BTreeMap<String, String> {
-        let mut changes = self.changed(pair.source, pair.target);
+    /// The changes of a target topic with one source.
+    fn follow(&mut self, pair: Comparison<'_>, rules: &Rules<'_>, synced: Option<&Synced>) -> Option<Following> {
+        let Reporter { view, topic, .. } = rules.reporter;
+        let mut changes = changed(&self.baseline, pair);
         if !changes.is_empty() && rules.mode != Mode::Follow {
-            return BTreeMap::new();
+            return Some(Following::default());
         }
         let mut copied = comparable(pair.source);
         let retention = Retention::of(&pair.target.with(&changes));
         let is_lower = retention.bytes.unwrap_or(u64::MAX) < pair.target.retention_bytes().unwrap_or(u64::MAX);
         self.approved_retention.take_if(|approved| *approved != retention);
-        if rules.keeps_offsets && is_lower && self.approved_retention.is_none() {
+        if view.settings.options.keeps_offsets() && is_lower && self.approved_retention.is_none() {
             self.lower_retention = Some(retention);
             for key in [RETENTION_BYTES, CLEANUP_POLICY] {
                 changes.remove(key);
@@ -302,43 +380,31 @@ impl Known {
             }
         }
         self.baseline.pending = changes.clone();
-        if !changes.is_empty() && synced.is_some_and(|synced| !synced.has_baseline(pair.topic, &self.baseline)) {
-            self.read = None;
-            news.awaits_table = true;
-            return BTreeMap::new();
-        }
-        if !self.set(cluster, pair, &changes, news) {
-            return BTreeMap::new();
-        }
-        self.baseline = ConfigBaseline { copied, pending: BTreeMap::new() };
-        changes
+        let awaits_table =
+            !changes.is_empty() && synced.is_some_and(|synced| !synced.has_baseline(topic, &self.baseline));
+        (!awaits_table).then_some(Following { changes, copied: Some(copied) })
     }
 
     /// The same for a topic with several sources. `has_baselines` tells whether the table keeps those of the peers.
     fn follow_shared(
         &mut self,
-        cluster: &Cluster,
-        pair: &Pair<'_>,
-        rules: &Rules,
+        pair: Comparison<'_>,
+        rules: &Rules<'_>,
         has_baselines: bool,
         news: &mut News,
-    ) -> BTreeMap<String, String> {
-        let Pair { topic, name, source, target } = *pair;
+    ) -> Following {
+        let Reporter { topic, name, .. } = rules.reporter;
+        let Comparison { source, target, intent } = pair;
         self.is_joining |= rules.mode == Mode::Join;
-        let needed = widening(target, source, |key| self.may_widen(key, pair, rules, has_baselines));
-        let mut wanted = self.changed(source, target);
+        let is_intended = |gap: &Gap<'_>| intent.may_keep_less && gap.code == Code::TargetKeepsLess;
+        let needed =
+            widening(target, source, |gap| !is_intended(gap) && self.may_widen(gap.key, pair, rules, has_baselines));
+        let mut wanted = changed(&self.baseline, pair);
         if matches!(rules.mode, Mode::Watch | Mode::New) {
             if wanted.is_empty() && needed.is_empty() || self.baseline.copied.is_empty() {
                 self.baseline.copied = comparable(source);
             }
-            // Only what another route has brought about is a problem. Defaults are the operator's choice here.
-            let is_from_peer = |key: &str| {
-                let is_set = target.0.get(key).is_some_and(|config| config.is_override);
-                let mut sources = rules.peers.iter().filter(|peer| peer.is_current).flat_map(|peer| &peer.source);
-                is_set && sources.any(|other| other.value(key) == target.value(key))
-            };
-            self.lacking = widening(target, source, is_from_peer);
-            return BTreeMap::new();
+            return Following::default();
         }
         let deferred_before = std::mem::take(&mut self.deferred);
         for (key, there) in deferred_before.iter().filter(|(key, there)| target.value(key) == Some(there.as_str())) {
@@ -347,9 +413,11 @@ impl Known {
             }
         }
         wanted.retain(|key, _| !needed.contains_key(key));
-        let mut changes = needed.clone();
+        let mut changes = needed;
         for (key, value) in wanted {
             if is_safe(&target.with(&changes), &key, &value, source, &rules.peers) {
+                // It stays deferred until the target has it.
+                self.deferred.extend(deferred_before.get(&key).map(|there| (key.clone(), there.clone())));
                 changes.insert(key, value);
                 continue;
             }
@@ -364,68 +432,39 @@ impl Known {
             }
             self.deferred.insert(key, there.to_owned());
         }
-        if !self.set(cluster, pair, &changes, news) {
-            self.lacking = needed;
-            self.deferred.extend(deferred_before);
-            return BTreeMap::new();
-        }
-        self.is_joining = false;
-        if needed.contains_key(RETENTION_BYTES) {
-            let text = format!(
-                "target topic {name} has no limit on its size any more, because one source would push out the records \
-                 of another; watch its disks, or give it a retention.bytes that no source has"
-            );
-            news.warnings.push((topic.clone(), text));
-        }
-        self.baseline.copied = comparable(source);
-        changes
+        Following { changes, copied: Some(comparable(source)) }
     }
 
     /// A value that is set on the target and that no source has is an operator's. It stays until the source changes.
     /// Where that cannot be told, and for the brokers' limit on the size, only a new or changed source widens the topic.
-    fn may_widen(&self, key: &str, pair: &Pair<'_>, rules: &Rules, has_baselines: bool) -> bool {
+    fn may_widen(&self, key: &str, pair: Comparison<'_>, rules: &Rules<'_>, has_baselines: bool) -> bool {
         let before = self.baseline.copied.get(key).map(String::as_str);
         if before.is_some() && before != pair.source.value(key) {
             return true;
         }
-        let Some(there) = pair.target.0.get(key).filter(|config| config.is_override) else {
+        if !pair.target.0.get(key).is_some_and(|config| config.is_override) {
             return self.is_joining || key != RETENTION_BYTES;
-        };
-        let mut sources = rules.peers.iter().filter_map(|peer| peer.source.as_ref()).chain([pair.source]);
-        if has_baselines { sources.any(|source| source.value(key) == there.value.as_deref()) } else { self.is_joining }
-    }
-
-    /// Sets values on the target topic, and returns whether it has them.
-    fn set(&mut self, cluster: &Cluster, pair: &Pair<'_>, values: &BTreeMap<String, String>, news: &mut News) -> bool {
-        if values.is_empty() {
-            return true;
         }
-        let Pair { topic, name, .. } = *pair;
-        let list = listed(values);
-        let sources = if self.peers.is_empty() { "its source" } else { "all its sources" };
-        let outcome = cluster.admin().set_topic_configs(name, values);
-        match &outcome {
-            Ok(()) => news.followed.push((topic.clone(), format!("target topic {name} follows {sources}: {list}"))),
-            Err(_) if self.is_refused => {}
-            Err(error) => {
-                let text = format!("target topic {name} cannot follow {sources} ({list}): {error}");
-                news.warnings.push((topic.clone(), text));
-            }
-        }
-        self.is_refused = outcome.is_err();
-        outcome.is_ok()
+        if has_baselines { is_from_source(key, pair, &rules.peers) } else { self.is_joining }
     }
+}
 
-    /// The settings that have changed at the source and differ at the target, without those that somebody has set there.
-    fn changed(&self, source: &TopicConfigs, target: &TopicConfigs) -> BTreeMap<String, String> {
-        let mut changed = comparable(source);
-        changed.retain(|key, value| {
-            let (Some(before), Some(there)) = (self.baseline.copied.get(key), target.0.get(key)) else { return false };
-            let is_ours = there.value.as_ref() == Some(before) || !there.is_override && source.0[key].is_override;
-            before != value && there.value.as_ref() != Some(value) && is_ours
-        });
-        changed
+/// The settings that have changed at the source and differ at the target, without those that somebody has set there.
+pub(crate) fn changed(
+    baseline: &ConfigBaseline,
+    Comparison { source, target, .. }: Comparison<'_>,
+) -> BTreeMap<String, String> {
+    let mut changed = comparable(source);
+    changed.retain(|key, value| {
+        let (Some(before), Some(there)) = (baseline.copied.get(key), target.0.get(key)) else { return false };
+        let is_ours = there.value.as_ref() == Some(before) || !there.is_override && source.0[key].is_override;
+        before != value && there.value.as_ref() != Some(value) && is_ours
+    });
+    // A limit that has no effect at the source must get none at the target.
+    if !source.deletes() && target.with(&changed).deletes() {
+        changed.retain(|key, value| ![RETENTION_MS, RETENTION_BYTES].contains(&key.as_str()) || value == "-1");
     }
+    changed
 }
 
 /// The settings of topics, or why the cluster does not tell them.
@@ -440,7 +479,3 @@ pub(super) fn settings<'a>(
     let found = each(request(&topics), topics.len());
     topics.into_iter().zip(found).collect()
 }
-
-#[cfg(test)]
-#[path = "config_sync_test.rs"]
-mod tests;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka::client::admin::TopicConfigs;
+use kafka::client::admin::{TopicConfig, TopicConfigs};
 
 /// Settings of Apache Kafka that mean the same on any cluster. Not in the list: settings that refer to the source's brokers
 /// (`min.insync.replicas`, throttles, placement), to its tiered storage (`remote.*`, `local.*`), or to one vendor. The limits
@@ -21,7 +21,7 @@ const COPIED: &[&str] = &[
     "flush.ms",
     "index.interval.bytes",
     "max.compaction.lag.ms",
-    "max.message.bytes",
+    MAX_MESSAGE_BYTES,
     "message.downconversion.enable",
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
@@ -42,13 +42,14 @@ const KEEPING: &[&str] =
 pub(super) const CLEANUP_POLICY: &str = "cleanup.policy";
 pub(super) const RETENTION_BYTES: &str = "retention.bytes";
 pub(super) const RETENTION_MS: &str = "retention.ms";
-const MIN_IN_SYNC: &str = "min.insync.replicas";
-const TIMESTAMP_TYPE: &str = "message.timestamp.type";
-const CREATE_TIME: &str = "CreateTime";
+pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
+pub(super) const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+pub(super) const CREATE_TIME: &str = "CreateTime";
 pub(super) const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
-const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
+pub(super) const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
 /// The limit of Kafka before 3.6, in both directions (KIP-937).
-const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+pub(super) const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
 /// The settings that a new topic of the target has unless they are set; `None` where the target does not tell them.
 pub type Defaults = Option<BTreeMap<String, String>>;
@@ -58,6 +59,8 @@ pub type Defaults = Option<BTreeMap<String, String>>;
 pub struct Selection {
     /// By name.
     pub settings: BTreeMap<String, Setting>,
+    /// `None` for the target's default.
+    pub replication_factor: Option<u16>,
     /// What differs from the source on purpose, for people.
     pub notes: Vec<String>,
 }
@@ -85,13 +88,13 @@ impl Selection {
         self
     }
 
-    fn set(&mut self, key: &str, value: impl Into<String>, is_needed: bool) {
+    pub(super) fn set(&mut self, key: &str, value: impl Into<String>, is_needed: bool) {
         self.settings.insert(key.to_owned(), Setting { value: value.into(), is_needed });
     }
 }
 
 /// Selects the source topic's own settings, as far as they mean the same on the target, and those that it inherits where the
-/// target's default would lose records.
+/// target's default would lose records, or is unknown.
 pub fn select(source: &TopicConfigs, defaults: &Defaults) -> Selection {
     let mut selection = Selection::default();
     let default = |key: &str| defaults.as_ref()?.get(key).map(String::as_str);
@@ -102,7 +105,7 @@ pub fn select(source: &TopicConfigs, defaults: &Defaults) -> Selection {
         let is_keeping = KEEPING.contains(&key.as_str()) && matters(key, &policy);
         let is_default_worse = match default(key) {
             Some(default) => matters(key, &policy) && is_worse(key, default, value),
-            None => is_keeping && (config.is_override || defaults.is_none()),
+            None => is_keeping || key == MAX_MESSAGE_BYTES,
         };
         if is_own || is_default_worse {
             let is_known = config.is_override || default(key).is_some();
@@ -169,9 +172,10 @@ pub fn listed(settings: &BTreeMap<String, String>) -> String {
     settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
 }
 
-/// Whether a topic replaces the timestamps of the records that are written to it.
-pub fn replaces_timestamps(topic: &TopicConfigs) -> bool {
-    topic.value(TIMESTAMP_TYPE).is_some_and(|value| value != CREATE_TIME)
+/// A topic that has these values, and sets none of them.
+pub fn inheriting(values: &BTreeMap<String, String>) -> TopicConfigs {
+    let config = |value: &String| TopicConfig { value: Some(value.clone()), is_override: false };
+    TopicConfigs(values.iter().map(|(key, value)| (key.clone(), config(value))).collect())
 }
 
 /// Whether a topic drops older records of a key.
@@ -192,7 +196,7 @@ fn matters(key: &str, policies: &BTreeSet<&str>) -> bool {
 fn is_worse(key: &str, default: &str, value: &str) -> bool {
     match key {
         CLEANUP_POLICY => policies(default) != policies(value),
-        "max.message.bytes" => limit(default) < limit(value),
+        MAX_MESSAGE_BYTES => limit(default) < limit(value),
         _ => KEEPING.contains(&key) && limit(default) < limit(value),
     }
 }
@@ -208,8 +212,6 @@ pub(super) fn limit(value: &str) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use kafka::client::admin::TopicConfig;
-
     use super::*;
 
     fn configs(settings: &[(&str, &str, bool)]) -> TopicConfigs {
@@ -266,7 +268,9 @@ mod tests {
             (("max.message.bytes", "1000"), &["max.message.bytes=1048588"]),
             (("max.message.bytes", "9999999"), &[]),
         ] {
-            assert_eq!(selected(&source, &defaults(&[target])), expected, "{target:?}");
+            let mut shown = source.map(|(key, value, _)| (key, value)).to_vec();
+            shown.push(target);
+            assert_eq!(selected(&source, &defaults(&shown)), expected, "{target:?}");
         }
         let compacted = [("cleanup.policy", "compact", false), ("delete.retention.ms", "86400000", false)];
         let target = defaults(&[("cleanup.policy", "delete"), ("delete.retention.ms", "1")]);
@@ -281,10 +285,17 @@ mod tests {
             ("segment.ms", "7", true),
             ("max.message.bytes", "1048588", false),
         ];
-        assert_eq!(
-            selected(&source, &None),
-            ["cleanup.policy=compact, delete!", "retention.ms=604800000", "segment.ms=7"]
-        );
+        for hidden in [None, defaults(&[("segment.bytes", "1")])] {
+            assert_eq!(
+                selected(&source, &hidden),
+                [
+                    "cleanup.policy=compact, delete!",
+                    "max.message.bytes=1048588",
+                    "retention.ms=604800000",
+                    "segment.ms=7"
+                ]
+            );
+        }
     }
 
     #[test]

@@ -6,20 +6,24 @@ use std::time::Duration;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::Reason;
-use kafka::client::admin::{ClusterAdmin, NewTopic, TopicConfigs};
+use common::route_options::ReplicationFactor;
+use kafka::client::admin::{ClusterAdmin, NewTopic, ReplicaDefaults, TopicConfigs, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::configs::{Defaults, Selection, Setting, select};
+use super::alter::is_transient;
+use super::configs::{Defaults, MIN_IN_SYNC, Selection, Setting, select};
 use super::decide::not_created;
 use super::outcome::{Findings, Inspection};
+use super::replicas::Replicas;
+use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent};
 
 /// The size of one request. Kafka's controller accepts 10,000 changes at a time: one for each topic, partition and setting. A topic
 /// gets at most 27 settings.
-const TOPICS_MAX: usize = 250;
+pub(super) const TOPICS_MAX: usize = 250;
 const PARTITIONS_MAX: u32 = 2_000;
 
 /// The pause before the next attempt to create a topic after the target rejected its settings. An attempt takes several requests.
@@ -35,6 +39,8 @@ pub(super) struct Missing {
     pub partitions: u32,
     /// Whether it gets neither compaction nor retention.
     pub keeps_all: bool,
+    pub replication: ReplicationFactor,
+    pub source_replicas: Option<u16>,
 }
 
 /// A target topic with too few partitions.
@@ -81,15 +87,20 @@ impl TopicCreator {
             return;
         }
         let defaults = match target.topic_defaults() {
-            Err(error) if error.is_retryable() => return,
+            Err(error) if is_transient(&error) => return,
             defaults => defaults.ok().cloned(),
         };
-        let (mut rest, mut is_first) = (&missing[..], true);
+        let Ok(replica_defaults) = target.replica_defaults() else { return };
+        let mut rest = &missing[..];
+        let mut is_first = true;
         while !rest.is_empty() && inspection.may_change() {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
-            let selected = selections(source.admin(), batch, &defaults);
-            let new: Vec<NewTopic> = selected.iter().map(|(one, selection)| one.with(selection.configs())).collect();
+            let selected = selections(source.admin(), batch, &defaults, replica_defaults);
+            let new: Vec<NewTopic> = selected
+                .iter()
+                .map(|(one, selection)| one.with(selection.replication_factor, selection.configs()))
+                .collect();
             let outcomes = each(target.admin().create_topics(&new), new.len());
             for ((one, selection), outcome) in selected.into_iter().zip(outcomes) {
                 let outcome = match outcome {
@@ -157,8 +168,43 @@ pub(super) fn grow(
 }
 
 impl Missing {
-    fn with(&self, configs: BTreeMap<String, String>) -> NewTopic {
-        NewTopic { name: self.name.clone(), partitions: self.partitions, configs }
+    pub fn new(view: &RouteView, topic: &TopicName, name: &TopicName, source: &TopicDescription) -> Self {
+        let replication = match view.settings.options.replication_factor {
+            ReplicationFactor::Auto if !view.has_target_defaults(topic) => ReplicationFactor::Target,
+            chosen => chosen,
+        };
+        Self {
+            topic: topic.clone(),
+            name: name.clone(),
+            partitions: source.partitions,
+            keeps_all: view.is_recovery,
+            replication,
+            source_replicas: source.replication_factor,
+        }
+    }
+
+    /// What the target topic is created with.
+    pub fn selection(
+        &self,
+        source: &TopicConfigs,
+        defaults: &Defaults,
+        replica_defaults: ReplicaDefaults,
+    ) -> Selection {
+        let mut selection = select(source, defaults);
+        if let Some(replicas) = Replicas::of_new(self.replication, self.source_replicas, replica_defaults) {
+            // Some services accept no explicit factor, not even their own.
+            let is_default = self.replication == ReplicationFactor::Auto
+                && replica_defaults.replication_factor == Some(replicas.target);
+            selection.replication_factor = (!is_default).then_some(replicas.target);
+            if let Some(count) = replicas.new_min_in_sync(source, replica_defaults) {
+                selection.set(MIN_IN_SYNC, count.to_string(), false);
+            }
+        }
+        if self.keeps_all { selection.keeping_all() } else { selection }
+    }
+
+    fn with(&self, replication_factor: Option<u16>, configs: BTreeMap<String, String>) -> NewTopic {
+        NewTopic { name: self.name.clone(), partitions: self.partitions, replication_factor, configs }
     }
 
     /// What operators are told after the topic was created without the settings `left_out`.
@@ -192,13 +238,14 @@ fn selections<'a>(
     source: &dyn ClusterAdmin,
     topics: &'a [Missing],
     defaults: &Defaults,
+    replica_defaults: ReplicaDefaults,
 ) -> Vec<(&'a Missing, Selection)> {
     let names: Vec<TopicName> = topics.iter().map(|one| one.topic.clone()).collect();
-    let selection = |configs: Result<TopicConfigs, Error>| match configs {
-        Ok(configs) => Some(select(&configs, defaults)),
+    let selection = |one: &Missing, configs: Result<TopicConfigs, Error>| match configs {
+        Ok(configs) => Some(one.selection(&configs, defaults, replica_defaults)),
         Err(error) if error.is_retryable() || error.kind == ErrorKind::UnknownTopic => None,
         Err(error) => {
-            let mut selection = select(&TopicConfigs::default(), defaults);
+            let mut selection = one.selection(&TopicConfigs::default(), defaults, replica_defaults);
             let note =
                 format!("it has the target's default settings, because the source does not tell its own: {error}");
             selection.notes.push(note);
@@ -206,14 +253,7 @@ fn selections<'a>(
         }
     };
     let configs = each(source.topic_configs(&names), names.len());
-    topics
-        .iter()
-        .zip(configs)
-        .filter_map(|(one, configs)| {
-            let selection = selection(configs)?;
-            Some((one, if one.keeps_all { selection.keeping_all() } else { selection }))
-        })
-        .collect()
+    topics.iter().zip(configs).filter_map(|(one, configs)| Some((one, selection(one, configs)?))).collect()
 }
 
 /// The outcome for each of `count` items of a request. If the whole request has failed, each item has.
@@ -226,15 +266,32 @@ pub(super) fn each<T: Clone>(answer: Result<Vec<Result<T, Error>>, Error>, count
 /// # Errors
 /// That of the cluster; `InvalidConfig` if it rejects the settings that are needed.
 fn create_alone(target: &dyn ClusterAdmin, topic: &Missing, selection: &Selection) -> Result<Vec<String>, Error> {
+    let may_fall_back = topic.replication == ReplicationFactor::Auto && selection.replication_factor.is_some();
+    match create_with_accepted(target, topic, selection) {
+        Err(error) if error.kind == ErrorKind::InvalidConfig && may_fall_back => {
+            let mut selection = Selection { replication_factor: None, ..selection.clone() };
+            selection.settings.remove(MIN_IN_SYNC);
+            create_with_accepted(target, topic, &selection)
+        }
+        outcome => outcome,
+    }
+}
+
+fn create_with_accepted(
+    target: &dyn ClusterAdmin,
+    topic: &Missing,
+    selection: &Selection,
+) -> Result<Vec<String>, Error> {
+    let new_topic = |configs| topic.with(selection.replication_factor, configs);
     let mut configs = selection.configs();
     // A policy or a limit may have rejected the whole request.
-    match target.create_topic(&topic.with(configs.clone())) {
+    match target.create_topic(&new_topic(configs.clone())) {
         Err(error) if error.kind == ErrorKind::InvalidConfig => {}
         outcome => return outcome.map(|()| Vec::new()),
     }
-    let rejected = rejected(selection, |configs| target.check_new_topic(&topic.with(configs.clone())))?;
+    let rejected = rejected(selection, |configs| target.check_new_topic(&new_topic(configs.clone())))?;
     configs.retain(|key, _| !rejected.contains(key));
-    target.create_topic(&topic.with(configs)).map(|()| rejected)
+    target.create_topic(&new_topic(configs)).map(|()| rejected)
 }
 
 /// Finds the settings that a cluster rejects. The error of a cluster policy may not name them. So the function first omits each
@@ -277,7 +334,7 @@ mod tests {
     /// What a cluster with this policy rejects of `a`, `b`, `c` and `needed`.
     fn rejected_by(policy: impl Fn(&[&str]) -> bool) -> Result<Vec<String>, Error> {
         let setting = |key: &str| (key.to_owned(), Setting { value: "1".to_owned(), is_needed: key == "needed" });
-        let selection = Selection { settings: ["a", "b", "c", "needed"].map(setting).into(), notes: Vec::new() };
+        let selection = Selection { settings: ["a", "b", "c", "needed"].map(setting).into(), ..Selection::default() };
         rejected(&selection, |configs| {
             let keys: Vec<&str> = configs.keys().map(String::as_str).collect();
             if policy(&keys) { Ok(()) } else { Err(Error::new(ErrorKind::InvalidConfig, "the policy says no")) }
@@ -295,7 +352,14 @@ mod tests {
     fn a_request_is_bounded_by_topics_and_by_partitions() {
         let name = TopicName::new("t").unwrap();
         let length = |count, partitions| {
-            let topic = || Missing { topic: name.clone(), name: name.clone(), partitions, keeps_all: false };
+            let topic = || Missing {
+                topic: name.clone(),
+                name: name.clone(),
+                partitions,
+                keeps_all: false,
+                replication: ReplicationFactor::Auto,
+                source_replicas: None,
+            };
             batch_length(&std::iter::repeat_with(topic).take(count).collect::<Vec<_>>())
         };
         assert_eq!([length(3, 1), length(2_000, 1), length(2_000, 100), length(2, u32::MAX)], [3, 250, 20, 1]);

@@ -10,7 +10,14 @@ fn id(number: u128) -> TopicId {
 }
 
 fn topic(id: TopicId, partitions: u32) -> TopicDescription {
-    TopicDescription { id, partitions, may_read: true, may_write: true, reports_authorized_operations: false }
+    TopicDescription {
+        id,
+        partitions,
+        replication_factor: None,
+        may_read: true,
+        may_write: true,
+        reports_authorized_operations: false,
+    }
 }
 
 fn facts(source: u128, target: u128, partitions: u32) -> TopicFacts {

@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::ids::{SessionId, TopicName};
+use common::ids::{SessionId, TopicId, TopicName};
 use common::reason::Reason;
+use common::route_options::WidenTopics;
 use kafka::error::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -20,19 +21,23 @@ use super::advice::Advisor;
 use super::config_sync::{ConfigSync, Mode, Rules};
 use super::create::{Missing, TopicCreator, grow};
 use super::deletions::Deletions;
+use super::gap_report::Reporter;
+use super::intent::{Intent, Widening};
+use super::late_start::{self, CutCache};
 use super::marker_watch::{MarkerWatch, held_for};
-use super::observe::{Observed, Observer};
+use super::observe::{Observed, Observer, partitions_of};
 use super::opposite::{Opposite, Verdict};
 use super::outcome::{Findings, Inspection, is_known};
 use super::plan::{Plan, Planner};
+use super::replicas::Replicas;
 use super::shared_target::peers;
 use super::view::RouteView;
 use super::{announcement, notes, way_back};
 use crate::leader::base::command_log::CommandLog;
 use crate::leader::clusters::{Cluster, Expected};
 use crate::state::command::{Finding, TopicReport};
-use crate::state::{EventKind, NewEvent, Synced, Topic, TopicFacts};
-use crate::topology::Flow;
+use crate::state::{EventKind, NewEvent, Synced};
+use crate::topology::{Flow, Topology};
 
 /// The number of missing topics with suggestions. Each is compared with all topics of the source.
 const MISSING_NAMED_MAX: usize = 10;
@@ -48,6 +53,7 @@ pub(super) struct Inspector {
     deletions: Deletions,
     advisor: Advisor,
     markers: MarkerWatch,
+    cuts: CutCache,
     /// The topics that are about to use an existing target topic which may be shared, and since when.
     adopting: BTreeMap<TopicName, Instant>,
     /// The new source topics of a reverse route that may be those of another region, and since when.
@@ -82,6 +88,7 @@ impl Inspector {
             deletions,
             advisor: Advisor::new(may_have_rival),
             markers: MarkerWatch::new(may_have_rival),
+            cuts: CutCache::default(),
             adopting: BTreeMap::new(),
             unattributed: BTreeMap::new(),
             log,
@@ -179,63 +186,98 @@ impl Inspector {
         findings: &mut Findings,
         inspection: &mut Inspection,
     ) {
-        let [source, target] = clusters;
         let ids = observed.ids();
         let existing = observed.selected.topics.iter().filter(|(topic, _)| ids.contains_key(*topic));
-        // The table learns only after this inspection that a topic was created again, perhaps on a rebuilt cluster.
-        let may_change = |topic: &TopicName| {
-            let is_same = |facts: TopicFacts| ids.get(topic) == Some(&facts.ids());
-            let is_copied =
-                |known: &Topic| known.facts.is_some_and(is_same) && known.waiting.is_none() && !known.paused;
-            !view.paused && view.topics.get(topic).is_some_and(is_copied)
-        };
-        let mode = |topic: &TopicName| {
-            let is_new = view.facts(topic).is_none_or(|facts| ids.get(topic) != Some(&facts.ids()));
-            let is_paused = view.paused || view.topics.get(topic).is_some_and(|known| known.paused);
-            let is_ready = !is_paused && matches!(findings.get(topic), Some(Finding::Ready { .. }));
-            // A higher limit at the source must reach a topic that waits for it.
-            let awaits_limit = is_ready && held_for(view, topic).is_some() && !view.is_accepting(topic);
-            if view.settings.follows_settings() && (may_change(topic) || awaits_limit) {
-                Mode::Follow
-            } else if !is_new {
-                Mode::Watch
-            } else if view.settings.manage_topics && is_ready && view.facts(topic).is_none() {
-                Mode::Join
-            } else {
-                Mode::New
-            }
-        };
-        let rules = |topic: &TopicName| {
-            let name = &observed.selected.topics[topic];
-            let mut others = Vec::new();
-            let was_shared = view.topics.get(topic).is_some_and(|known| !known.former_writers.is_empty());
-            if view.facts(topic).is_none() || view.other_writers.contains_key(name) || was_shared {
-                let state = self.log.read();
-                if let Some(route) = state.routes().get(&view.route) {
-                    let own = Flow::new(&view.route, route, topic, name, view.topics.get(topic));
-                    others = peers(&state, &own.with_ids(ids[topic]));
-                }
-            }
-            Rules { mode: mode(topic), peers: others, keeps_offsets: view.settings.options.keeps_offsets() }
-        };
+        let memory = self.memory.clone();
+        let Memory { config_sync, acls } = &mut *memory.lock();
+        self.sync_settings(view, clusters, observed, config_sync, findings, inspection);
+        acls.inspect(view, clusters, existing.filter(|(topic, _)| is_copying(view, topic, ids[*topic])), inspection);
+        self.deletions.inspect(view, clusters, (&observed.source, &observed.target), inspection);
+    }
+
+    /// Compares the settings of the topics that are due. A new topic is not reported as ready before that.
+    fn sync_settings(
+        &mut self,
+        view: &RouteView,
+        [source, target]: &[Cluster; 2],
+        observed: &Observed,
+        sync: &mut ConfigSync,
+        findings: &mut Findings,
+        inspection: &mut Inspection,
+    ) {
+        let ids = observed.ids();
+        let names = &observed.selected.topics;
+        let is_ready = |topic: &TopicName| matches!(findings.get(topic), Some(Finding::Ready { .. }));
+        let starting = Vec::from_iter(ids.iter().filter(|(topic, ids)| is_new(view, topic, **ids) && is_ready(topic)));
+        for (topic, ids) in &starting {
+            sync.note_starting(topic, **ids);
+        }
         let is_delayed =
             |topic: &TopicName| self.adopting.get(topic).is_some_and(|since| since.elapsed() < ADOPTION_DELAY);
-        let compared = existing.clone().filter(|(topic, _)| !is_delayed(topic));
-        let Memory { config_sync, acls } = &mut *self.memory.lock();
-        let news = config_sync.inspect(source, target, compared, view.synced.as_deref(), rules);
-        for topic in self.adopting.keys().filter(|topic| !config_sync.is_compared(topic)) {
+        let compared = names.iter().filter(|(topic, _)| ids.contains_key(*topic) && !is_delayed(topic));
+        let is_mirror = self.may_have_rival;
+        let news = sync.inspect(source, target, compared, view.synced.as_deref(), |topic, name| {
+            self.rules(Reporter { view, is_mirror, topic, name }, observed, is_ready(topic))
+        });
+        // A topic that has never started has its own reason to wait, and is widened when that ends.
+        let matters = |topic: &TopicName| is_ready(topic) || !is_new(view, topic, ids[topic]);
+        let mut conditions =
+            Vec::from_iter(sync.conditions().filter(|one| one.scope.topics.iter().all(matters)).cloned());
+        for (topic, cut) in self.cuts.get(source.admin(), late_start::starts_of(view, sync.compacted_sources())) {
+            conditions.push(late_start::condition(&Reporter { view, is_mirror, topic, name: &names[topic] }, cut));
+        }
+        for (topic, _) in starting.into_iter().filter(|(topic, _)| !sync.is_compared(topic)) {
             findings.remove(topic);
             inspection.awaits_topics = true;
         }
-        inspection.notes.settings = config_sync.problems(&observed.selected.topics);
         inspection.synced.extend(news.synced);
         inspection.again |= news.awaits_table;
         let event = |(topic, text)| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic);
         inspection.events.extend(news.followed.into_iter().map(event));
         inspection.warnings.extend(news.warnings.into_iter().map(event));
-        inspection.notes.restamped = config_sync.restamped();
-        acls.inspect(view, clusters, existing.filter(|(topic, _)| may_change(topic)), inspection);
-        self.deletions.inspect(view, clusters, (&observed.source, &observed.target), inspection);
+        inspection.warnings.extend(self.advisor.new_conditions(view, &conditions));
+        inspection.notes.conditions.extend(conditions);
+    }
+
+    /// What may be done with the settings of a topic that both clusters have.
+    fn rules<'a>(&self, reporter: Reporter<'a>, observed: &Observed, is_ready: bool) -> Rules<'a> {
+        let Reporter { view, topic, name, is_mirror } = reporter;
+        let (Ok(Some(source)), Ok(Some(target))) = (&observed.source[topic], &observed.target[name]) else {
+            unreachable!("a cluster lacks topic {topic}")
+        };
+        let ids = (source.id, target.id);
+        let mut mode = mode(view, topic, ids, is_ready);
+        let mut others = Vec::new();
+        if view.may_be_shared(topic, name) {
+            let state = self.log.read();
+            if let Some(route) = state.routes().get(&view.route) {
+                let own = Flow::new(&view.route, route, topic, name, view.topics.get(topic)).with_ids(ids);
+                others = peers(&state, &own);
+                // A flow that will not be copied must change nothing.
+                if mode == Mode::Join && Topology::of(&state).reason_to_wait(&own).is_some() {
+                    mode = Mode::New;
+                }
+            }
+        }
+        let mut intent = Intent::of(view, topic, (name, target.id), !others.is_empty());
+        if view.settings.options.widen_topics == WidenTopics::Auto && intent.widening != Widening::Forbidden {
+            // A mirror stores nothing that tells which release its earlier runs had.
+            let has_run = is_mirror && self.observer.first.as_ref().is_some_and(|first| !first.is_fresh);
+            let is_first_copy = mode == Mode::Join && observed.stored.range(partitions_of(topic)).next().is_none();
+            if mode == Mode::Join && self.creator.created.contains(name) {
+                intent.widening = Widening::Active;
+            } else if has_run && !is_first_copy {
+                intent.widening = Widening::NotAdopted;
+            }
+        }
+        Rules {
+            mode,
+            peers: others,
+            intent,
+            replicas: Replicas::of(source, target),
+            target_partitions: target.partitions,
+            reporter,
+        }
     }
 
     /// Searches the target for copiers in the opposite direction, if it lists its groups. A mirror announces its new topics first.
@@ -313,4 +355,29 @@ impl Inspector {
         }
         Some(finding)
     }
+}
+
+fn mode(view: &RouteView, topic: &TopicName, ids: (TopicId, TopicId), is_ready: bool) -> Mode {
+    let is_paused = view.paused || view.topics.get(topic).is_some_and(|known| known.paused);
+    // A higher limit at the source must reach a topic that waits for it.
+    let awaits_limit = is_ready && !is_paused && held_for(view, topic).is_some() && !view.is_accepting(topic);
+    if view.settings.follows_settings() && (is_copying(view, topic, ids) || awaits_limit) {
+        Mode::Follow
+    } else if !is_new(view, topic, ids) {
+        Mode::Watch
+    } else if view.settings.manage_topics && is_ready {
+        Mode::Join
+    } else {
+        Mode::New
+    }
+}
+
+/// The table learns only after an inspection that a topic was created again, perhaps on a rebuilt cluster.
+fn is_new(view: &RouteView, topic: &TopicName, ids: (TopicId, TopicId)) -> bool {
+    view.facts(topic).is_none_or(|facts| facts.ids() != ids)
+}
+
+fn is_copying(view: &RouteView, topic: &TopicName, ids: (TopicId, TopicId)) -> bool {
+    let is_running = view.topics.get(topic).is_some_and(|known| known.waiting.is_none() && !known.paused);
+    is_running && !view.paused && !is_new(view, topic, ids)
 }

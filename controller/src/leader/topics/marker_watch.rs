@@ -23,6 +23,7 @@ use super::marker_survey::{Subject, Survey, Surveyor};
 use super::observe::Observed;
 use super::outcome::{Findings, Inspection};
 use super::view::RouteView;
+use crate::condition::{Code, Condition};
 use crate::leader::clusters::Cluster;
 use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent};
@@ -202,7 +203,8 @@ impl Watched {
             let event = NewEvent::new(EventKind::Topic, format!("{what}; {remedy}"));
             inspection.warnings.push(event.on_topic(&view.route, topic));
         }
-        inspection.notes.settings.push((what, remedy));
+        let condition = Condition::failed(Code::LimitNotFollowed, what, remedy);
+        inspection.notes.conditions.push(condition.on_route(&view.route).on_topic(topic));
     }
 
     fn warn_of_markers(&mut self, view: &RouteView, inspection: &mut Inspection) {

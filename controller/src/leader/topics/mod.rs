@@ -9,6 +9,7 @@
 //! - A failing cluster pauses nothing and blocks no other route. The table keeps its facts, and `status` shows the failure. Each
 //!   inspection creates and grows topics for a limited time, then reports; the next inspection continues.
 //! - A deleted target topic is never created again automatically. A target topic that others created is never grown.
+//! - No record is copied before the settings of both topics are compared, and the target topic is widened.
 //! - The way back of a switch starts after the copies only if its target still has their originals.
 //! - The start of the route applies to the partitions of the first complete inspection, and only if the group had no offset of
 //!   Replisome then. Later partitions start at their earliest record, because `latest` would skip records that arrived before
@@ -18,8 +19,10 @@
 
 mod acls;
 mod advice;
+mod alter;
 mod announcement;
-mod config_sync;
+pub mod comparison;
+pub(crate) mod config_sync;
 pub mod configs;
 mod create;
 pub mod decide;
@@ -27,7 +30,11 @@ pub mod decide;
 mod decide_test;
 mod deletions;
 mod fill_cost;
+mod forecast;
+pub(crate) mod gap_report;
 mod inspect;
+pub mod intent;
+pub(crate) mod late_start;
 mod loops;
 pub(crate) mod marker_report;
 mod marker_survey;
@@ -42,11 +49,12 @@ pub(crate) mod permissions;
 mod plan;
 pub(crate) mod positions;
 pub(crate) mod preview;
+pub(crate) mod replicas;
 mod report;
 pub(crate) mod selection;
 #[cfg(test)]
 mod settings_test;
-mod shared_target;
+pub(crate) mod shared_target;
 mod state_topics;
 #[cfg(test)]
 mod synced_test;

@@ -1,7 +1,7 @@
 //! Information for operators from the last inspection of each route, about conditions that do not stop copying. Kept in memory only,
 //! because the next leader finds it again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use common::ids::{RouteName, TopicName};
 use parking_lot::Mutex;
@@ -13,10 +13,6 @@ use crate::condition::Condition;
 pub struct Notes {
     /// For topics that the source does not have: topics with similar names that it has.
     pub similar: BTreeMap<TopicName, Vec<TopicName>>,
-    /// The topics whose target topic replaces the timestamps of its records.
-    pub restamped: BTreeSet<TopicName>,
-    /// What is wrong with the settings of target topics, and the remedy.
-    pub settings: Vec<(String, String)>,
     /// What is wrong or unknown, each with its route and its topics.
     pub conditions: Vec<Condition>,
 }

@@ -82,14 +82,7 @@ impl Planner<'_> {
                 plan.adopted.extend((!is_ours(&observation)).then(|| topic.clone()));
                 return Some(self.ready(topic, (source.id, target?.id), partitions, beyond));
             }
-            Decision::Create => {
-                plan.create.push(Missing {
-                    topic: topic.clone(),
-                    name: target_name.clone(),
-                    keeps_all: view.is_recovery,
-                    partitions: source.partitions,
-                });
-            }
+            Decision::Create => plan.create.push(Missing::new(view, topic, target_name, source)),
             Decision::Grow => plan.grow.push(Growth {
                 topic: topic.clone(),
                 target: target_name.clone(),

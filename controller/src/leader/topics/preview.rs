@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::{Reason, Side};
-use kafka::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 
-use super::config_sync::settings;
-use super::configs::{comparable, listed, select};
 use super::decide::{Decision, Observation, StoredIds, decide};
 use super::deletions::{Action, actions};
 use super::fill_cost;
+use super::forecast::{Candidate, Forecast};
+use super::gap_report::Reporter;
 use super::selection::{Selected, describe};
+use super::shared_target::peers_of;
 use super::view::RouteView;
 use crate::condition::Condition;
 use crate::state::State;
@@ -28,6 +29,8 @@ pub(crate) struct Preview {
     pub view: RouteView,
     /// The topics that it copied before, with their target names.
     before: BTreeMap<TopicName, TopicName>,
+    /// The whole table, if a target topic may have the records of other routes.
+    table: Option<State>,
 }
 
 /// What would happen to a topic: see `TopicChange` in `admin.proto`.
@@ -50,7 +53,9 @@ impl Preview {
     pub fn of(before: &State, after: &State, route: &RouteName) -> Option<Self> {
         let view = RouteView::of(after, route, after.routes().get(route)?.incarnation)?;
         let before = before.topics_of(route).filter(|(_, topic)| !topic.leaving);
-        Some(Self { view, before: before.map(|(name, topic)| (name.clone(), topic.target.clone())).collect() })
+        let was_shared = view.topics.values().any(|topic| !topic.former_writers.is_empty());
+        let table = (view.may_share_targets || was_shared || !view.other_writers.is_empty()).then(|| after.clone());
+        Some(Self { view, table, before: before.map(|(name, topic)| (name.clone(), topic.target.clone())).collect() })
     }
 
     /// All topics of the route with their target names.
@@ -62,21 +67,18 @@ impl Preview {
         let view = &self.view;
         let Selected { topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
         let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
-        let (source_settings, target_settings) = (
-            settings(|names| source.topic_configs(names), topics.keys()),
-            settings(|names| target.topic_configs(names), topics.values()),
-        );
-        let defaults = target.topic_defaults().ok();
         let actions = actions(view, (&at_source, &at_target));
         let wait = |reason: &Reason| Some(("wait", reason.to_string()));
-        let action = |topic: &TopicName, name: &TopicName| {
+        let mut candidates = Vec::new();
+        let mut action = |topic: &TopicName| {
+            let (topic, name) = topics.get_key_value(topic)?;
             let (source, target) = match (&at_source[topic], &at_target[name]) {
                 _ if misnamed.contains_key(topic) => return wait(&misnamed[topic]),
                 (Err(error), _) | (_, Err(error)) => return Some(("wait", error.to_string())),
                 (Ok(None), _) => return Some(of_missing(actions.get(topic))),
                 (Ok(Some(source)), Ok(target)) => (source, target.as_ref()),
             };
-            let (known, configs) = (view.facts(topic), &source_settings[topic]);
+            let known = view.facts(topic);
             let observation = Observation {
                 place: (&view.route, topic),
                 target_name: name,
@@ -90,29 +92,32 @@ impl Preview {
                 accept_recreated: false,
             };
             let partitions = counted(source.partitions, "partition");
-            match decide(&observation) {
-                Decision::Create => Some(match configs {
-                    Ok(configs) => {
-                        ("create", format!("{partitions}, {}", listed(&select(configs, &defaults).configs())))
-                    }
-                    Err(error) => ("create", format!("{partitions}, with unknown settings: {error}")),
-                }),
+            let decision = decide(&observation);
+            if !matches!(decision, Decision::Wait(_)) {
+                let peers = self
+                    .table
+                    .as_ref()
+                    .zip(target)
+                    .map(|(table, target)| peers_of(table, view, topic, name, (source.id, target.id)));
+                let reporter = Reporter { view, is_mirror: false, topic, name };
+                candidates.push(Candidate { reporter, source, target, peers: peers.unwrap_or_default() });
+            }
+            match decision {
                 Decision::Grow => Some(("grow", partitions)),
                 Decision::Wait(reason) | Decision::Copy { beyond: Some(reason), .. } => wait(&reason),
                 Decision::Copy { .. } if known.is_none() => Some(("copy", partitions)),
-                Decision::Copy { .. } => match (configs, &target_settings[name]) {
-                    (Ok(source), Ok(target)) => Some(("differs", differences(source, target)?)),
-                    (Err(error), _) | (_, Err(error)) => Some(("unknown", format!("settings may differ: {error}"))),
-                },
+                Decision::Create | Decision::Copy { .. } => None,
             }
         };
+        let mut decided = BTreeMap::from_iter(topics.keys().map(|topic| (topic, action(topic))));
+        let mut forecast = Forecast::of(view, source, target, &candidates)?;
         let all: BTreeMap<_, _> = self.before.iter().chain(&topics).collect();
         let keeps_offsets = view.settings.options.keeps_offsets();
         let mut costs = if keeps_offsets { fill_cost::rows(view, (source, target), &topics)? } else { BTreeMap::new() };
         let changes = all.into_iter().flat_map(|(topic, name)| {
-            let change = match topics.contains_key(topic) {
-                true => action(topic, name),
-                false => Some(("remove", "no pattern matches it; the target topic remains".to_owned())),
+            let change = match decided.remove(topic) {
+                Some(change) => change,
+                None => Some(("remove", "no pattern matches it; the target topic remains".to_owned())),
             };
             let wider = match (at_source.get(topic), at_target.get(name)) {
                 (Some(Ok(Some(source))), Some(Ok(Some(target)))) if target.partitions > source.partitions => {
@@ -121,12 +126,14 @@ impl Preview {
                 }
                 _ => None,
             };
-            let rows = change.into_iter().chain(wider).chain(costs.remove(topic).unwrap_or_default());
+            let of_settings = forecast.rows.remove(topic).unwrap_or_default();
+            let rows =
+                change.into_iter().chain(of_settings).chain(wider).chain(costs.remove(topic).unwrap_or_default());
             rows.map(|(action, detail)| Change { topics: Some((topic.clone(), name.clone())), action, detail })
         });
         let needs = keeps_offsets.then(|| Change { topics: None, action: "needs", detail: fill_cost::needs(view) });
         let changes = changes.chain(needs).collect();
-        Ok(Planned { changes, conditions: Vec::new(), topics })
+        Ok(Planned { changes, conditions: forecast.conditions, topics })
     }
 }
 
@@ -142,15 +149,4 @@ fn of_missing(action: Option<&Action<'_>>) -> (&'static str, String) {
         Some(Action::Forget) => ("remove", later),
         Some(Action::Delete(_)) => ("delete", later),
     }
-}
-
-/// The settings that are set on one of both topics and differ. `None` if there are none.
-fn differences(source: &TopicConfigs, target: &TopicConfigs) -> Option<String> {
-    let difference = |(key, value): (String, String)| {
-        let there = target.value(&key).filter(|there| *there != value)?;
-        let is_set = source.0[&key].is_override || target.0[&key].is_override;
-        is_set.then(|| format!("{key} is {value} at the source and {there} at the target"))
-    };
-    let all: Vec<String> = comparable(source).into_iter().filter_map(difference).collect();
-    (!all.is_empty()).then(|| all.join("; "))
 }

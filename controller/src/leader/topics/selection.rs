@@ -122,6 +122,7 @@ fn describe_with(
                 Some(TopicDescription {
                     id: TopicId::NONE,
                     partitions,
+                    replication_factor: None,
                     may_read: true,
                     may_write: true,
                     reports_authorized_operations: false,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::config::{NameFilter, RouteSettings};
 use common::offsets::StartPosition;
-use common::route_options::Offsets;
+use common::route_options::{Offsets, WidenTopics};
 use kafka::fake::FakeCluster;
 use tokio::time::sleep;
 
@@ -68,6 +68,7 @@ impl Site {
         prepare_target(&target);
         let mut settings = RouteSettings { start: StartPosition::Earliest, ..settings() };
         settings.options.offsets = Offsets::Identical;
+        settings.options.widen_topics = WidenTopics::Off;
         let site = Self::start((source, target), settings).await;
         sleep(ROUNDS).await;
         site
@@ -183,7 +184,7 @@ async fn a_lower_limit_follows_only_if_the_markers_fit() {
     for (limit, expected, problems) in [("50000", "-1", 1), ("200000", "200000", 0)] {
         site.change_source("t", "retention.bytes", limit).await;
         assert_eq!(site.at_target("t", "retention.bytes"), expected);
-        assert_eq!(site.fleet.handle.topic_notes()[&route()].settings.len(), problems);
+        assert_eq!(site.fleet.handle.topic_notes()[&route()].conditions.len(), problems);
         assert!(!site.waits());
     }
 }
@@ -200,4 +201,36 @@ async fn a_default_of_the_target_holds_a_topic_unless_it_was_copied_before_compa
         };
         assert_eq!(Site::with_gap("-1", prepare).await.waits(), !was_copied);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_gap_of_many_topics_is_found_and_outlasts_an_outage() {
+    let (source, target) = clusters(&[]);
+    for name in (0..600).map(|number| format!("t{number}")) {
+        source.create_topic(&name, 1);
+        target.create_topic(&name, 1);
+    }
+    let site = Site::start((source, target), settings()).await;
+    site.fleet.until(|state| state.slots().len() == 600).await;
+    for number in 0..600 {
+        site.fleet.target.set_config(&format!("t{number}"), "message.timestamp.type", "LogAppendTime");
+    }
+    for is_down in [false, true] {
+        site.fleet.target.set_unreachable(is_down);
+        sleep(ROUNDS).await;
+        assert_eq!(site.fleet.handle.topic_notes()[&route()].conditions.len(), 600);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limit_without_effect_at_the_source_does_not_reach_a_target_that_deletes() {
+    let (source, target) = clusters(&[("t", 1)]);
+    source.set_config("t", "cleanup.policy", "compact");
+    source.set_config("t", "retention.ms", "-1");
+    target.create_topic("t", 1);
+    fill(&target);
+    let site = Site::start((source, target), settings()).await;
+    sleep(ROUNDS).await;
+    site.change_source("t", "retention.ms", "1").await;
+    assert_eq!(site.fleet.target.own_configs("t"), [("retention.ms".to_owned(), "-1".to_owned())].into());
 }

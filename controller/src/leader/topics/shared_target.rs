@@ -5,10 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use common::ids::RouteName;
+use common::ids::{RouteName, TopicId, TopicName};
 use kafka::client::admin::TopicConfigs;
 
-use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, is_compacted, limit};
+use super::comparison::{Comparison, Contents, Gap};
+use super::configs::{MAX_MESSAGE_BYTES, TIMESTAMP_AFTER};
+use super::intent::Intent;
+use super::view::RouteView;
+use crate::condition::Code;
 use crate::state::State;
 use crate::topology::{Flow, FlowState, Topology};
 
@@ -33,6 +37,22 @@ pub fn peers(state: &State, own: &Flow) -> Vec<Peer> {
         }
     }
     peers
+}
+
+/// The same for a topic of a route, with its target name and both ids.
+pub(crate) fn peers_of(
+    state: &State,
+    view: &RouteView,
+    topic: &TopicName,
+    name: &TopicName,
+    ids: (TopicId, TopicId),
+) -> Vec<Peer> {
+    match state.routes().get(&view.route) {
+        Some(route) if view.may_be_shared(topic, name) => {
+            peers(state, &Flow::new(&view.route, route, topic, name, view.topics.get(topic)).with_ids(ids))
+        }
+        _ => Vec::new(),
+    }
 }
 
 fn present_peers(state: &State, own: &Flow) -> Vec<Peer> {
@@ -66,52 +86,30 @@ fn present_peers(state: &State, own: &Flow) -> Vec<Peer> {
 pub fn widening(
     target: &TopicConfigs,
     source: &TopicConfigs,
-    may_change: impl Fn(&str) -> bool,
+    may_close: impl Fn(&Gap<'_>) -> bool,
 ) -> BTreeMap<String, String> {
-    let mut changes = BTreeMap::new();
-    let ends_compaction = is_compacted(target) && !is_compacted(source) && may_change(CLEANUP_POLICY);
-    if ends_compaction {
-        changes.insert(CLEANUP_POLICY.to_owned(), "delete".to_owned());
-    }
-    let starts_retention = ends_compaction && !target.deletes();
-    if starts_retention {
-        changes.insert(RETENTION_MS.to_owned(), "-1".to_owned());
-        changes.insert(RETENTION_BYTES.to_owned(), "-1".to_owned());
-    }
-    let mut raise = |key: &str, needed: Option<&str>| {
-        if let Some((value, needed)) = target.value(key).zip(needed)
-            && limit(value) < limit(needed)
-            && may_change(key)
-        {
-            changes.insert(key.to_owned(), needed.to_owned());
-        }
+    let intent = Intent { is_shared: true, ..Intent::default() };
+    // The other gaps have nothing to do with sharing, so `--widen-topics` decides about them.
+    let is_of_sharing = |gap: &Gap<'_>| {
+        gap.code == Code::TargetKeepsLess
+            || [MAX_MESSAGE_BYTES, TIMESTAMP_AFTER].contains(&gap.key) && source.value(gap.key).is_some()
     };
-    if target.deletes() {
-        raise(RETENTION_MS, if source.deletes() { source.value(RETENTION_MS) } else { Some("-1") });
-        // Even with the sum of the limits, a busy source would push out the records of a quiet one.
-        raise(RETENTION_BYTES, Some("-1"));
-    }
-    if is_compacted(target) && is_compacted(source) {
-        for key in ["delete.retention.ms", "min.compaction.lag.ms"] {
-            raise(key, source.value(key));
-        }
-    }
-    for key in ["max.message.bytes", TIMESTAMP_AFTER] {
-        raise(key, source.value(key));
-    }
-    changes
+    Comparison { source, target, intent: &intent }
+        .widening(Contents::Records, |gap| is_of_sharing(gap) && may_close(gap))
+}
+
+/// Whether the target has the value of one of its sources, so that a route has probably set it.
+pub fn is_from_source(key: &str, comparison: Comparison<'_>, peers: &[Peer]) -> bool {
+    let mut sources = peers.iter().filter_map(|peer| peer.source.as_ref()).chain([comparison.source]);
+    sources.any(|source| source.value(key) == comparison.target.value(key))
 }
 
 /// Whether a new value takes nothing from `source` or from the sources of the peers.
 pub fn is_safe(target: &TopicConfigs, key: &str, value: &str, source: &TopicConfigs, peers: &[Peer]) -> bool {
-    let changed = target.with(&BTreeMap::from([(key.to_owned(), value.to_owned())]));
+    let intent = Intent { is_shared: true, ..Intent::default() };
     // An unknown source may need all that the target offers.
     let others = peers.iter().map(|peer| peer.source.as_ref().filter(|_| peer.is_current).unwrap_or(target));
-    others.chain([source]).all(|source| {
-        let lacking_before = widening(target, source, |_| true);
-        let lacking = widening(&changed, source, |_| true);
-        lacking.keys().all(|other| other != key && lacking_before.contains_key(other))
-    })
+    !others.chain([source]).any(|source| Comparison { source, target, intent: &intent }.is_harmed_by(key, value))
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use common::config::{ClusterConfig, RouteSettings};
-use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName};
+use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName, TopicPartition};
+use common::offsets::StartPosition;
 
+use super::intent::shorter_retention;
 use crate::name_matcher::{BadPattern, NameMatcher};
 use crate::state::{State, Synced, Topic, TopicFacts};
 use crate::topology::origins::Origins;
@@ -55,6 +57,11 @@ pub(crate) struct RouteView {
     pub origins: Origins,
     /// For the way back of a switch: by source topic, the id of the topic from which the switched route has copied it.
     pub originals: BTreeMap<TopicName, TopicId>,
+    /// For the later of two routes that a switch connects: what the earlier one knew of the originals.
+    pub synced_before_switch: Option<Arc<Synced>>,
+    /// The partitions that were not copied from their first record.
+    pub late_starts: BTreeMap<TopicPartition, StartPosition>,
+    shorter_retention: Result<NameMatcher, BadPattern>,
     /// Whether another route copies ACLs in the opposite direction.
     pub gets_acls_back: bool,
     pub fleet: FleetId,
@@ -71,6 +78,7 @@ impl RouteView {
         let (switched, topics): (Vec<_>, Vec<_>) = state.topics_of(name).partition(|(_, topic)| topic.switched);
         let topology = Topology::of(state);
         let has_other_names = route.sources.iter().any(|(target, source)| target != source);
+        let switched_route = route.settings.way_back_of.as_ref().and_then(|other| state.routes().get(other));
         Some(Self {
             route: name.clone(),
             incarnation,
@@ -110,6 +118,15 @@ impl RouteView {
                 .any(|(_, writer)| writer.settings.options.keeps_offsets()),
             origins: Origins::of(state),
             originals: originals(state, &route.settings),
+            synced_before_switch: switched_route
+                .filter(|other| other.offsets_since < route.offsets_since)
+                .map(|other| other.synced.clone()),
+            late_starts: state
+                .slots_of_route(name)
+                .filter(|(_, row)| row.start != StartPosition::Earliest)
+                .map(|(id, row)| (TopicPartition::new(id.topic.clone(), id.partition), row.start))
+                .collect(),
+            shorter_retention: shorter_retention(&route.settings.options),
             gets_acls_back: topology
                 .opposite_routes(&route.settings)
                 .any(|(_, other)| other.settings.options.acls && !other.switched),
@@ -121,6 +138,24 @@ impl RouteView {
     /// The facts about a topic, if it was ever ready to be copied.
     pub fn facts(&self, topic: &TopicName) -> Option<TopicFacts> {
         self.topics.get(topic)?.facts
+    }
+
+    /// Whether only the whole table can tell that target topic `name` has no records of other routes.
+    pub fn may_be_shared(&self, topic: &TopicName, name: &TopicName) -> bool {
+        let was_shared = self.topics.get(topic).is_some_and(|known| !known.former_writers.is_empty());
+        self.facts(topic).is_none() || self.other_writers.contains_key(name) || was_shared
+    }
+
+    /// Whether `--shorter-retention` names the topic.
+    pub fn may_keep_less(&self, topic: &TopicName) -> bool {
+        self.shorter_retention.as_ref().is_ok_and(|topics| topics.selects(topic.as_str()) == Ok(true))
+    }
+
+    /// Whether `auto` widens the target topic and gives it replicas. A fleet without data format 15 cannot store that a
+    /// route is new, but knows it until the first complete inspection.
+    pub fn has_target_defaults(&self, topic: &TopicName) -> bool {
+        let is_new_route = !self.surveyed && self.settings.way_back_of.is_none();
+        self.settings.has_target_defaults || is_new_route && self.facts(topic).is_none()
     }
 
     /// Whether an operator accepts a new topic with this name.

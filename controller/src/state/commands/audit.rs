@@ -165,6 +165,7 @@ fn settings(settings: &RouteSettings) -> Value {
         way_back_of: _,
         had_record_filter: _,
         translates_since_update: _,
+        has_target_defaults: _,
     } = settings;
     let mut audited = json!({
         "source": source.as_str(),

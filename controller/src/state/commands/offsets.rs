@@ -14,6 +14,7 @@ use common::offsets::StartPosition;
 
 use crate::state::rows::{AssignmentState, State, wrong_life};
 use crate::state::types::command::{NotedOffset, PartitionFacts};
+use crate::state::types::format::TARGETS;
 use crate::state::types::outcome::Rejection;
 
 impl State {
@@ -37,6 +38,18 @@ impl State {
         match facts.is_some_and(|facts| facts.source_topic_id != TopicId::NONE) {
             true => Ok(()),
             false => Err(Rejection::NoTopicId(id.clone())),
+        }
+    }
+
+    /// A start position describes a target topic, and the operator decides anew about its successor. Controllers
+    /// without format 15 keep the position, and all tables must stay equal.
+    pub(super) fn forget_starts(&mut self, route: &RouteName, topic: &TopicName) {
+        if self.enabled_format < TARGETS || self.routes[route].recovers.is_some() {
+            return;
+        }
+        let late = self.slots_of(route, topic).filter(|(_, row)| row.start != StartPosition::Earliest);
+        for id in Vec::from_iter(late.map(|(id, _)| id.clone())) {
+            self.slots.start_again(&id, StartPosition::Earliest);
         }
     }
 

@@ -21,6 +21,7 @@ fn add_route(changed: &[RouteOption]) -> Command {
             Kind::Rate => vec![Value::Rate(Rate::new(1_024))],
             Kind::Text => vec![Value::Text("text".to_owned())],
             Kind::Patterns => vec![Value::Patterns(vec!["orders.*".to_owned()])],
+            Kind::Replicas => vec![Value::Replicas("2".parse().unwrap())],
             Kind::Pool => vec![Value::Pool("other".parse().unwrap())],
             Kind::Start => vec![Value::Start(StartPosition::Earliest), Value::Start(StartPosition::Latest)],
         };

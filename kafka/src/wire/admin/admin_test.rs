@@ -43,7 +43,7 @@ fn unsupported_requests_fail_at_once_timed() {
     let cluster = MockCluster::new(2).unwrap();
     cluster.create_topic("a", 3, 1).unwrap();
     let admin = admin(&cluster.bootstrap_servers());
-    let new = NewTopic { name: topic("b"), partitions: 1, configs: BTreeMap::new() };
+    let new = NewTopic { name: topic("b"), partitions: 1, replication_factor: None, configs: BTreeMap::new() };
     let configs = BTreeMap::from([("retention.ms".to_owned(), "1".to_owned())]);
     let begin = Instant::now();
     let kinds = [
@@ -268,7 +268,15 @@ fn an_unreachable_cluster_is_reported_as_unreachable_timed() {
     assert!(error.text.contains("refused"), "{error}");
     time_limit::check("topics of an unreachable cluster", begin.elapsed(), READ_TIMEOUT + Duration::from_secs(2));
     assert_eq!(
-        admin.create_topic(&NewTopic { name: topic("b"), partitions: 1, configs: BTreeMap::new() }).unwrap_err().kind,
+        admin
+            .create_topic(&NewTopic {
+                name: topic("b"),
+                partitions: 1,
+                replication_factor: None,
+                configs: BTreeMap::new()
+            })
+            .unwrap_err()
+            .kind,
         ErrorKind::Unreachable
     );
 }

@@ -37,8 +37,8 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest
 
 use crate::client::acl::{Acl, ScramUser};
 use crate::client::admin::{
-    ActiveProducer, ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, StartOffsets,
-    TopicConfigs, TopicDescription,
+    ActiveProducer, ClusterAdmin, ConfigChange, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery,
+    ReplicaDefaults, StartOffsets, TopicConfigs, TopicDescription,
 };
 use crate::error::Error;
 use crate::settings::Settings;
@@ -109,6 +109,10 @@ impl ClusterAdmin for WireAdmin {
         producer_expiry::shortest(&self.0)
     }
 
+    fn replica_defaults(&self) -> Result<ReplicaDefaults, Error> {
+        topics::replica_defaults(&self.0)
+    }
+
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {
         topics::create(&self.0, slice::from_ref(topic), false)?.remove(0)
     }
@@ -130,7 +134,11 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
-        topics::configure(&self.0, topic, configs)
+        topics::configure(&self.0, &[(topic.clone(), configs.clone())])?.remove(0)
+    }
+
+    fn set_configs_of_topics(&self, changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
+        topics::configure(&self.0, changes)
     }
 
     fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {

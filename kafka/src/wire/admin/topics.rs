@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{TopicId, TopicName};
-use kafka_protocol::ResponseError::{InvalidPartitions, PolicyViolation};
+use kafka_protocol::ResponseError::{InvalidPartitions, InvalidReplicationFactor, InvalidRequest, PolicyViolation};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -24,7 +24,7 @@ use super::responses::{
     CHANGE_TIMEOUT, READ_TIMEOUT, check_code, check_code_and_message, deadline_after, in_order, omitted_error,
     str_bytes,
 };
-use crate::client::admin::{NewTopic, TopicConfig, TopicConfigs, TopicDescription};
+use crate::client::admin::{ConfigChange, NewTopic, ReplicaDefaults, TopicConfig, TopicConfigs, TopicDescription};
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{self, Versioned, wire_name};
 
@@ -137,9 +137,11 @@ fn parse_topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
     }
     let operations = Some(found.topic_authorized_operations).filter(|operations| *operations != i32::MIN);
     let is_authorized = |operation: i32| operations.is_none_or(|operations| operations & (1 << operation) != 0);
+    let replicas = found.partitions.iter().map(|partition| partition.replica_nodes.len() as u16);
     let description = TopicDescription {
         id: TopicId(found.topic_id),
         partitions: leaders.len() as u32,
+        replication_factor: replicas.filter(|count| *count > 0).min(),
         may_read: is_authorized(ACL_READ),
         may_write: is_authorized(ACL_WRITE),
         reports_authorized_operations: operations.is_some(),
@@ -157,6 +159,19 @@ pub(super) fn broker_configs(pool: &Pool, timeout: Duration) -> Result<TopicConf
     let broker = controller(pool)?;
     let configs = describe_configs(pool, Some(&broker), BROKER, &[&broker.id.to_string()], timeout)?.remove(0);
     configs.map_err(|error| error.context("describing the settings of a broker").with_acl_hint("DescribeConfigs"))
+}
+
+pub(super) fn replica_defaults(pool: &Pool) -> Result<ReplicaDefaults, Error> {
+    let configs = match broker_configs(pool, READ_TIMEOUT) {
+        Err(error) if error.kind == ErrorKind::Unreachable => return Err(error),
+        configs => configs.unwrap_or_default(),
+    };
+    let number = |key| configs.value(key)?.parse().ok();
+    Ok(ReplicaDefaults {
+        live_brokers: cluster(pool)?.brokers.len().try_into().unwrap_or(u16::MAX),
+        replication_factor: number("default.replication.factor"),
+        min_in_sync: number("min.insync.replicas"),
+    })
 }
 
 fn describe_configs(
@@ -195,7 +210,9 @@ pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> R
         CreatableTopic::default()
             .with_name(wire_name(&topic.name))
             .with_num_partitions(topic.partitions.try_into().unwrap_or(i32::MAX))
-            .with_replication_factor(-1)
+            .with_replication_factor(
+                topic.replication_factor.map_or(-1, |factor| factor.try_into().unwrap_or(i16::MAX)),
+            )
             .with_configs(topic.configs.iter().map(config).collect())
     });
     let request = CreateTopicsRequest::default().with_topics(creatable.collect()).with_validate_only(validate_only);
@@ -218,20 +235,28 @@ pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<()
     })
 }
 
-pub(super) fn configure(pool: &Pool, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
-    let configs = configs.iter().map(|(key, value)| {
-        AlterableConfig::default()
-            .with_name(str_bytes(key))
-            .with_config_operation(OPERATION_SET)
-            .with_value(Some(str_bytes(value)))
+pub(super) fn configure(pool: &Pool, changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
+    let resources = changes.iter().map(|(topic, configs)| {
+        let configs = configs.iter().map(|(key, value)| {
+            AlterableConfig::default()
+                .with_name(str_bytes(key))
+                .with_config_operation(OPERATION_SET)
+                .with_value(Some(str_bytes(value)))
+        });
+        AlterConfigsResource::default()
+            .with_resource_type(TOPIC)
+            .with_resource_name(str_bytes(topic.as_str()))
+            .with_configs(configs.collect())
     });
-    let resource =
-        AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(str_bytes(topic.as_str()));
-    let request =
-        IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(configs.collect())]);
-    let result = send_to_controller(pool, request)?.responses.pop().ok_or_else(omitted_error)?;
-    check_controller_result(result.error_code, &result.error_message)
-        .map_err(|error| error.context(format_args!("setting up topic {topic}")).with_acl_hint("AlterConfigs"))
+    let request = IncrementalAlterConfigsRequest::default().with_resources(resources.collect());
+    let response = send_to_controller(pool, request)?;
+    let found = response.responses.iter().map(|topic| {
+        let name = topic.resource_name.as_str();
+        let result = check_controller_result(topic.error_code, &topic.error_message);
+        let action = format_args!("setting up topic {name}");
+        (name, result.map_err(|error| error.context(action).with_acl_hint("AlterConfigs")))
+    });
+    Ok(in_order(changes.iter().map(|(topic, _)| topic.as_str()), found))
 }
 
 pub(super) fn delete(pool: &Pool, topic: &TopicName) -> Result<(), Error> {
@@ -258,7 +283,9 @@ fn controller(pool: &Pool) -> Result<Broker, Error> {
 }
 
 fn check_controller_result(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
-    let is_invalid = [PolicyViolation.code(), InvalidPartitions.code()].contains(&code);
+    // MSK Express refuses settings with INVALID_REQUEST.
+    let refusals = [PolicyViolation, InvalidPartitions, InvalidReplicationFactor, InvalidRequest];
+    let is_invalid = refusals.iter().any(|refusal| refusal.code() == code);
     check_code_and_message(code, message)
         .map_err(|error| if is_invalid { Error { kind: ErrorKind::InvalidConfig, ..error } } else { error })
 }

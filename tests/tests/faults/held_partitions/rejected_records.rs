@@ -38,7 +38,7 @@ fn a_predictable_rejection_holds_only_its_partition_until_the_target_is_fixed_ti
     let for_ever = &i64::MAX.to_string();
     let any_time = [("message.timestamp.before.max.ms", &**for_ever), ("message.timestamp.after.max.ms", for_ever)];
     create(large, 2, &[], &[("max.message.bytes", "100000")]);
-    create(stamped, 3, &any_time, &[("message.timestamp.before.max.ms", "3600000")]);
+    create(stamped, 3, &any_time, &any_time.map(|(key, _)| (key, "3600000")));
     create(keyless, 2, &[], &[("cleanup.policy", "compact")]);
     Admin::new(source.bootstrap()).create_topic(bystander, 2, &[]);
     let topics = [large, stamped, keyless, bystander];

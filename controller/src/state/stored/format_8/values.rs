@@ -5,7 +5,9 @@ use common::ids::RoutePartition;
 use common::member::Role;
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::StartPosition;
-use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions, Schemas};
+use common::route_options::{
+    GivenOptions, Offsets, OnDelete, Provenance, Rate, ReplicationFactor, RouteOptions, Schemas, WidenTopics,
+};
 use proto::store as m;
 
 use super::message::{Stored, choices, enumerations, messages, required};
@@ -36,6 +38,7 @@ enumerations! {
     Engine { Records, Batches }
     OnDelete { Stop, Keep, Delete }
     Schemas { None, Check, Copy, Translate }
+    WidenTopics { Auto, On, Off }
     Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned }
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
@@ -69,6 +72,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             way_back_of,
             had_record_filter,
             translates_since_update,
+            has_target_defaults,
         } = self;
         let RouteOptions {
             provenance,
@@ -80,6 +84,9 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             offsets,
             rate_limit,
             follow_settings,
+            widen_topics,
+            shorter_retention,
+            replication_factor,
             keep_header,
             drop_header,
             keep_key,
@@ -119,6 +126,10 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             identical_offsets: offsets == Offsets::Identical,
             rate_limit: rate_limit.map_or(0, Rate::bytes),
             leave_settings: !follow_settings,
+            widen_topics: widen_topics.store(),
+            shorter_retention,
+            replication_factor: (replication_factor != ReplicationFactor::Auto).then(|| replication_factor.to_string()),
+            has_target_defaults: *has_target_defaults,
             keep_header,
             drop_header,
             keep_key,
@@ -138,6 +149,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
         if message.delivery() != m::Delivery::AtLeastOnce {
             return Err(Unreadable::Later("a value of Delivery"));
         }
+        let replication_factor = message.replication_factor.as_deref().map(str::parse).transpose();
         Ok(Self {
             source: Stored::load(message.source)?,
             target: Stored::load(message.target)?,
@@ -154,6 +166,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             way_back_of: Stored::load(message.way_back_of)?,
             had_record_filter: message.had_record_filter,
             translates_since_update: message.translates_since_update,
+            has_target_defaults: message.has_target_defaults,
             options: RouteOptions::default().with(GivenOptions {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
@@ -164,6 +177,9 @@ impl Stored<Option<m::Settings>> for RouteSettings {
                 offsets: message.identical_offsets.then_some(Offsets::Identical),
                 rate_limit: Some(Rate::new(message.rate_limit)),
                 follow_settings: Some(!message.leave_settings),
+                widen_topics: Some(Stored::load(message.widen_topics)?),
+                shorter_retention: Some(message.shorter_retention),
+                replication_factor: replication_factor.map_err(|_| Unreadable::Later("a replication factor"))?,
                 keep_header: Some(message.keep_header),
                 drop_header: Some(message.drop_header),
                 keep_key: Some(message.keep_key),

@@ -1,0 +1,173 @@
+//! The part of a plan about settings: what a route would set, and which conditions would remain. Blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::StartPosition;
+use common::plural::counted;
+use kafka::client::admin::{ClusterAdmin, TopicConfigs, TopicDescription};
+use kafka::error::Error;
+
+use super::comparison::{Comparison, Contents};
+use super::config_sync::settings;
+use super::configs::{is_compacted, listed};
+use super::create::Missing;
+use super::gap_report::{Reporter, both_values, cleared};
+use super::intent::{Intent, Widening};
+use super::late_start::{self, Starts};
+use super::observe::added_start;
+use super::offsets::empty_topics;
+use super::replicas::Replicas;
+use super::shared_target::{Peer, is_from_source};
+use super::view::RouteView;
+use crate::condition::Condition;
+
+/// A topic that the route would copy.
+pub(super) struct Candidate<'a> {
+    pub reporter: Reporter<'a>,
+    pub source: &'a TopicDescription,
+    /// `None` if the route would create it.
+    pub target: Option<&'a TopicDescription>,
+    pub peers: Vec<Peer>,
+}
+
+#[derive(Default)]
+pub(super) struct Forecast {
+    /// Actions with their details, by source topic.
+    pub rows: BTreeMap<TopicName, Vec<(&'static str, String)>>,
+    pub conditions: Vec<Condition>,
+}
+
+impl Forecast {
+    pub fn of(
+        view: &RouteView,
+        source: &dyn ClusterAdmin,
+        target: &dyn ClusterAdmin,
+        candidates: &[Candidate<'_>],
+    ) -> Result<Self, Error> {
+        let at_source = settings(|names| source.topic_configs(names), candidates.iter().map(|one| one.reporter.topic));
+        let mut forecast = Self::default();
+        forecast.add_missing(target, candidates, &at_source)?;
+        forecast.add_existing(target, candidates, &at_source);
+        let compacted = Vec::from_iter(
+            candidates.iter().filter(|one| at_source[one.reporter.topic].as_ref().is_ok_and(is_compacted)),
+        );
+        let mut starts = late_start::starts_of(view, compacted.iter().map(|one| one.reporter.topic));
+        starts.extend(compacted.iter().flat_map(|one| one.first_starts()));
+        let cuts = late_start::cuts(source, &starts);
+        for Candidate { reporter, .. } in compacted {
+            forecast.conditions.extend(cuts.get(reporter.topic).map(|cut| late_start::condition(reporter, cut)));
+        }
+        Ok(forecast)
+    }
+
+    fn add_missing(
+        &mut self,
+        target: &dyn ClusterAdmin,
+        candidates: &[Candidate<'_>],
+        at_source: &BTreeMap<TopicName, Result<TopicConfigs, Error>>,
+    ) -> Result<(), Error> {
+        let missing = Vec::from_iter(candidates.iter().filter(|one| one.target.is_none()));
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let defaults = target.topic_defaults().ok();
+        let replica_defaults = target.replica_defaults()?;
+        for Candidate { reporter, source, .. } in missing {
+            let Reporter { view, topic, name, .. } = *reporter;
+            let mut parts = vec![counted(source.partitions, "partition")];
+            match &at_source[topic] {
+                Ok(configs) => {
+                    let selection =
+                        Missing::new(view, topic, name, source).selection(configs, &defaults, replica_defaults);
+                    let factor = selection.replication_factor.or(replica_defaults.replication_factor);
+                    parts.extend(factor.map(|factor| format!("replication factor {factor}")));
+                    parts.push(listed(&selection.configs()));
+                    let brokers = replica_defaults.live_brokers;
+                    if factor.is_some_and(|factor| factor > brokers) {
+                        self.add_row(topic, "wait", format!("the target has only {}", counted(brokers, "live broker")));
+                    }
+                    if let Some((source, target)) = source.replication_factor.zip(factor) {
+                        self.conditions.extend(reporter.fewer_replicas(Replicas { source, target }));
+                    }
+                }
+                Err(error) => parts.push(format!("with unknown settings: {error}")),
+            }
+            self.add_row(topic, "create", parts.join(", "));
+        }
+        Ok(())
+    }
+
+    fn add_existing(
+        &mut self,
+        admin: &dyn ClusterAdmin,
+        candidates: &[Candidate<'_>],
+        at_source: &BTreeMap<TopicName, Result<TopicConfigs, Error>>,
+    ) {
+        let existing =
+            candidates.iter().filter(|one| !one.reporter.view.is_recovery).filter_map(|one| Some((one, one.target?)));
+        let at_target =
+            settings(|names| admin.topic_configs(names), existing.clone().map(|(one, _)| one.reporter.name));
+        let new = existing.clone().filter(|(one, _)| one.is_new());
+        let empty = empty_topics(admin, new.map(|(one, target)| (one.reporter.name, target.partitions)));
+        let mut compared = BTreeSet::new();
+        for (one, description) in existing {
+            let Reporter { view, topic, name, .. } = one.reporter;
+            let intent = Intent::of(view, topic, (name, description.id), !one.peers.is_empty());
+            let now = match (&at_source[topic], &at_target[name]) {
+                (Ok(source), Ok(target)) => Comparison { source, target, intent: &intent },
+                (Err(error), _) | (_, Err(error)) => {
+                    self.conditions.push(one.reporter.unread(error));
+                    continue;
+                }
+            };
+            let widening = one.widening(now, if empty.contains(name) { Contents::Empty } else { Contents::Records });
+            let then = Comparison { target: &now.target.with(&widening), ..now };
+            if widening.is_empty() {
+                compared.insert(topic);
+            } else {
+                // The condition of a running route stays, because the target may have refused this.
+                self.add_row(topic, "widen", listed(&widening));
+            }
+            let differences = Vec::from_iter(then.harmless_differences().iter().map(|key| both_values(then, key)));
+            if !differences.is_empty() {
+                self.add_row(topic, "differs", differences.join("; "));
+            }
+            let replicas = Replicas::of(one.source, description);
+            self.conditions.extend(one.reporter.conditions(then, replicas, &BTreeMap::new()));
+        }
+        self.conditions.extend(cleared(&compared));
+    }
+
+    fn add_row(&mut self, topic: &TopicName, action: &'static str, detail: String) {
+        self.rows.entry(topic.clone()).or_default().push((action, detail));
+    }
+}
+
+impl Candidate<'_> {
+    fn is_new(&self) -> bool {
+        self.reporter.view.facts(self.reporter.topic).is_none()
+    }
+
+    fn widening(&self, comparison: Comparison<'_>, contents: Contents) -> BTreeMap<String, String> {
+        let Intent { widening, is_shared, .. } = *comparison.intent;
+        comparison.widening(contents, |gap| {
+            let is_inherited = widening == Widening::Active && comparison.is_widened(gap);
+            is_inherited
+                || is_shared && widening != Widening::Forbidden && is_from_source(gap.key, comparison, &self.peers)
+        })
+    }
+
+    /// The late starts of partitions that the table does not have yet.
+    fn first_starts(&self) -> Starts {
+        let Reporter { view, topic, .. } = self.reporter;
+        let of_route = if view.surveyed { StartPosition::Earliest } else { view.settings.start };
+        let start = added_start(view, topic).unwrap_or(of_route);
+        if !self.is_new() || start == StartPosition::Earliest || view.may_keep_less(topic) {
+            return Starts::new();
+        }
+        (0..self.source.partitions)
+            .map(|number| (TopicPartition::new(topic.clone(), Partition(number)), start))
+            .collect()
+    }
+}

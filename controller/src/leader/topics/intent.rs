@@ -1,0 +1,58 @@
+//! What a route's options and its neighbours mean for the comparison of one topic. Pure.
+
+use std::collections::BTreeMap;
+
+use common::config::NameFilter;
+use common::ids::{TopicId, TopicName};
+use common::route_options::{RouteOptions, WidenTopics};
+
+use super::view::RouteView;
+use crate::name_matcher::{BadPattern, NameMatcher};
+
+#[derive(Clone, Debug, Default)]
+pub struct Intent {
+    /// Whether the target topic also has the records of another source.
+    pub is_shared: bool,
+    /// Whether `--shorter-retention` names the topic.
+    pub may_keep_less: bool,
+    /// If the applications have left the target topic in a switch: its settings at that time, as far as they are known.
+    pub original: Option<BTreeMap<String, String>>,
+    pub widening: Widening,
+}
+
+/// Whether the route changes values that the target topic inherits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Widening {
+    Active,
+    /// It would with `--widen-topics on`.
+    NotAdopted,
+    #[default]
+    Forbidden,
+}
+
+impl Intent {
+    pub(crate) fn of(view: &RouteView, topic: &TopicName, target: (&TopicName, TopicId), is_shared: bool) -> Self {
+        let (name, id) = target;
+        let original = match (&view.synced_before_switch, view.originals.get(topic)) {
+            (Some(synced), Some(original_id)) if !original_id.contradicts(id) => {
+                Some(synced.baseline(name).map(|baseline| baseline.copied.clone()).unwrap_or_default())
+            }
+            _ => None,
+        };
+        let settings = &view.settings;
+        let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
+        let may_change = if is_new { settings.manage_topics } else { settings.follows_settings() };
+        let widening = match settings.options.widen_topics {
+            _ if !may_change => Widening::Forbidden,
+            WidenTopics::On => Widening::Active,
+            WidenTopics::Auto if view.has_target_defaults(topic) => Widening::Active,
+            WidenTopics::Auto | WidenTopics::Off => Widening::NotAdopted,
+        };
+        Self { is_shared, may_keep_less: view.may_keep_less(topic), original, widening }
+    }
+}
+
+/// The topics of `--shorter-retention`.
+pub fn shorter_retention(options: &RouteOptions) -> Result<NameMatcher, BadPattern> {
+    NameMatcher::new(&NameFilter { include: options.shorter_retention.clone(), exclude: Vec::new() })
+}

@@ -1,0 +1,83 @@
+//! How many replicas a target topic should have, and how many of them must acknowledge a write. Pure.
+
+use common::route_options::ReplicationFactor;
+use kafka::client::admin::{ReplicaDefaults, TopicConfigs, TopicDescription};
+
+use super::configs::MIN_IN_SYNC;
+
+/// What Kafka's manual recommends. Fewer replicas than the source has are no finding from here on.
+const USUAL_FACTOR: u16 = 3;
+
+/// The replication factors of a topic and its copy.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Replicas {
+    pub source: u16,
+    pub target: u16,
+}
+
+impl Replicas {
+    pub fn of(source: &TopicDescription, target: &TopicDescription) -> Option<Self> {
+        Some(Self { source: source.replication_factor?, target: target.replication_factor? })
+    }
+
+    /// Those of a topic that is about to be created. `None` leaves the factor to the target.
+    pub fn of_new(option: ReplicationFactor, source: Option<u16>, defaults: ReplicaDefaults) -> Option<Self> {
+        let target = match option {
+            ReplicationFactor::Exactly(factor) => factor,
+            ReplicationFactor::Source => source?,
+            ReplicationFactor::Target => return None,
+            ReplicationFactor::Auto => {
+                let possible = source?.max(defaults.min_in_sync.unwrap_or(1)).min(defaults.live_brokers);
+                match defaults.replication_factor {
+                    Some(default) => possible.max(default),
+                    None if possible <= 1 => return None,
+                    // The hidden default must not be undercut.
+                    None => possible.max(USUAL_FACTOR).min(defaults.live_brokers),
+                }
+            }
+        };
+        Some(Self { source: source.unwrap_or(target), target })
+    }
+
+    /// The fewest replicas that are no finding.
+    pub fn expected(self, option: ReplicationFactor) -> u16 {
+        match option {
+            ReplicationFactor::Auto => self.source.min(USUAL_FACTOR),
+            ReplicationFactor::Source => self.source,
+            ReplicationFactor::Target => 1,
+            ReplicationFactor::Exactly(factor) => factor,
+        }
+    }
+
+    /// The source's `min.insync.replicas`, as far as the target then still accepts writes without one of its brokers.
+    pub fn min_in_sync(self, source: &TopicConfigs) -> u16 {
+        let at_source: u16 = source.value(MIN_IN_SYNC).and_then(|value| value.parse().ok()).unwrap_or(1);
+        at_source.min(self.target.saturating_sub(1)).max(1)
+    }
+
+    /// The `min.insync.replicas` of a new topic, unless the default fits.
+    pub fn new_min_in_sync(self, source: &TopicConfigs, defaults: ReplicaDefaults) -> Option<u16> {
+        let needed = self.min_in_sync(source);
+        (!(needed..=self.target).contains(&defaults.min_in_sync.unwrap_or(1))).then_some(needed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_topic_has_the_replicas_of_its_source_between_the_default_and_the_brokers() {
+        for (source, live_brokers, replication_factor, expected) in [
+            (3, 5, Some(1), Some(3)),
+            (3, 2, Some(1), Some(2)),
+            (1, 5, Some(3), Some(3)),
+            (2, 5, None, Some(3)),
+            (1, 5, None, None),
+        ] {
+            let defaults = ReplicaDefaults { live_brokers, replication_factor, min_in_sync: None };
+            let replicas = Replicas::of_new(ReplicationFactor::Auto, Some(source), defaults);
+            assert_eq!(replicas.map(|replicas| replicas.target), expected, "{source} with {defaults:?}");
+        }
+    }
+}
