@@ -14,13 +14,13 @@ const MEMBERS: [&str; 5] = ["controller/1", "worker/w1", "worker/w2", "operator/
 const PARTITIONS: usize = 6;
 
 /// A running `replisome console`.
-struct Console {
+pub struct Console {
     url: String,
     process: Replisome,
 }
 
 impl Console {
-    fn start(fleet: &Fleet, flags: &[&str]) -> Self {
+    pub fn start(fleet: &Fleet, flags: &[&str]) -> Self {
         let mut process =
             Replisome::start([&["console", "--controllers", &fleet.addresses().join(",")], flags].concat());
         process.wait_for_output("open this URL", TIMEOUT);
@@ -33,6 +33,10 @@ impl Console {
 
     fn path(&self, page: &str) -> String {
         format!("/{}/{page}", self.url.split('/').nth(3).expect("the URL has a secret"))
+    }
+
+    pub fn get(&self, page: &str) -> String {
+        test_http::Request::new("GET", self.address(), &self.path(page)).send().expect("a response").body
     }
 
     /// Sends a form as a page of this origin would.

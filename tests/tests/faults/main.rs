@@ -4,6 +4,7 @@
 mod aggregated_groups;
 mod broker_outages;
 mod cluster_check;
+mod conditions;
 mod console;
 mod controller_membership;
 mod controller_storage;
