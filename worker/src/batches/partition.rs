@@ -74,7 +74,7 @@ use super::transformer::Transformer;
 use super::writer::{Failure, Writer};
 use crate::clock::Now;
 use crate::crash_point;
-use crate::lane::claim::{Claim, ClaimEvent, refusal};
+use crate::lane::claim::{CheckCause, Claim, ClaimEvent, refusal};
 use crate::lane::report::{CopyState, Stall};
 use crate::offsets::limits::RecordShape;
 use crate::schemas::LookupResponse;
@@ -109,6 +109,8 @@ pub struct Partition {
     source_start: SourceStart,
     /// Whether the partition stays stopped until the acked offset is committed.
     awaits_commit: bool,
+    /// Whether the last search has ended with a check of the topic ids, because the target lacked records.
+    has_checked_loss: bool,
     /// Set while the transaction markers of other producers at the target are counted.
     foreign_markers: Option<ForeignMarkers>,
     retention: RetentionGuard,
@@ -245,6 +247,7 @@ impl Partition {
             prefix: None,
             source_start: SourceStart::default(),
             awaits_commit: false,
+            has_checked_loss: false,
             foreign_markers: None,
             retention: RetentionGuard::default(),
             outage: Outage::default(),
@@ -492,6 +495,13 @@ impl Partition {
 
     fn on_search_done(&mut self, result: SearchResult, now: Now) {
         self.outage.on_search_ended(now);
+        let has_checked_loss = std::mem::take(&mut self.has_checked_loss);
+        if !has_checked_loss && self.recovery.shows_loss(&result) {
+            // A new topic with the same name looks like a loss, and must not get the records again.
+            self.has_checked_loss = true;
+            self.claim.require_check(CheckCause::TargetLoss(now.instant));
+            return;
+        }
         if result.has_seen_sequence {
             self.set_sequence_visibility(SequenceVisibility::Returned, now);
         }

@@ -115,6 +115,12 @@ impl Recovery {
         Search::with_identical_offsets(self.offset_syncs, Placement::new(&self.offset_syncs, diverged, is_compacted))
     }
 
+    /// Whether a search has missed records or offsets that the target had acknowledged.
+    pub(super) fn shows_loss(&self, result: &SearchResult) -> bool {
+        let newest = self.offset_syncs.newest();
+        result.end < newest.target || result.sync.sequence + result.records_after_sync < newest.sequence
+    }
+
     pub(super) fn resume_after_search(
         &mut self,
         result: SearchResult,

@@ -113,6 +113,8 @@ pub enum CheckCause {
     /// The next record fits into the target topic only if it is compressed. The check reads `max.message.bytes` of the
     /// source topic, which shows whether the source stored it compressed too.
     SourceLimitUnknown,
+    /// At this time, the target lacked records that it had acknowledged. Its topic may have been created again.
+    TargetLoss(Instant),
 }
 
 #[derive(Debug)]
@@ -468,6 +470,7 @@ impl Claim {
             }
             State::Checking(cause) => match (*cause, range) {
                 (CheckCause::Suspended, _) => self.state = State::Owned,
+                (CheckCause::TargetLoss(found_at), _) if sent_at >= found_at => self.state = State::Owned,
                 (CheckCause::SourceLimitUnknown, _) if self.limits().source_batch_bytes_max.is_some() => {
                     self.state = State::Owned
                 }
