@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{ClusterName, FleetId, PoolName, Revision, RouteName, TopicName};
 use crate::offsets::StartPosition;
-use crate::route_options::{Provenance, RouteOptions};
+use crate::route_options::{OnPurge, Provenance, RouteOptions};
 
 /// Kafka client properties by name. `Debug` prints only the names, because a value may be a secret.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -154,6 +154,7 @@ impl RouteSettings {
             (self.has_provenance(), "--provenance header"),
             (self.options.keeps_offsets(), "--offsets identical"),
             (self.options.rate_limit.is_some(), "--rate-limit"),
+            (self.options.on_purge == OnPurge::Delete, "--on-purge delete"),
         ];
         flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag)).or(self.options.record_rule_flag())
     }

@@ -128,7 +128,28 @@ pub enum Reason {
     },
 }
 
+crate::named_enums! {
+    /// The reasons for which one decision of an operator can resume many topics.
+    StopCause {
+        SourceRecreated = "source-recreated",
+        TargetRecreated = "target-recreated",
+        ForeignOffset = "foreign-offset",
+        /// The source has deleted the next records.
+        OutOfRange = "out-of-range",
+    }
+}
+
 impl Reason {
+    pub fn stop_cause(&self) -> Option<StopCause> {
+        match self {
+            Self::TopicRecreated { side: Side::Source, .. } => Some(StopCause::SourceRecreated),
+            Self::TopicRecreated { side: Side::Target, .. } => Some(StopCause::TargetRecreated),
+            Self::ForeignOffset { .. } => Some(StopCause::ForeignOffset),
+            Self::OutOfRange { next, log_start, .. } if next < log_start => Some(StopCause::OutOfRange),
+            _ => None,
+        }
+    }
+
     /// Whether copying resumes by itself when the cause is fixed. Otherwise an operator must decide, because continuing
     /// would lose or repeat records.
     pub fn heals(&self) -> bool {
@@ -198,8 +219,8 @@ fn wrong_unit(timestamp: i64) -> Option<&'static str> {
 }
 
 /// The advice if the committed offset cannot be used.
-const DECIDE: &str = "decide where to continue: `kafka-consumer-groups --reset-offsets --bootstrap-server SOURCE --group GROUP \
-                      --topic TOPIC:PARTITION --to-offset OFFSET --execute`";
+const DECIDE: &str = "decide where to continue: in a fleet with topic resume; for a mirror: `kafka-consumer-groups --reset-offsets \
+                      --bootstrap-server SOURCE --group GROUP --topic TOPIC:PARTITION --to-offset OFFSET --execute`";
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

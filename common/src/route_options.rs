@@ -233,6 +233,13 @@ route_options! {
         help: "How long a source topic must be missing before --on-delete applies",
         heading: Heading::TargetTopics,
     }
+    on_purge: OnPurge = OnPurge::Keep, {
+        format: 15,
+        help: "What to do when the source deletes its first records, by DeleteRecords or retention. keep: leave their \
+               copies to the target's retention. delete: delete their copies, too",
+        heading: Heading::TargetTopics,
+        label: Some("On purge"),
+    }
     acls: bool = false, {
         format: 10,
         help: "Give target topics the ACLs of their source topics",
@@ -423,6 +430,16 @@ choice! {
         /// The route forgets the topic. The target topic remains.
         Keep = "keep",
         /// The route deletes the target topic, and forgets the topic.
+        Delete = "delete",
+    }
+}
+
+choice! {
+    /// What a route does when the log start offset of a source partition advances.
+    OnPurge {
+        /// The copies of the deleted records remain.
+        Keep = "keep",
+        /// The route deletes them.
         Delete = "delete",
     }
 }

@@ -1,6 +1,5 @@
 //! What a command works with, and the requests that several commands send.
 
-use common::route_options::RouteOption;
 use controller::state::stored::TOPOLOGIES;
 use proto::v1::{
     ChangeReply, GetTopologyRequest, ListControllersRequest, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest,
@@ -53,7 +52,7 @@ pub async fn check_recent_leader(fleet: &Fleet) -> Result<(), Failure> {
 pub async fn check_options(fleet: &Fleet, options: Option<&RouteOptions>) -> Result<(), Failure> {
     let values = common::route_options::RouteOptions::from(options.cloned().unwrap_or_default());
     if let Some((option, _)) = values.changed().find(|(option, _)| option.format > TOPOLOGIES) {
-        return check_format(fleet, option).await;
+        return check_format(fleet, &option.key(), option.format).await;
     }
     match options {
         Some(options) if options.follow_settings == Some(false) => {
@@ -69,16 +68,15 @@ pub async fn check_options(fleet: &Fleet, options: Option<&RouteOptions>) -> Res
     }
 }
 
-/// Checks that no controller that responds is too old to store an option.
-async fn check_format(fleet: &Fleet, option: &RouteOption) -> Result<(), Failure> {
+/// Checks that no controller that responds is too old for a flag that came with this data format.
+pub async fn check_format(fleet: &Fleet, flag: &str, format: u8) -> Result<(), Failure> {
     // The first release does not report its format.
     check_leader(fleet).await?;
     let call = async |mut admin: Admin| admin.list_controllers(ListControllersRequest::default()).await;
     let controllers = fleet.client.read(call).await?.controllers;
-    match controllers.iter().find(|controller| (1..u32::from(option.format)).contains(&controller.format)) {
+    match controllers.iter().find(|controller| (1..u32::from(format)).contains(&controller.format)) {
         Some(older) => Err(Failure::failed(format!(
-            "--{}: controller {} runs an earlier release, which would ignore it; upgrade all controllers first",
-            option.key(),
+            "--{flag}: controller {} runs an earlier release, which would ignore it; upgrade all controllers first",
             older.id
         ))),
         None => Ok(()),

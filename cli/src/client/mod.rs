@@ -18,5 +18,5 @@ mod search;
 pub use actor::host;
 pub use args::FleetArgs;
 pub use attempt::Admin;
-pub use fleet::{Fleet, check_leader, check_options, check_recent_leader, routes, topics};
+pub use fleet::{Fleet, check_format, check_leader, check_options, check_recent_leader, routes, topics};
 pub use leading_flags::behind_the_noun;

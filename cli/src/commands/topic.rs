@@ -1,7 +1,10 @@
 //! `replisome topic …`: the topics of a route.
 
 use clap::Subcommand;
+use clap::builder::PossibleValuesParser;
 use common::ids::{RouteName, TopicName};
+use common::reason::StopCause;
+use controller::state::stored::TARGETS;
 use proto::v1::{
     AddTopicRequest, ListAssignmentsRequest, ListTopicsRequest, PauseTopicRequest, RemoveTopicRequest,
     ResumeTopicRequest, StartPosition, Topic,
@@ -9,7 +12,7 @@ use proto::v1::{
 use serde::Serialize;
 
 use super::assignment::{AssignmentRow, assignments};
-use crate::client::{Admin, Fleet, FleetArgs};
+use crate::client::{self, Admin, Fleet, FleetArgs};
 use crate::input::start;
 use crate::input::values::partition;
 use crate::output::failure::Failure;
@@ -35,6 +38,39 @@ struct TopicArgs {
     route: RouteName,
     /// The source topic
     topic: TopicName,
+}
+
+#[derive(clap::Args)]
+struct ResumeArgs {
+    /// The route
+    #[arg(long, short, value_name = "ROUTE")]
+    route: RouteName,
+    /// The source topic
+    #[arg(required_unless_present = "cause")]
+    topic: Option<TopicName>,
+    /// Instead of one topic, all that have stopped for this cause
+    #[arg(long, conflicts_with_all = ["topic", "partition"], value_parser = causes())]
+    cause: Option<String>,
+    /// Only this partition
+    #[arg(short, long, value_name = "N", value_parser = partition, allow_negative_numbers = true)]
+    partition: Option<u32>,
+    /// Accept, once, committed offsets of a topic that was recreated since, or offsets that another fleet committed
+    #[arg(long = "continue")]
+    accept_foreign_offsets: bool,
+    /// Copy the topic again from its first records, after its target topic was deleted or recreated
+    #[arg(long, conflicts_with = "partition")]
+    from_start: bool,
+    /// Continue at the first record of the source, where it has deleted records before they were copied
+    #[arg(long, conflicts_with_all = ["from_start", "accept_foreign_offsets"])]
+    skip_deleted: bool,
+    /// Continue a partition that is out-of-range or truncated at this source offset
+    #[arg(long, value_name = "OFFSET", requires = "partition", allow_negative_numbers = true)]
+    #[arg(conflicts_with_all = ["cause", "from_start", "accept_foreign_offsets", "skip_deleted"])]
+    to_offset: Option<i64>,
+}
+
+fn causes() -> PossibleValuesParser {
+    PossibleValuesParser::new(StopCause::ALL.iter().map(|cause| cause.name()))
 }
 
 #[derive(Subcommand)]
@@ -74,20 +110,8 @@ enum Verb {
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
-    /// Resume a paused topic or partition at the committed offset
-    Resume {
-        #[command(flatten)]
-        named: TopicArgs,
-        /// Only this partition
-        #[arg(short, long, value_name = "N", value_parser = partition, allow_negative_numbers = true)]
-        partition: Option<u32>,
-        /// Accept, once, committed offsets of a topic that was recreated since, or offsets that another fleet committed
-        #[arg(long = "continue")]
-        accept_foreign_offsets: bool,
-        /// Copy the topic again from its first records, after its target topic was deleted or recreated
-        #[arg(long, conflicts_with = "partition")]
-        from_start: bool,
-    },
+    /// Resume a topic or partition that is paused, or has stopped until an operator decides
+    Resume(ResumeArgs),
     /// Stop copying a topic permanently, even if the route's patterns match it; the target topic remains
     #[command(visible_alias = "rm")]
     Remove {
@@ -106,9 +130,7 @@ impl TopicCommand {
             Verb::Pause { named, partition, reason } => {
                 self.fleet.run(async |fleet| pause(fleet, named, partition, reason).await)
             }
-            Verb::Resume { named, partition, accept_foreign_offsets, from_start } => {
-                self.fleet.run(async |fleet| resume(fleet, named, partition, accept_foreign_offsets, from_start).await)
-            }
+            Verb::Resume(args) => self.fleet.run(async |fleet| resume(fleet, args).await),
             Verb::Remove { named } => self.fleet.run(async |fleet| remove(fleet, named).await),
         }
     }
@@ -267,34 +289,37 @@ async fn pause(fleet: Fleet, named: TopicArgs, partition: Option<u32>, reason: S
     fleet.change(&named.find_out(), &format!("{what} paused"), &exists, call).await
 }
 
-async fn resume(
-    fleet: Fleet,
-    named: TopicArgs,
-    partition: Option<u32>,
-    accept_foreign_offsets: bool,
-    from_start: bool,
-) -> Result<(), Failure> {
-    let call = async |mut admin: Admin, context| {
-        let request = ResumeTopicRequest {
-            context: Some(context),
-            route: named.route.to_string(),
-            topic: named.topic.to_string(),
-            partition,
-            // A leader that does not know `from_start` must not continue at the committed offsets.
-            accept_foreign_offsets: accept_foreign_offsets && !from_start,
-            from_start,
-        };
-        admin.resume_topic(request).await
+async fn resume(fleet: Fleet, args: ResumeArgs) -> Result<(), Failure> {
+    let ResumeArgs { route, topic, cause, partition, accept_foreign_offsets, from_start, skip_deleted, to_offset } =
+        args;
+    let recent_flags = [("cause", cause.is_some()), ("skip-deleted", skip_deleted), ("to-offset", to_offset.is_some())];
+    if let Some((flag, _)) = recent_flags.into_iter().find(|(_, is_given)| *is_given) {
+        client::check_format(&fleet, flag, TARGETS).await?;
+    }
+    let request = ResumeTopicRequest {
+        context: None,
+        route: route.to_string(),
+        topic: topic.clone().map(String::from).unwrap_or_default(),
+        partition,
+        // A leader that does not know `from_start` must not continue at the committed offsets.
+        accept_foreign_offsets: accept_foreign_offsets && !from_start,
+        from_start,
+        skip_deleted,
+        to_offset,
+        cause: cause.unwrap_or_default(),
     };
+    let call = async |mut admin: Admin, context| {
+        admin.resume_topic(ResumeTopicRequest { context: Some(context), ..request.clone() }).await
+    };
+    let Some(topic) = topic else {
+        let done = format!("the {} topics on route {route} are resumed", request.cause);
+        let exists = format!("no topic on route {route} is {}; nothing was changed", request.cause);
+        return fleet.change(&format!("replisome topic list --route {route}"), &done, &exists, call).await;
+    };
+    let named = TopicArgs { route, topic };
     let what = named.what(partition);
-    fleet
-        .change(
-            &named.find_out(),
-            &format!("{what} resumed"),
-            &format!("{what} is not paused; nothing was changed"),
-            call,
-        )
-        .await
+    let exists = format!("{what} is not paused; nothing was changed");
+    fleet.change(&named.find_out(), &format!("{what} resumed"), &exists, call).await
 }
 
 async fn remove(fleet: Fleet, named: TopicArgs) -> Result<(), Failure> {

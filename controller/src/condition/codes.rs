@@ -209,6 +209,16 @@ codes! {
 
     // Purged and deleted topics
 
+    /// The source purges a topic without a retention, as Kafka Streams does. Nothing ever deletes the copies.
+    TargetGrows = "target-grows" => Rule::new(Topics, Warning),
+    /// With `--on-purge delete`, the target still has purged records: it refuses to delete them, or other records
+    /// precede them.
+    PurgeBlocked = "purge-blocked" => Rule::new(Topics, Warning),
+    /// The source has deleted a topic that was fully copied. The target keeps the copy.
+    TopicDeleted = "topic-deleted" => Rule::new(Topics, Info),
+    /// The source has deleted a topic before its last records were known to be copied.
+    TopicDeletedEarly = "topic-deleted-early" => Rule::new(Topics, Warning).warns("records"),
+
     // Switches and failovers
 
     /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or return to.

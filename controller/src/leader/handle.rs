@@ -22,11 +22,13 @@ use super::observed::incidents::Subject;
 use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
+use super::purges;
 use super::schemas;
 use super::stranded;
 use super::tombstones;
 use super::topics;
 use super::topics::notes::Notes;
+use crate::condition::Condition;
 use crate::state::{Command, Envelope, Outcome, PartitionRow, RequestId, State, Topic};
 
 /// The origin of a request.
@@ -49,6 +51,7 @@ pub struct LeaderHandle {
     pub(super) claim_errors: Arc<RouteErrors>,
     pub(super) groups: Arc<groups::Results>,
     pub(super) lags: Arc<Lags>,
+    pub(super) purges: Arc<purges::Results>,
     pub(super) schemas: Arc<schemas::Results>,
     pub(super) stranded: Arc<stranded::Reports>,
     pub(super) tombstones: Arc<tombstones::Findings>,
@@ -60,6 +63,7 @@ impl LeaderHandle {
         let (observations, topics, claim_errors, groups, lags) = Default::default();
         Self {
             work: context.table_work(),
+            purges: Arc::default(),
             schemas: Arc::default(),
             stranded: Arc::default(),
             tombstones: Arc::default(),
@@ -243,6 +247,11 @@ impl LeaderHandle {
         self.topics.errors.all()
     }
 
+    /// The target topics that keep records which their sources have purged.
+    pub fn purge_conditions(&self) -> Vec<Condition> {
+        self.purges.lock().values().flatten().cloned().collect()
+    }
+
     /// The last scans for stranded records.
     pub fn stranded(&self) -> &stranded::Reports {
         &self.stranded
@@ -266,6 +275,11 @@ impl LeaderHandle {
     /// How many foreign or lost records workers have noticed at target topics recently.
     pub fn incidents(&self, state: &State) -> BTreeMap<Subject, u64> {
         self.observations.incidents.recent(state, now_ms())
+    }
+
+    /// Ends the report of a topic's lost records, because they are copied again.
+    pub fn forget_lost_records(&self, route: &RouteName, topic: &TopicName) {
+        self.observations.incidents.forget_lost(route, topic);
     }
 
     /// The current error of each route in claiming the partitions of lost workers.

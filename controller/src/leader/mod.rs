@@ -12,6 +12,7 @@
 //!  claims       fences lost workers of partitions that nobody may copy
 //!  groups       keeps the offsets of consumer groups at the target
 //!  lag          reads the lag of partitions that no worker reports
+//!  purges       deletes or reports the copies of records that a source has deleted
 //!  retire       deletes the offsets of removed routes
 //!  schemas      replicates or compares the subjects of schema registries
 //!  stranded     counts the records that switches have left behind
@@ -40,6 +41,7 @@ mod leader_test;
 pub mod observed;
 #[cfg(test)]
 mod operators_test;
+pub(crate) mod purges;
 mod retire;
 pub mod schemas;
 mod sessions;
@@ -104,6 +106,10 @@ impl Leader {
             handle.observations.clone(),
         ));
         tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
+        // A mirror has neither the option nor a status.
+        if !config.may_have_rival {
+            tasks.spawn(purges::run(context.clone(), kafka.pools(), handle.purges.clone()));
+        }
         tasks.spawn(stranded::run(context.clone(), kafka.pools(), handle.stranded.clone()));
         let inputs = tombstones::Inputs {
             observations: handle.observations.clone(),

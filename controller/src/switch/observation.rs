@@ -130,7 +130,9 @@ impl Observation {
         let lag = Lag::read(topic.lag_records, &topic.lag_state).unwrap_or(Lag::UNKNOWN);
         self.lag = self.lag + lag;
         let is_paused = TopicState::parse(&topic.state) == Some(TopicState::Paused);
-        let is_behind = lag != Lag::ZERO;
+        // Even if the new topic is empty, groups would get the records of the deleted one.
+        let awaits_decision = topic.source_recreated && topic.reason.as_ref().is_some_and(|reason| !reason.heals);
+        let is_behind = lag != Lag::ZERO || awaits_decision;
         let findings = [
             (&mut self.topics.behind, is_behind),
             (&mut self.topics.waiting, is_behind && (is_paused || topic.reason.is_some())),

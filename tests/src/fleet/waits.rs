@@ -99,6 +99,31 @@ impl Fleet {
         found.unwrap_or_else(|| panic!("topic {topic} is not {state} {reason:?}: {last}\n{}", self.tail()))
     }
 
+    /// Waits until `status` has exactly these codes of problems. Returns the problems.
+    #[track_caller]
+    pub fn wait_for_codes(&self, codes: &[&str]) -> Vec<Value> {
+        let mut last = Vec::new();
+        let found = wait::until_or_none(TIMEOUT, || {
+            last = self.json_or_none(&["status"])?["problems"].as_array()?.clone();
+            let has = |code: &&str| last.iter().any(|problem| problem["code"] == *code);
+            (last.len() == codes.len() && codes.iter().all(has)).then(|| last.clone())
+        });
+        found.unwrap_or_else(|| panic!("the problems are not {codes:?}: {last:#?}\n{}", self.tail()))
+    }
+
+    /// Waits until a remedy of `status` has this command, and runs it.
+    #[track_caller]
+    pub fn follow_remedy(&self, command: &str) {
+        let mut last = Vec::new();
+        let suggests = |problem: &Value| problem["remedy"].to_string().contains(&format!("`replisome {command}`"));
+        let found = wait::until_or_none(TIMEOUT, || {
+            last = self.json_or_none(&["status"])?["problems"].as_array()?.clone();
+            last.iter().any(suggests).then_some(())
+        });
+        assert!(found.is_some(), "no remedy has `{command}`: {last:#?}\n{}", self.tail());
+        self.ok(&Vec::from_iter(command.split(' ')));
+    }
+
     /// Waits until the workers report that all current records of these topics are in the target.
     #[track_caller]
     pub fn wait_until_caught_up(&self, source: &str, topics: &[&str]) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::route_options::RouteOptions;
+use common::states::TopicState;
 use controller::topology::Relation;
 use kafka::transform::Provenance;
 use proto::v1::{
@@ -28,7 +29,7 @@ pub struct Plan {
     pub partitions: Vec<Assignment>,
     /// Topics that are copied from their first record on.
     pub complete: BTreeSet<String>,
-    /// Source topics that are copies without the first records. The target can have those.
+    /// Source topics that were created again, or are copies without the first records. The target can have earlier ones.
     pub partial_copies: BTreeSet<String>,
     /// Topics that were switched or have no partitions in the table, with the reason.
     pub left_out: BTreeMap<String, String>,
@@ -70,7 +71,12 @@ impl Plan {
         let topic = topic.map(ToString::to_string).unwrap_or_default();
         let request = ListTopicsRequest { route: name.clone(), ..ListTopicsRequest::default() };
         let topics = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?.topics;
-        let complete = topics.iter().filter(|topic| starts_first(&route, topic));
+        let all_routes = client::routes(fleet).await?;
+        let Copies { partial: mut partial_copies, of_recreated } = copies_in(fleet, &all_routes, &route.source).await?;
+        partial_copies.extend(topics.iter().filter(|topic| topic.source_recreated).map(|topic| topic.topic.clone()));
+        // A reverse route does not bring the records of a deleted topic back.
+        let starts_later = |topic: &Topic| !route.way_back_of.is_empty() && of_recreated.contains(&topic.topic);
+        let complete = topics.iter().filter(|topic| starts_first(&route, topic) && !starts_later(topic));
         let complete = complete.map(|topic| topic.topic.clone()).collect();
         let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), ..Default::default() };
         let partitions =
@@ -78,7 +84,8 @@ impl Plan {
         let chosen = topics.into_iter().filter(|row| topic.is_empty() || row.topic == topic);
         let left_out = chosen.filter_map(|row| match row.switched {
             true => Some((row.topic, "it was switched; verify its reverse route".to_owned())),
-            false => (row.partitions == 0).then(|| (row.topic, row.reason.unwrap_or_default().text)),
+            false => (row.partitions == 0 || row.source_recreated && row.state == TopicState::Waiting.name())
+                .then(|| (row.topic, row.reason.unwrap_or_default().text)),
         });
         let left_out = left_out.collect();
         if partitions.is_empty() {
@@ -94,7 +101,6 @@ impl Plan {
                 target: target.name.clone(),
                 left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
             });
-        let all_routes = client::routes(fleet).await?;
         let starts_at_switch = all_routes.iter().any(|other| is_filtered_pair(&route, other));
         let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
         let GetTopologyReply { mut neighbours, formerly_shared_topics, settled_ranges, .. } =
@@ -122,7 +128,7 @@ impl Plan {
             group: route.group,
             partitions,
             complete,
-            partial_copies: partial_copies(fleet, &all_routes, &route.source).await?,
+            partial_copies,
             left_out,
             other_sources,
             formerly_shared: formerly_shared_topics.into_iter().collect(),
@@ -150,17 +156,29 @@ fn starts_first(route: &Route, topic: &Topic) -> bool {
     start::shown(topic.start.as_ref().or(route.start.as_ref())) == "earliest"
 }
 
-/// The topics of a cluster that a route has not copied from their first record on.
-async fn partial_copies(fleet: &Fleet, routes: &[Route], cluster: &str) -> Result<BTreeSet<String>, Failure> {
-    let mut partial = BTreeSet::new();
+/// The topics of a cluster that begin with another record than their source topics.
+#[derive(Default)]
+struct Copies {
+    /// They were not copied from their first record on.
+    partial: BTreeSet<String>,
+    /// They begin with the records of a deleted topic.
+    of_recreated: BTreeSet<String>,
+}
+
+async fn copies_in(fleet: &Fleet, routes: &[Route], cluster: &str) -> Result<Copies, Failure> {
+    let mut copies = Copies::default();
     for route in routes.iter().filter(|route| route.target == cluster) {
         let topics = match client::topics(fleet, &route.name).await {
             Err(failure) if failure.exit == Exit::NotFound => continue,
             topics => topics?,
         };
-        partial.extend(topics.into_iter().filter(|topic| !starts_first(route, topic)).map(|topic| topic.target_topic));
+        let recreated = topics.iter().filter(|topic| topic.source_recreated);
+        copies.of_recreated.extend(recreated.map(|topic| topic.target_topic.clone()));
+        copies
+            .partial
+            .extend(topics.into_iter().filter(|topic| !starts_first(route, topic)).map(|topic| topic.target_topic));
     }
-    Ok(partial)
+    Ok(copies)
 }
 
 /// A leader of an earlier release names no neighbours.

@@ -15,6 +15,7 @@ mod path_change;
 mod pauses;
 mod rebalance;
 mod record_options;
+mod resume;
 mod route_conflicts;
 mod route_plan;
 mod route_positions;
@@ -133,7 +134,7 @@ service! {
         add_topic: AddTopicRequest => ChangeReply by topics::add;
         remove_topic: RemoveTopicRequest => ChangeReply by topics::remove;
         pause_topic: PauseTopicRequest => ChangeReply by topics::pause;
-        resume_topic: ResumeTopicRequest => ChangeReply by topics::resume;
+        resume_topic: ResumeTopicRequest => ChangeReply by resume::resume;
         move_assignment: MoveAssignmentRequest => ChangeReply by assignments::change_owner;
         pin_assignment: PinAssignmentRequest => ChangeReply by assignments::pin;
         unpin_assignment: UnpinAssignmentRequest => ChangeReply by assignments::unpin;

@@ -6,7 +6,7 @@ use common::config::{Engine, NameFilter, RouteSettings, TOPIC};
 use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
 use common::plural::listed;
-use common::route_options::{GivenOptions, OnDelete, ReplicationFactor, Schemas, Value, WidenTopics};
+use common::route_options::{GivenOptions, OnDelete, OnPurge, ReplicationFactor, Schemas, Value, WidenTopics};
 use common::{command, shell};
 use kafka::engines::Wanted;
 use proto::{Malformed, v1};
@@ -254,6 +254,10 @@ pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
         (
             settings.has_provenance() && settings.options.on_delete == OnDelete::Delete,
             "--on-delete delete does not work with --provenance header: the target has records of its own; use keep or stop",
+        ),
+        (
+            settings.has_provenance() && settings.options.on_purge == OnPurge::Delete,
+            "--on-purge delete does not work with --provenance header: the target has records of its own; use keep",
         ),
         (settings.options.rewind_groups && !has_groups, "--rewind-groups has no effect without --groups"),
         (settings.options.mm2_checkpoints && !has_groups, "--mm2-checkpoints has no effect without --groups"),

@@ -1,5 +1,4 @@
-//! Stores the first offsets of a new route, if it continues the work of another tool or another route, and those of a topic that starts
-//! again.
+//! Stores the first offsets of a new route, if it continues the work of another tool or another route.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +14,6 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::leader::topics::selection::describe;
-use crate::leader::topics::view::originals;
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -94,42 +92,13 @@ pub async fn at_ends(
     api.probes.ask(source, TIMEOUT, question).await.map_err(failed)
 }
 
-/// Lets a topic start at its first records, if it waits because its target topic was lost. No worker stores offsets of such a topic.
-pub async fn from_start(api: &Api, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
-    let (row, settings, original, source, target) = {
-        let leading = api.leading().await?;
-        let state = leading.handle.state();
-        let settings = lookup::route(&state, route)?.settings.clone();
-        let unknown = || ApiError::NotFound(format!("there is no topic {topic} on route {route}"));
-        let row = state.topics().get(&(route.clone(), topic.clone())).ok_or_else(unknown)?.clone();
-        let (source, target) = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
-        let original = originals(&state, &settings).remove(topic);
-        (row, settings, original, source, target)
-    };
-    // The topic that has the records before the committed offsets. A reverse route can have forgotten it, and leaves
-    // that to the operator.
-    let known = row.facts.map(|facts| facts.target_topic_id).or(original);
-    let is_way_back = settings.way_back_of.is_some();
-    let has_records = move |id| known.map_or(!is_way_back, |known| !known.contradicts(id));
-    let topics = BTreeSet::from([topic.clone()]);
-    let question = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
-        let found = describe(target, [&row.target].into_iter())?.0.into_values().collect::<Result<Vec<_>, _>>()?;
-        if row.waiting.is_none() || found.into_iter().flatten().any(|found| has_records(found.id)) {
-            return Ok(false);
-        }
-        store(source, &settings.group, &topics, OffsetQuery::Earliest).map(|()| true)
-    };
-    match api.probes.ask_both((source, target), TIMEOUT, question).await {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(ApiError::Conflict(format!(
-            "--from-start: topic {topic} does not wait for a lost target topic, and its records would arrive twice"
-        ))),
-        Err(error) => Err(ApiError::Conflict(format!("--from-start: {error}"))),
-    }
-}
-
 /// Sets the offsets of a group to one end of all partitions of these topics.
-fn store(admin: &dyn ClusterAdmin, group: &str, topics: &BTreeSet<TopicName>, end: OffsetQuery) -> Result<(), Error> {
+pub fn store(
+    admin: &dyn ClusterAdmin,
+    group: &str,
+    topics: &BTreeSet<TopicName>,
+    end: OffsetQuery,
+) -> Result<(), Error> {
     let mut queries = Vec::new();
     for (topic, found) in describe(admin, topics.iter())?.0 {
         let partitions = 0..found?.map_or(0, |found| found.partitions);

@@ -1,4 +1,4 @@
-//! Adds, removes, pauses, resumes and lists topics.
+//! Adds, removes, pauses and lists topics.
 
 use common::ids::{Partition, RouteName, TopicName};
 use common::plural::and_more;
@@ -9,7 +9,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::pauses::Pauses;
-use super::{groups, route_conflicts, route_settings, route_start};
+use super::{groups, route_conflicts, route_settings};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::probes::BRIEFLY;
@@ -111,33 +111,6 @@ pub async fn pause(api: &Api, asked: v1::PauseTopicRequest) -> Result<v1::Change
     api.change(parse::asked(asked.context)?, command, Vec::new()).await
 }
 
-/// Resumes paused partitions, and failed ones that wait for an operator's decision.
-pub async fn resume(api: &Api, asked: v1::ResumeTopicRequest) -> Result<v1::ChangeReply, ApiError> {
-    let (route, topic): (RouteName, TopicName) = (parse::name(&asked.route)?, parse::name(&asked.topic)?);
-    let resumed = (route.clone(), topic.clone());
-    let check = move |leading: &Leadership| {
-        route_conflicts::check_resumed_topic(&leading.handle.state(), &resumed.0, &resumed.1)
-    };
-    api.look(check).await??;
-    let context = parse::asked(asked.context)?;
-    if asked.from_start {
-        if asked.partition.is_some() {
-            return Err(ApiError::Invalid("--from-start applies to a whole topic: leave out --partition".into()));
-        }
-        if let Some(reply) = api.repeated(&context).await? {
-            return Ok(reply);
-        }
-        route_start::from_start(api, &route, &topic).await?;
-    }
-    let command = Command::ResumeTopic {
-        route,
-        topic,
-        partition: asked.partition.map(Partition),
-        accept_foreign_offsets: asked.accept_foreign_offsets || asked.from_start,
-    };
-    api.change(context, command, Vec::new()).await
-}
-
 /// Lists topics.
 pub async fn list(api: &Api, asked: v1::ListTopicsRequest) -> Result<v1::ListTopicsReply, ApiError> {
     let (route, topic): (Option<RouteName>, Option<TopicName>) =
@@ -215,6 +188,7 @@ fn describe(
         reason,
         by_name: topic.by_name,
         switched: topic.switched,
+        source_recreated: topic.follows_deleted_topic || topic.is_source_recreated(),
         start: topic.start.map(Into::into),
         ..v1::Topic::default()
     }

@@ -18,6 +18,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use proto::v1;
 use tls::{Member, Peer, Who, token};
 use tokio::time::timeout;
@@ -27,7 +28,7 @@ use crate::leader::clusters::ClusterAccess;
 use crate::leader::{Asked, now_ms};
 use crate::raft::RaftNode;
 use crate::state::stored::{OLDEST, format_of};
-use crate::state::{Command, Effect, State};
+use crate::state::{Command, Effect, RequestId, State};
 use certificates::Certificates;
 use errors::ApiError;
 use probes::Probes;
@@ -174,6 +175,16 @@ impl Api {
         }
         let outcome = handle.propose_request(asked, command).await?;
         Ok(v1::ChangeReply { revision: outcome.revision.0, existed: outcome.effect == Effect::Exists, notes })
+    }
+
+    /// Proposes further commands of a request concurrently, each under a new request id.
+    pub(super) async fn change_all(&self, asked: &Asked, commands: Vec<Command>) -> Result<(), ApiError> {
+        /// Leaves room in the queue of proposals for the leader's own.
+        const IN_FLIGHT_MAX: usize = 64;
+        let changes = stream::iter(commands).map(|command| {
+            self.change(Asked { request: RequestId(ulid::Ulid::generate()), ..asked.clone() }, command, Vec::new())
+        });
+        changes.buffer_unordered(IN_FLIGHT_MAX).map_ok(drop).try_collect().await
     }
 
     /// The reply to a repeated request that was applied before.

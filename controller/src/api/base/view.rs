@@ -26,7 +26,7 @@ pub enum PartitionState {
     Releasing,
     /// It is stalled, and continues by itself when the cause is gone.
     Waiting,
-    /// An operator paused it.
+    /// An operator paused it, or deleted its source topic.
     Paused,
     /// It is stalled until an operator decides.
     Failed,
@@ -62,6 +62,8 @@ pub struct Observed {
     handle: LeaderHandle,
     /// The pools with a worker that accepts partitions, and whether such a worker is connected. Computed on first use.
     served: OnceLock<[BTreeSet<PoolName>; 2]>,
+    /// See `State::deleted_topics`. Computed on first use.
+    deleted: OnceLock<BTreeMap<RouteName, BTreeSet<TopicName>>>,
     pub liveness: BTreeMap<SessionId, Liveness>,
     /// The longest silence of a live worker.
     missing_after: Duration,
@@ -116,7 +118,7 @@ impl Default for Sum {
 impl Observed {
     pub fn of(handle: &LeaderHandle) -> Self {
         let (liveness, missing_after) = (handle.liveness(), handle.config().missing_after());
-        Self { handle: handle.clone(), served: OnceLock::new(), liveness, missing_after }
+        Self { handle: handle.clone(), served: OnceLock::new(), deleted: OnceLock::new(), liveness, missing_after }
     }
 
     /// Whether a session is connected and was heard just now.
@@ -251,6 +253,12 @@ impl Observed {
         Some(Reason::Waiting { text })
     }
 
+    fn is_deleted(&self, state: &State, topic: &Topic, id: &RoutePartition) -> bool {
+        let all = || state.routes().keys().map(|route| (route.clone(), state.deleted_topics(route))).collect();
+        topic.is_source_missing()
+            && self.deleted.get_or_init(all).get(&id.route).is_some_and(|deleted| deleted.contains(&id.topic))
+    }
+
     /// The row of one partition.
     pub fn row<'a>(
         &'a self,
@@ -260,7 +268,13 @@ impl Observed {
         slot: &'a PartitionRow,
     ) -> Row<'a> {
         let (phase, progress) = slot.life.owner().map(|owner| self.handle.reported(owner, id)).unwrap_or_default();
-        let (condition, reason) = condition(slot.life, state.desired_state_in(topic, id), phase.as_ref());
+        let is_deleted = self.is_deleted(state, topic, id);
+        // The owner still reports the offsets of the previous source topic.
+        let progress = if is_deleted || topic.is_source_recreated() { None } else { progress };
+        let (condition, reason) = match is_deleted {
+            true => (PartitionState::Paused, topic.waiting.clone()),
+            false => condition(slot.life, state.desired_state_in(topic, id), phase.as_ref()),
+        };
         let reason = reason.or_else(|| match slot.life {
             AssignmentState::Assigned { session, .. } => {
                 self.unheard(state, session).or_else(|| progress.as_ref()?.long_transaction(now_ms()))
@@ -268,8 +282,12 @@ impl Observed {
             _ => passing(slot, || self.unserved(state, id)),
         });
         let is_heard = slot.life.owner().is_some_and(|(owner, _)| self.is_heard(owner));
-        // The records that a switched topic gets are copies.
-        let lag = if topic.switched { Lag::ZERO } else { self.handle.lag(id, slot, progress.as_ref(), is_heard) };
+        // The records that a switched topic gets are copies, and a deleted one has none.
+        let lag = if topic.switched || is_deleted {
+            Lag::ZERO
+        } else {
+            self.handle.lag(id, slot, progress.as_ref(), is_heard)
+        };
         let keeps_offsets = state.routes()[&id.route].settings.options.keeps_offsets();
         let reached = keeps_offsets.then(|| self.handle.reached(id, slot)).flatten();
         Row {

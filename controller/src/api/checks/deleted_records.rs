@@ -114,7 +114,8 @@ fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<
     let state = leading.handle.state();
     let copies = RouteCopies::of(&state, route);
     let mut partitions = Vec::new();
-    for (id, slot, topic) in state.slots_with_topics_of(route) {
+    let deleted_topics = state.deleted_topics(route);
+    for (id, slot, topic) in state.slots_with_topics_of(route).filter(|(id, ..)| !deleted_topics.contains(&id.topic)) {
         if !topic.leaving && !topic.switched && (moving.is_empty() || moving.contains(&id.topic)) {
             let reached = leading.handle.reached(id, slot);
             partitions

@@ -12,6 +12,7 @@
 pub mod access;
 pub mod admission;
 mod deleted_records;
+mod deleted_topics;
 pub mod delivery;
 mod gap_check;
 pub mod identical;

@@ -187,7 +187,7 @@ fn what_is_alike_is_one_problem_and_what_needs_a_decision_comes_first() {
     );
     assert!(whats[1].starts_with("1 partition waits (denied): r:t/0: the target denies"), "{whats:?}");
     assert!(whats[2].starts_with("1 topic waits (denied): r:t: the target denies"), "{whats:?}");
-    assert!(problems[0].remedy.contains("replisome topic resume --route r t --partition 1 --continue"), "{problems:?}");
+    assert!(problems[0].remedy.contains("replisome topic resume --route r t --skip-deleted"), "{problems:?}");
 }
 
 #[test]

@@ -12,8 +12,8 @@ use proto::v1;
 
 use super::access::{Access, compare};
 use super::{
-    deleted_records, marker_check, open_transactions, own_topics, schemas, settings_check, standing, stranded,
-    tombstones,
+    deleted_records, deleted_topics, marker_check, open_transactions, own_topics, schemas, settings_check, standing,
+    stranded, tombstones,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -83,6 +83,7 @@ async fn earlier(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> 
     let mut conditions = leading.handle.topic_notes().remove(route).unwrap_or_default().conditions;
     let checked = standing::of_last_checks(&leading, &leading.handle.state());
     conditions.extend(checked.into_iter().filter(|condition| condition.is_on_route(route)));
+    conditions.extend(deleted_topics::of_route(&leading.handle.state(), &leading.handle, route));
     conditions.retain(|condition| condition.covers_any(moving));
     Ok(conditions)
 }
@@ -100,7 +101,8 @@ impl RouteView {
         let clusters = (lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?);
         let originals = originals(state, &settings);
         let (mut topics, mut source_ids, mut target_ids) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        for (name, topic) in state.topics_of(route).filter(|(_, topic)| !topic.leaving && !topic.switched) {
+        let deleted = state.deleted_topics(route);
+        for (name, topic) in state.switchable_topics(route).filter(|(name, _)| !deleted.contains(*name)) {
             topics.insert(name.clone(), topic.target.clone());
             source_ids.extend(topic.facts.map(|facts| (name.clone(), facts.source_topic_id)));
             let id = topic.facts.map(|facts| facts.target_topic_id).or_else(|| originals.get(name).copied());

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::command;
 use common::ids::{Partition, RouteName, TopicName};
-use common::reason::{Reason, Side};
+use common::reason::{Reason, Side, StopCause};
 
 use crate::condition::{Code, Condition};
-use crate::leader::topics::decide::choices;
 use crate::leader::topics::notes::Notes;
 use crate::state::State;
 
@@ -25,17 +25,17 @@ pub struct Stall {
 }
 
 /// Stalls with the same key are one problem. Those that end by themselves come last.
-type StallKey = (bool, &'static str, bool);
+type StallKey = (bool, &'static str, Option<StopCause>, bool);
 
 /// Topics and partitions that are not copied.
 pub fn of_stalls(mut stalls: Vec<Stall>) -> Vec<Condition> {
     drop_partitions_of_recreated_topics(&mut stalls);
     let mut alike = BTreeMap::<StallKey, Vec<Stall>>::new();
     for stall in stalls {
-        let key = (stall.reason.heals(), stall.reason.kind(), stall.partition.is_none());
+        let key = (stall.reason.heals(), stall.reason.kind(), stall.reason.stop_cause(), stall.partition.is_none());
         alike.entry(key).or_default().push(stall);
     }
-    let describe = |((heals, kind, is_topic), stalls): (StallKey, Vec<Stall>)| {
+    let describe = |((heals, kind, _, is_topic), stalls): (StallKey, Vec<Stall>)| {
         let count = stalls.len();
         let example = &stalls[0];
         let routes = BTreeSet::from_iter(stalls.iter().map(|stall| &stall.route));
@@ -55,7 +55,7 @@ pub fn of_stalls(mut stalls: Vec<Stall>) -> Vec<Condition> {
         let such_as = if count == 1 { "" } else { "for example " };
         let text = format!("{count} {thing} {verb} ({kind}): {such_as}{}: {}", example.name(), example.reason);
         let topics = stalls.iter().map(|stall| &stall.topic);
-        Condition::failed(code, text, remedy(example)).affecting(routes).on_topics(topics)
+        Condition::failed(code, text, remedy(example, &stalls)).affecting(routes).on_topics(topics)
     };
     alike.into_iter().map(describe).collect()
 }
@@ -78,20 +78,37 @@ impl Stall {
     }
 }
 
-/// The remedy for a stall.
-fn remedy(stall: &Stall) -> String {
+/// The remedy for a stall, and where one command can do that, for those of its route that are `alike`.
+fn remedy(stall: &Stall, alike: &[Stall]) -> String {
     let Stall { route, topic, partition, reason, similar } = stall;
+    let of_topic = || command!("replisome topic resume --route {} {}", route, topic);
+    let of_partition = |flag| of_topic().with("--partition", *partition).and(flag);
+    let has_others = alike.iter().any(|other| other.route == *route && other.topic != *topic);
+    let of_all = |flag| match reason.stop_cause() {
+        Some(cause) if has_others => command!("replisome topic resume --route {} --cause {}", route, cause).and(flag),
+        _ => of_topic().and(flag),
+    };
     let partition = partition.map(|partition| format!(" --partition {partition}")).unwrap_or_default();
-    let resume = format!("replisome topic resume --route {route} {topic}{partition}");
     match reason {
-        Reason::TopicRecreated { side: Side::Target, .. } => choices(route, topic),
-        Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. } => {
-            format!("if the current topics and offsets are correct: `{resume} --continue`")
+        Reason::TopicRecreated { side: Side::Target, .. } => {
+            format!(
+                "to copy all records: {}; to copy only the newer ones: {}",
+                of_all("--from-start"),
+                of_all("--continue")
+            )
         }
-        Reason::OutOfRange { .. } | Reason::Truncated { .. } => format!(
-            "set the offset on the source with --reset-offsets, for the group that this shows: `replisome route describe {route}`; \
-             then: `{resume} --continue`"
-        ),
+        Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. } => {
+            format!("if the current topics and offsets are correct: {}", of_all("--continue"))
+        }
+        Reason::OutOfRange { next, log_start, .. } if next < log_start => {
+            format!("to continue without the deleted records: {}", of_all("--skip-deleted"))
+        }
+        Reason::OutOfRange { .. } | Reason::Truncated { .. } => {
+            format!(
+                "continue at the first record that the source got after its loss: {}",
+                of_partition("--to-offset OFFSET")
+            )
+        }
         Reason::TopicMissing { side: Side::Source } => {
             let similar: Vec<&str> = similar.iter().map(TopicName::as_str).collect();
             let similar = match similar.len() {
@@ -101,7 +118,10 @@ fn remedy(stall: &Stall) -> String {
             format!("create it at the source, or remove it: `replisome topic remove --route {route} {topic}`{similar}")
         }
         Reason::Superseded { .. } => {
-            format!("find the other process that copies it, and stop one of the two; then `{resume} --continue`")
+            format!(
+                "find the other process that copies it, and stop one of the two; then {}",
+                of_partition("--continue")
+            )
         }
         Reason::OpenTransaction { from, .. } => format!(
             "wait if its producer still runs; otherwise abort it on the source cluster of route {route}: `kafka-transactions \

@@ -6,7 +6,7 @@ use common::command;
 use common::ids::TopicName;
 use common::plural::counted;
 
-use super::{schemas, stranded, tombstones};
+use super::{deleted_topics, schemas, stranded, tombstones};
 use crate::api::base::Leadership;
 use crate::condition::{Code, Condition};
 use crate::leader::observed::incidents::{Kind, Subject};
@@ -18,6 +18,8 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     let notes = handle.topic_notes();
     let mut conditions = of_incidents(state, &handle.incidents(state));
     conditions.extend(of_last_checks(leading, state));
+    conditions.extend(handle.purge_conditions());
+    conditions.extend(state.routes().keys().flat_map(|route| deleted_topics::of_route(state, handle, route)));
     conditions.extend(tombstones::standing(state, handle));
     conditions.extend(stranded::standing(state, handle.stranded()));
     conditions.extend(schemas::standing(state, handle.schemas()));

@@ -65,9 +65,13 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
         }
         let was_reset = last_committed.is_some_and(|last| current.next_offset < last.next_offset);
         let was_metadata_replaced = current.next_offset == next_offset && last_committed == Some(&new_offset);
+        // A group that has moved must not lose records because the source's retention passes its old offset there.
+        let reads_purged =
+            position.purged_from.is_some_and(|from| (from + 1..next_offset.0).contains(&current.next_offset.0))
+                && last_committed.is_none_or(|last| last.next_offset != current.next_offset);
         if !target.may_rewind && current.next_offset > next_offset {
             is_ahead = true;
-        } else if !target.may_rewind && (was_reset || was_metadata_replaced) {
+        } else if !target.may_rewind && (was_reset || was_metadata_replaced || reads_purged) {
             is_in_use = true;
         } else {
             commits.push((position.target.clone(), new_offset));
@@ -118,6 +122,7 @@ mod tests {
             committed_at_target: None,
             missing: 0,
             target_start: 0,
+            purged_from: None,
             waits_for: None,
             reread_reason: None,
         };

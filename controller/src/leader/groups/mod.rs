@@ -24,12 +24,13 @@ mod group_types;
 mod limits;
 pub(crate) mod lookup;
 mod offset_map;
+mod recreated;
 mod route_limits;
-mod scan;
+pub(super) mod scan;
 mod shared;
 mod status;
 mod sync;
-mod translate;
+pub(super) mod translate;
 mod view;
 
 use std::collections::BTreeMap;
@@ -51,7 +52,7 @@ use sync::Syncer;
 use view::View;
 
 pub use status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
-pub(crate) use view::other_copies;
+pub(crate) use view::{current_route, other_copies};
 
 /// The interval of syncs.
 const INTERVAL: Duration = Duration::from_secs(2);

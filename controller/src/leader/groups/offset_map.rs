@@ -6,6 +6,8 @@
 //! which counts the records copied before it. If all three grow by the same amount between two offset syncs, the range
 //! is *gapless*, and each target offset in it can be computed.
 
+use std::ops::Range;
+
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::record_rules::RuleHistory;
 
@@ -146,6 +148,14 @@ impl OffsetMap {
             }
             Mapping::Before(_) | Mapping::Unknown => None,
         }
+    }
+
+    /// The target offsets at which no other producer has written, in ascending order.
+    pub fn exclusive_ranges(&self) -> Vec<Range<i64>> {
+        let pairs = self.syncs.iter().zip(self.syncs.iter().skip(1));
+        let exclusive =
+            pairs.filter(|(from, to)| to.target.abs_diff(from.target) == to.sequence.abs_diff(from.sequence));
+        exclusive.map(|(from, to)| from.target..to.target).collect()
     }
 
     /// Whether everything before this source offset is copied.

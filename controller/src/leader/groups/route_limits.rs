@@ -86,7 +86,8 @@ impl SharedLogs {
                 else {
                     continue;
                 };
-                limits.groups.insert(group.name.clone(), log.limit(view, translator, position.next_at_source));
+                let first_unread = position.next_at_source.max(log.start_request.source_offset);
+                limits.groups.insert(group.name.clone(), log.limit(view, translator, first_unread));
             }
         }
         limits_by_partition

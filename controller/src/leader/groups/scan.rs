@@ -30,7 +30,7 @@ const CANDIDATES_MAX: usize = 10_000;
 pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
 
 /// Reads from both clusters of a route. Callers must not pass offsets beyond the end of a log.
-pub(super) struct Scanner {
+pub(crate) struct Scanner {
     reader: Reader,
     /// The last Fetch response of each cluster is cached, because many groups have offsets close to each other.
     source_cache: Option<CachedResponse>,
@@ -52,7 +52,7 @@ struct CachedResponse {
 
 /// The result of a search for records of the source at the target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Match {
+pub(crate) enum Match {
     /// The first record that both clusters have is at these offsets.
     At { source: i64, target: i64 },
     /// The target has none of the records.
@@ -63,7 +63,7 @@ pub(super) enum Match {
 
 /// The result of a count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct RecordCount {
+pub(crate) struct RecordCount {
     /// The number of records that a `read_committed` consumer receives, and that the filter keeps.
     pub records: u64,
     /// The offset at which the count ended. It is before the requested end if a limit on bytes or time was reached.

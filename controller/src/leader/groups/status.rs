@@ -64,6 +64,8 @@ pub struct Position {
     /// The translated offset, once it is known. If several routes write the partition, this is the offset of the first
     /// unread record of any of them.
     pub next_at_target: Option<i64>,
+    /// Set if `next_at_target` skips copies of unread records that the source has deleted: the offset of the first one.
+    pub purged_from: Option<i64>,
     /// Whether the translation is known, and all records before `next_at_source` are copied.
     pub is_copied: bool,
     /// Whether the translation is exact. Otherwise it is an earlier offset.

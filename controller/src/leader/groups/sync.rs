@@ -21,6 +21,7 @@ use kafka::error::{Error, ErrorKind};
 
 use super::commits::{self, CommitPlan, Offsets, TargetState};
 use super::group_types::{self, CommittedOffsets};
+use super::recreated;
 use super::route_limits::SharedLogs;
 use super::scan::Scanner;
 use super::shared::{LockedTopics, OpenTopics, SharedTopics};
@@ -134,6 +135,10 @@ impl Syncer {
         let mut shared = open.lock(view);
         shared.publish(limits);
         self.commit(view, target, shared, &mut groups)?;
+        if let (Some(_), Some(matcher)) = (&view.filter, self.matchers.first()) {
+            let is_selected = |name: &str| !name.starts_with(ROUTE_GROUP_PREFIX) && matcher.selects(name) == Ok(true);
+            recreated::skip_deleted_topics(view, &self.translator, target, is_selected)?;
+        }
         if view.mm2_checkpoints {
             self.write_checkpoints(view, target, &groups)?;
         }
@@ -244,8 +249,10 @@ impl Syncer {
         let translation = self.translator.get(committed)?;
         let first_unread = self.translator.get(readable)?;
         let Some((translation, first_unread)) = translation.zip(first_unread) else { return Ok(()) };
-        // The target may have deleted more than the source.
-        position.next_at_target = Some(translation.offset.max(committed.target_start));
+        // Either cluster may have deleted more than the other.
+        let first_kept = translation.offset.max(committed.target_start);
+        position.next_at_target = Some(first_kept.max(first_unread.offset));
+        position.purged_from = (first_kept < first_unread.offset).then_some(first_kept);
         position.target_start = committed.target_start;
         let newest_sync = self.translator.newest_sync(&committed.source);
         let deleted_until = match newest_sync {
@@ -254,17 +261,16 @@ impl Syncer {
             _ => committed.target_start,
         };
         position.missing = first_unread.missing + u64::try_from(deleted_until - first_unread.offset).unwrap_or(0);
-        if newest_sync.is_some_and(|newest| newest.target <= translation.offset) {
+        if newest_sync.is_some_and(|newest| newest.target <= first_unread.offset) {
             // The target has no further copy that the group could read again.
             position.reread_reason = None;
         }
         position.is_copied = self.translator.has_copied(&committed.source, committed.source_offset);
-        position.is_exact = position.is_copied && translation.is_exact;
+        position.is_exact = position.is_copied && first_unread.is_exact;
         Ok(())
     }
 
-    /// Reads the log start offsets of the groups' partitions, by source partition. The source's offset matters only if
-    /// the target has deleted records; otherwise it is not requested, and is 0.
+    /// Reads the log start offsets of the groups' partitions, by source partition.
     fn read_log_starts(
         &mut self,
         view: &View,
@@ -274,21 +280,10 @@ impl Syncer {
         let positions = groups.iter().flat_map(|group| &group.positions);
         let partitions: BTreeSet<&TopicPartition> = positions.map(|position| &position.source).collect();
         self.target_partitions = partitions.iter().map(|partition| view.at_target(partition)).collect();
-        let target_starts = target.starts(&self.target_partitions)?;
-        let mut starts = BTreeMap::new();
-        self.source_partitions.clear();
-        for (partition, target_start) in partitions.into_iter().zip(target_starts) {
-            if target_start.as_ref().is_ok_and(|start| start.0 > 0) {
-                self.source_partitions.push(partition.clone());
-            }
-            starts.insert(partition.clone(), target_start.map(|start| LogStarts { source: 0, target: start.0 }));
-        }
-        for (partition, source_start) in self.source_partitions.iter().zip(source.starts(&self.source_partitions)?) {
-            if let Some(&Ok(LogStarts { target, .. })) = starts.get(partition) {
-                starts.insert(partition.clone(), source_start.map(|start| LogStarts { source: start.0, target }));
-            }
-        }
-        Ok(starts)
+        self.source_partitions = partitions.into_iter().cloned().collect();
+        let starts = target.starts(&self.target_partitions)?.into_iter().zip(source.starts(&self.source_partitions)?);
+        let starts = starts.map(|(target, source)| Ok(LogStarts { source: source?.0, target: target?.0 }));
+        Ok(self.source_partitions.iter().cloned().zip(starts).collect())
     }
 
     /// Reads the committed offsets of each group at the target. Routes share cached responses, but a commit must not
@@ -360,6 +355,10 @@ impl Syncer {
             };
             for position in &mut group.positions {
                 position.committed_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
+                if view.is_shared(&position.target) && !last_committed.contains_key(&position.target) {
+                    // The records of other routes move the group, too, so its offset does not show who has committed it.
+                    position.purged_from = None;
+                }
             }
             let CommitPlan { offsets, state, recommits_unchanged } = self.plan(view, group, &current, now);
             group.escalate_state(state);
@@ -475,6 +474,7 @@ fn status_of(
         metadata: offset.metadata,
         target_start: 0,
         next_at_target: None,
+        purged_from: None,
         is_copied: false,
         is_exact: false,
         committed_at_target: None,

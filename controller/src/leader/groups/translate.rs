@@ -43,7 +43,7 @@ struct SourceOffset {
 }
 
 /// How far a route has copied a partition.
-pub(super) struct CopyProgress {
+pub(crate) struct CopyProgress {
     /// All records before this source offset are copied.
     pub next_offset: i64,
     pub offset_syncs: OffsetSyncs,
@@ -52,7 +52,7 @@ pub(super) struct CopyProgress {
 
 /// An offset to translate.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct TranslationRequest {
+pub(crate) struct TranslationRequest {
     pub source: TopicPartition,
     pub source_offset: i64,
     pub target: TopicPartition,
@@ -64,7 +64,7 @@ pub(super) struct TranslationRequest {
 
 /// The translation of an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Translation {
+pub(crate) struct Translation {
     /// The target offset of the next record to read. The target may have deleted that record.
     pub offset: i64,
     /// False if the comparison has reached its byte limit. The offset is then an earlier one.
@@ -74,7 +74,7 @@ pub(super) struct Translation {
 }
 
 #[derive(Default)]
-pub(super) struct Translator {
+pub(crate) struct Translator {
     /// The scanner has its own connections, so it exists only while a translation needs a search.
     scanner: Option<Scanner>,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
@@ -141,6 +141,11 @@ impl Translator {
 
     pub fn newest_sync(&self, source: &TopicPartition) -> Option<OffsetSync> {
         self.offset_maps.get(source)?.newest_sync()
+    }
+
+    /// See `OffsetMap::exclusive_ranges`.
+    pub fn exclusive_ranges(&self, source: &TopicPartition) -> Vec<Range<i64>> {
+        self.offset_maps.get(source).map(OffsetMap::exclusive_ranges).unwrap_or_default()
     }
 
     /// The translation of an offset. `None` if it is not known yet.

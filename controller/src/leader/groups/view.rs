@@ -15,7 +15,7 @@ use common::ids::{Partition, Revision, RouteName, RoutePartition, TopicName, Top
 
 use super::scan::Filters;
 use crate::leader::base::each_route::Incarnation;
-use crate::state::{Route, State};
+use crate::state::{Route, State, Topic};
 use crate::topology::{ClusterTopic, Flow, FlowState, Link, Relation, Topology};
 
 pub(super) struct View {
@@ -40,6 +40,8 @@ pub(super) struct View {
     pub has_offset_syncs: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
+    /// Those of them whose target topics begin with the records of a deleted topic.
+    pub recreated: BTreeMap<TopicName, Topic>,
     /// The target topics that other routes write, too.
     pub shared: BTreeMap<TopicName, SharedTarget>,
     /// The source topics that a route in the opposite direction writes.
@@ -94,6 +96,8 @@ impl View {
         // A topic has `facts` (topic ids and partition count) once it exists in both clusters.
         let copied =
             state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving && !topic.switched);
+        let copied = Vec::from_iter(copied);
+        let recreated = copied.iter().copied().filter(|(_, topic)| topic.follows_deleted_topic);
         // A group that reads `copies_of_target` is reported as `Incomplete`. That does not apply while topics are
         // switched one at a time, because each of the two routes then syncs the offsets of the topics that it copies.
         let has_switched = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
@@ -112,7 +116,8 @@ impl View {
             rewinds: settings.options.rewind_groups && !may_consume_at_target,
             mm2_checkpoints: settings.options.mm2_checkpoints,
             has_offset_syncs: settings.engine == Engine::Batches,
-            topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
+            recreated: recreated.map(|(name, topic)| (name.clone(), topic.clone())).collect(),
+            topics: copied.into_iter().map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
             shared: shared_targets(state, links),
             batch_filters: state.late_copies_of(name),
             copies_of_target,
@@ -144,7 +149,7 @@ impl View {
 }
 
 /// Returns the route, or `None` if it is being removed, was switched, or was replaced by a route with the same name.
-pub(super) fn current_route<'a>(state: &'a State, (name, incarnation): &Incarnation) -> Option<&'a Route> {
+pub(crate) fn current_route<'a>(state: &'a State, (name, incarnation): &Incarnation) -> Option<&'a Route> {
     state.routes().get(name).filter(|route| route.incarnation == *incarnation && !route.leaving && !route.switched)
 }
 

@@ -53,7 +53,10 @@ pub(super) fn read(query: &LagQuery, source: &Cluster) -> Result<Found, Error> {
     };
     let mut found = Found { lags: RouteLags { beyond, ..RouteLags::default() }, positions: Vec::new() };
     for (unreported, offsets) in query.partitions.iter().zip(offsets(&query.partitions, query, source)?) {
-        found.lags.partitions.insert(unreported.partition.clone(), lag(offsets));
+        let TopicPartition { topic, partition } = &unreported.partition;
+        // The new topic can have fewer partitions.
+        let is_gone = unreported.is_recreated && source.topics()?.get(topic).is_none_or(|count| partition.0 >= *count);
+        found.lags.partitions.insert(unreported.partition.clone(), if is_gone { Lag::ZERO } else { lag(offsets) });
         if let Some((epoch, Offsets { next, end, offset_syncs })) = unreported.checkpoint_epoch.zip(offsets) {
             let reached =
                 Reached { epoch, next_offset: next, source_end: Some(end).into(), offset_syncs, offsets_to_fill: 0 };
@@ -79,6 +82,7 @@ fn topics_beyond(listing: &Listing, query: &LagQuery, source: &Cluster) -> Resul
         let (first, start) = known.copied().unwrap_or_default();
         partitions.extend((first..count).map(|partition| Unreported {
             partition: TopicPartition::new(topic.clone(), Partition(partition)),
+            is_recreated: false,
             checkpoint_epoch: None,
             identity: listing.identity.clone(),
             noted: None,
@@ -131,6 +135,9 @@ enum Next {
 
 /// Where a worker would continue.
 fn next(unreported: &Unreported, query: &LagQuery, stored: Option<CommittedOffset>) -> Next {
+    if unreported.is_recreated {
+        return Next::Ask(OffsetQuery::Earliest);
+    }
     let policy = StartPolicy {
         // An unknown start and `Latest` both result in an unknown offset.
         start: unreported.start.unwrap_or(StartPosition::Latest),

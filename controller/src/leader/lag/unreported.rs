@@ -33,6 +33,8 @@ pub(super) struct LagQuery {
 pub(super) struct Unreported {
     /// The source partition.
     pub partition: TopicPartition,
+    /// Whether the source topic was created again, so that none of its records is copied.
+    pub is_recreated: bool,
     /// The epoch for its checkpoint. `None` if it gets none: it is switched, or the table does not contain it.
     pub checkpoint_epoch: Option<Epoch>,
     /// The identity under which it would be copied.
@@ -78,13 +80,20 @@ impl LagQuery {
             owner.is_some_and(|owner| context.registry.reports_lag(owner, id))
         };
         let mut partitions = Vec::new();
-        for (topic_name, topic) in state.topics_of(name).filter(|(_, topic)| !topic.leaving && !topic.switched) {
+        let deleted = state.deleted_topics(name);
+        for (topic_name, topic) in state.topics_of(name) {
+            if topic.leaving || topic.switched || deleted.contains(topic_name) {
+                continue;
+            }
+            let is_recreated = topic.is_source_recreated();
             let ids = topic.facts.map(|facts| facts.ids()).unwrap_or_default();
             let identity = identity(ids.0, ids.1);
-            let unreported = state.slots_of(name, topic_name).filter(|(id, slot)| !is_reported(id, slot));
+            let unreported =
+                state.slots_of(name, topic_name).filter(|(id, slot)| is_recreated || !is_reported(id, slot));
             partitions.extend(unreported.map(|(id, slot)| Unreported {
                 partition: id.source(),
-                checkpoint_epoch: (!route.switched).then(|| slot.checkpoint_epoch()),
+                is_recreated,
+                checkpoint_epoch: (!route.switched && !is_recreated).then(|| slot.checkpoint_epoch()),
                 identity: identity.clone(),
                 noted: slot.noted_offset.get(),
                 start: Some(slot.start),

@@ -94,6 +94,10 @@ impl Incidents {
         unexpected.map(|(subject, incident)| (subject.clone(), incident.records)).collect()
     }
 
+    pub fn forget_lost(&self, route: &RouteName, topic: &TopicName) {
+        self.sums().topics.remove(&(Kind::Lost, route.clone(), topic.clone()));
+    }
+
     fn sums(&self) -> MutexGuard<'_, Sums> {
         self.0.lock()
     }

@@ -62,6 +62,8 @@ pub(crate) struct RouteView {
     /// The partitions that were not copied from their first record.
     pub late_starts: BTreeMap<TopicPartition, StartPosition>,
     shorter_retention: Result<NameMatcher, BadPattern>,
+    /// Those of its source topics that begin with the copies of a deleted topic.
+    pub with_deleted_topic: BTreeSet<TopicName>,
     /// Whether another route copies ACLs in the opposite direction.
     pub gets_acls_back: bool,
     pub fleet: FleetId,
@@ -127,6 +129,14 @@ impl RouteView {
                 .map(|(id, row)| (TopicPartition::new(id.topic.clone(), id.partition), row.start))
                 .collect(),
             shorter_retention: shorter_retention(&route.settings.options),
+            with_deleted_topic: route
+                .settings
+                .way_back_of
+                .iter()
+                .flat_map(|switched| state.topics_of(switched))
+                .filter(|(_, topic)| topic.follows_deleted_topic)
+                .map(|(_, topic)| topic.target.clone())
+                .collect(),
             gets_acls_back: topology
                 .opposite_routes(&route.settings)
                 .any(|(_, other)| other.settings.options.acls && !other.switched),

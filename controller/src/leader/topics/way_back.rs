@@ -74,6 +74,8 @@ pub(super) fn check(
         let name = &targets[&topic];
         let why = match (skipped, is_empty) {
             (Ok(skipped), _) if skipped.is_empty() => continue,
+            // The original is meant to lack these records, even if it has no others.
+            _ if is_original && view.with_deleted_topic.contains(&topic) => continue,
             (Ok(skipped), Ok(true)) => {
                 rewound.extend(skipped);
                 let text = format!(

@@ -5,7 +5,7 @@ use common::lag::Lag;
 
 use crate::state::rows::State;
 use crate::state::types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource};
-use crate::state::types::command::NotedOffset;
+use crate::state::types::command::{NotedOffset, TopicFacts};
 use crate::state::types::outcome::Rejection;
 
 impl State {
@@ -13,6 +13,16 @@ impl State {
         let NotedCheckpoint { partition, epoch, checkpoint, stored } = noted;
         self.check_checkpoint(&partition, epoch)?;
         self.slots.set_checkpoint(&partition, checkpoint);
+        if let Some(offset_syncs) = checkpoint.offset_syncs
+            && self.keeps_target_state()
+        {
+            self.topics.note_first_copy(
+                &partition.route,
+                &partition.topic,
+                partition.partition,
+                offset_syncs.first.target,
+            );
+        }
         let offset = stored.map(|stored| NotedOffset { partition, epoch, stored });
         if let Some(offset) = offset.filter(|offset| self.check_noted(offset).is_ok()) {
             self.slots.note_offset(&offset.partition, offset.stored);
@@ -51,6 +61,26 @@ impl State {
         }
         self.routes.set_source_seen(&noted.route, noted.seen);
         Ok(())
+    }
+
+    /// Forgets where the copies begin if one of the topics was created again. It needs the checkpoints of the old ones.
+    pub(super) fn restart_first_copies(
+        &mut self,
+        route: &RouteName,
+        name: &TopicName,
+        old: TopicFacts,
+        new: TopicFacts,
+    ) {
+        if old.target_topic_id.contradicts(new.target_topic_id) {
+            self.topics.clear_first_copies(route, name);
+        } else if old.source_topic_id.contradicts(new.source_topic_id) && self.keeps_target_state() {
+            // No worker will report the partitions that the new topic lacks.
+            let dropped = self.slots_of(route, name).filter(|(id, _)| id.partition.0 >= new.partitions);
+            let ends = dropped
+                .filter_map(|(id, slot)| Some((id.partition, slot.checkpoint.as_ref()?.offset_syncs?.newest.target)))
+                .collect();
+            self.topics.follow_deleted_topic(route, name, ends);
+        }
     }
 
     /// Deletes the checkpoints of a topic that is copied from another position, or between other topics, from now on.

@@ -157,6 +157,9 @@ impl State {
         let is_same = theirs.facts.map(|facts| (facts.target_topic_id, facts.source_topic_id)) == ids;
         self.topics.set_switched(back, &copy, false);
         self.clear_checkpoints(back, &copy);
+        if !is_same {
+            self.topics.clear_first_copies(back, &copy);
+        }
         if is_whole || !is_same {
             self.topics.forget_facts(back, &copy);
             // Without its facts, a renamed topic would be taken for a copy.

@@ -151,6 +151,9 @@ impl State {
                     let event = NewEvent::new(EventKind::Pause, text).on_topic(&route, &name).because(reason);
                     self.events.record(stamp, event);
                 }
+                if let Some(old) = before.facts {
+                    self.restart_first_copies(&route, &name, old, facts);
+                }
                 if before.facts.is_some_and(|before| before.ids() != facts.ids()) {
                     self.release_all(stamp, &route, &name, "its topic was created again");
                 }

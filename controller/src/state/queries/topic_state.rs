@@ -1,5 +1,7 @@
 //! Whether a topic is copied, waits, is paused or is being removed.
 
+use std::collections::BTreeSet;
+
 use common::ids::{RouteName, TopicName};
 use common::reason::Reason;
 
@@ -30,12 +32,25 @@ impl State {
         })
     }
 
-    /// Topics that are not copied, or only partly, although they are neither paused nor being removed.
+    /// Topics that are not copied, or only partly, although they are neither paused, deleted nor being removed.
     pub fn waiting_topics(&self) -> impl Iterator<Item = (&RouteName, &TopicName, &Reason)> {
-        self.topics.iter().filter_map(|((route, name), topic)| {
-            let is_meant = !topic.paused && !topic.leaving && self.routes.get(route).is_some_and(|route| !route.paused);
-            let reason = topic.waiting.as_ref().or(topic.beyond.as_ref())?;
-            is_meant.then_some((route, name, reason))
+        self.routes.iter().filter(|(_, route)| !route.paused).flat_map(move |(route, _)| {
+            let deleted = self.deleted_topics(route);
+            self.topics_of(route).filter_map(move |(name, topic)| {
+                let reason = topic.waiting.as_ref().or(topic.beyond.as_ref())?;
+                (!topic.paused && !topic.leaving && !deleted.contains(name)).then_some((route, name, reason))
+            })
         })
+    }
+
+    /// The copied topics that the source has deleted. Empty if no topic of the route is left, because the source may
+    /// then have lost its data.
+    pub fn deleted_topics(&self, route: &RouteName) -> BTreeSet<TopicName> {
+        let copied = || self.topics_of(route).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving);
+        if copied().all(|(_, topic)| topic.is_source_missing() || topic.is_source_recreated()) {
+            return BTreeSet::new();
+        }
+        let deleted = copied().filter(|(_, topic)| topic.is_source_missing() && !topic.switched);
+        deleted.map(|(name, _)| name.clone()).collect()
     }
 }

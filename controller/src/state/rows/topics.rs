@@ -10,11 +10,11 @@
 //!
 //! Pauses are independent of these states; only operators set and end them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::{Partition, Revision, RouteName, TopicName};
 use common::offsets::StartPosition;
-use common::reason::Reason;
+use common::reason::{Reason, Side};
 
 use super::{Later, Rows};
 use crate::state::types::command::TopicFacts;
@@ -49,6 +49,11 @@ pub struct Topic {
     pub tombstones: Vec<TombstoneCheck>,
     /// The routes that have copied other records into the target topic, and no longer have it.
     pub former_writers: BTreeSet<RouteName>,
+    /// The target offsets at which the copies of this source topic begin. Unlike the first offset sync, they outlast a
+    /// change of the producer id. Empty with the engine `records`.
+    pub first_copies: BTreeMap<Partition, i64>,
+    /// Whether the target has copies of a deleted source topic with the same name before them.
+    pub follows_deleted_topic: bool,
     pub later: Later,
 }
 
@@ -72,6 +77,16 @@ pub struct Replaced {
 }
 
 impl Topic {
+    /// Whether it was copied, and the source no longer has a topic with its name.
+    pub fn is_source_missing(&self) -> bool {
+        self.facts.is_some() && self.waiting == Some(Reason::TopicMissing { side: Side::Source })
+    }
+
+    /// Whether it waits because the source has another topic with its name.
+    pub fn is_source_recreated(&self) -> bool {
+        matches!(self.waiting, Some(Reason::TopicRecreated { side: Side::Source, .. }))
+    }
+
     fn new(target: TopicName) -> Self {
         Self {
             target,
@@ -87,6 +102,8 @@ impl Topic {
             accepting: None,
             tombstones: Vec::new(),
             former_writers: BTreeSet::new(),
+            first_copies: BTreeMap::new(),
+            follows_deleted_topic: false,
             later: Later::default(),
         }
     }
@@ -173,6 +190,29 @@ impl Rows<(RouteName, TopicName), Topic> {
 
     pub fn set_tombstones(&mut self, route: &RouteName, name: &TopicName, checks: Vec<TombstoneCheck>) {
         self.topic(route, name).tombstones = checks;
+    }
+
+    /// Keeps an offset that is already known.
+    pub fn note_first_copy(&mut self, route: &RouteName, name: &TopicName, partition: Partition, target_offset: i64) {
+        self.topic(route, name).first_copies.entry(partition).or_insert(target_offset);
+    }
+
+    pub fn clear_first_copies(&mut self, route: &RouteName, name: &TopicName) {
+        let topic = self.topic(route, name);
+        topic.first_copies.clear();
+        topic.follows_deleted_topic = false;
+    }
+
+    /// Records that a new source topic is copied behind the copies of a deleted one.
+    pub fn follow_deleted_topic(
+        &mut self,
+        route: &RouteName,
+        name: &TopicName,
+        first_copies: BTreeMap<Partition, i64>,
+    ) {
+        let topic = self.topic(route, name);
+        topic.first_copies = first_copies;
+        topic.follows_deleted_topic = true;
     }
 
     pub fn add_former_writer(&mut self, route: &RouteName, name: &TopicName, writer: RouteName) {

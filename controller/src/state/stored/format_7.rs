@@ -127,7 +127,7 @@ frozen! {
         beyond: Option<Reason>,
         leaving: bool,
         accepting: Option<Accepting>,
-    } new { switched, tombstones, former_writers, later };
+    } new { switched, tombstones, former_writers, first_copies, follows_deleted_topic, later };
 
     struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };
 

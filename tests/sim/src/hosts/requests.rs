@@ -133,15 +133,7 @@ impl Request {
                 admin.pause_topic(v1::PauseTopicRequest { context, route, topic, partition, reason }).await
             }
             Self::ResumeTopic { route, topic, partition } => {
-                let accept_foreign_offsets = false;
-                let asked = v1::ResumeTopicRequest {
-                    context,
-                    route,
-                    topic,
-                    partition,
-                    accept_foreign_offsets,
-                    from_start: false,
-                };
+                let asked = v1::ResumeTopicRequest { context, route, topic, partition, ..Default::default() };
                 admin.resume_topic(asked).await
             }
             Self::Move { partition, worker } => {

@@ -158,7 +158,7 @@ fn a_held_partition_continues_from_an_offset_that_an_operator_sets() {
     wait_for_reason(&fleet, "out-of-range");
     assert_eq!(stored(&group, topic), [500, 500], "the stored offset must not pass the gap");
     let problems = fleet.json(&["status"])["problems"].to_string();
-    assert!(problems.contains("--reset-offsets") && problems.contains("route describe cut"), "{problems}");
+    assert!(problems.contains("--skip-deleted"), "{problems}");
     assert!(fleet.ok(&["route", "describe", route]).stdout.contains(&group), "it names the group");
 
     (0..PARTITIONS).for_each(|partition| admin.commit(&group, topic, partition, 560, ""));

@@ -57,7 +57,7 @@ fn a_source_that_loses_copied_records_is_held_as_truncated_until_an_operator_set
         assert!(reason["data"]["truncated"]["log_end"].as_i64() >= Some(*kept), "the log ends at {kept}: {reason}");
     }
     let problems = scene.fleet.json(&["status"])["problems"].to_string();
-    assert!(problems.contains("truncated") && problems.contains("--reset-offsets"), "{problems}");
+    assert!(problems.contains("truncated") && problems.contains("replisome topic resume"), "{problems}");
 
     for (route, copied) in routes.iter().zip(&copied) {
         assert_equal_hashes(copied, &contents::hashes(&route.target, route.topic));

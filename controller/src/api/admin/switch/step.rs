@@ -123,6 +123,9 @@ impl Execution<'_> {
         let handle = &self.leading.handle;
         let route = &self.request.route;
         let plan = &self.switch.plan;
+        if plan.is_whole() && !plan.now {
+            self.forget_deleted_topics().await?;
+        }
         let found = cutover::find(self.api, handle, route, &self.switch, &mut self.work.searches).await?;
         if !found.entries.is_empty() || found.waiting_for.is_some() {
             for cutovers in found.entries {
@@ -179,6 +182,14 @@ impl Execution<'_> {
             notes: reply.notes,
             ..self.work.machine.report(SwitchState::Done, None, plan, observed)
         })
+    }
+
+    /// Their copies become the target's own topics. Otherwise the reverse route would create them again.
+    async fn forget_deleted_topics(&self) -> Result<(), ApiError> {
+        let route = &self.request.route;
+        let deleted = self.leading.handle.state().deleted_topics(route);
+        let commands = deleted.into_iter().map(|topic| Command::ForgetTopic { route: route.clone(), topic });
+        self.api.change_all(&self.request.context, commands.collect()).await
     }
 
     async fn change(&self, change: SwitchChange) -> Result<(), ApiError> {

@@ -262,6 +262,7 @@ maps! {
     BTreeMap<ConfigBaseline, BTreeSet<TopicName>> as ConfigGroup { baseline, topics },
     BTreeMap<String, String> as Property { key, value },
     BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },
+    BTreeMap<Partition, i64> as FirstCopy { partition, target_offset },
 }
 
 impl Stored<Vec<m::Property>> for ClientProperties {

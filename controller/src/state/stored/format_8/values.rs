@@ -6,7 +6,7 @@ use common::member::Role;
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::StartPosition;
 use common::route_options::{
-    GivenOptions, Offsets, OnDelete, Provenance, Rate, ReplicationFactor, RouteOptions, Schemas, WidenTopics,
+    GivenOptions, Offsets, OnDelete, OnPurge, Provenance, Rate, ReplicationFactor, RouteOptions, Schemas, WidenTopics,
 };
 use proto::store as m;
 
@@ -78,6 +78,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             provenance,
             on_delete,
             on_delete_after,
+            on_purge,
             acls,
             rewind_groups,
             mm2_checkpoints,
@@ -120,6 +121,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             on_delete: on_delete.store(),
             on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
                 .then(|| on_delete_after.store()),
+            follow_purges: on_purge == OnPurge::Delete,
             acls,
             rewind_groups,
             mm2_checkpoints,
@@ -171,6 +173,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
                 on_delete_after: Stored::load(message.on_delete_after)?,
+                on_purge: message.follow_purges.then_some(OnPurge::Delete),
                 acls: Some(message.acls),
                 rewind_groups: Some(message.rewind_groups),
                 mm2_checkpoints: Some(message.mm2_checkpoints),

@@ -1,0 +1,99 @@
+//! Lets topics start at their first records, if they wait because their target topics were lost.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::identity::CommittedOffset;
+use common::ids::{TopicName, TopicPartition};
+use common::plural::listed;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::Error;
+
+use super::{Selection, log_ranges};
+use crate::api::admin::route_start;
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::leader::purges::strays::{self, Suspect};
+use crate::leader::topics::selection::describe;
+use crate::leader::topics::view::originals;
+
+/// It includes reading both clusters for strays, and deleting them.
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Returns a note on the target topics that are not empty.
+pub(super) async fn rewind(api: &Api, selection: Selection) -> Result<Option<String>, ApiError> {
+    let originals = originals(&api.leading().await?.handle.state(), &selection.settings);
+    let clusters = (selection.source.clone(), selection.target.clone());
+    let access = api.probes.access();
+    let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
+        let Selection { settings, topics, .. } = &selection;
+        let described = describe(target, topics.values().map(|topic| &topic.target))?.0;
+        let mut target_partitions = BTreeMap::new();
+        for (name, topic) in topics {
+            // The topic that has the records before the committed offsets. A reverse route can have forgotten it, and
+            // leaves that to the operator.
+            let known = topic.facts.map(|facts| facts.target_topic_id).or(originals.get(name).copied());
+            let has_records = |id| known.map_or(settings.way_back_of.is_none(), |known| !known.contradicts(id));
+            let found = described[&topic.target].clone()?;
+            if topic.waiting.is_none() || found.as_ref().is_some_and(|found| has_records(found.id)) {
+                return Ok(Err(name.clone()));
+            }
+            target_partitions.insert(name, found.map_or(0, |found| found.partitions));
+        }
+        let suspects = suspects(&selection, &target_partitions, source, target)?;
+        let mut not_empty = Vec::new();
+        if !suspects.is_empty() {
+            match access.batch_client(&selection.source, &selection.target) {
+                Ok(client) => not_empty.extend(strays::delete(client, &suspects)),
+                // Only librdkafka supports the properties of these clusters.
+                Err(_) => not_empty.extend(suspects.into_keys().map(|partition| partition.topic)),
+            }
+            not_empty.dedup();
+        }
+        route_start::store(source, &settings.group, &topics.keys().cloned().collect(), OffsetQuery::Earliest)?;
+        Ok(Ok(not_empty))
+    };
+    match api.probes.ask_both(clusters, TIMEOUT, request).await {
+        Ok(Ok(not_empty)) => Ok((!not_empty.is_empty()).then(|| {
+            format!(
+                "these target topics keep the records that they have, so some can arrive twice: {}",
+                listed(not_empty)
+            )
+        })),
+        Ok(Err(topic)) => Err(ApiError::Conflict(format!(
+            "--from-start: topic {topic} does not wait for a lost target topic, and its records would arrive twice"
+        ))),
+        Err(error) => Err(ApiError::Conflict(format!("--from-start: {error}"))),
+    }
+}
+
+/// The target partitions that can have strays. `target_partitions` has the partition counts by source topic.
+fn suspects(
+    selection: &Selection,
+    target_partitions: &BTreeMap<&TopicName, u32>,
+    source: &dyn ClusterAdmin,
+    target: &dyn ClusterAdmin,
+) -> Result<BTreeMap<TopicPartition, Suspect>, Error> {
+    let mut suspects = BTreeMap::new();
+    for (source, offset) in source.group_offsets(&selection.settings.group)? {
+        let committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+        let exists = target_partitions.get(&source.topic).is_some_and(|count| source.partition.0 < *count);
+        if exists && committed.owner().is_some() {
+            let target = TopicPartition::new(selection.topics[&source.topic].target.clone(), source.partition);
+            suspects.insert(target, Suspect { source, committed, target_offsets: 0..0 });
+        }
+    }
+    if suspects.is_empty() {
+        return Ok(suspects);
+    }
+    let source_logs = log_ranges(source, suspects.values().map(|suspect| &suspect.source))?;
+    let logs = source_logs.into_iter().zip(log_ranges(target, suspects.keys())?);
+    for (suspect, (source_log, target_log)) in suspects.values_mut().zip(logs) {
+        // Otherwise the strays may be all that is left of their records.
+        if source_log.start <= suspect.committed.position.next_offset.0 {
+            suspect.target_offsets = target_log;
+        }
+    }
+    suspects.retain(|_, suspect| !suspect.target_offsets.is_empty());
+    Ok(suspects)
+}

@@ -1,0 +1,59 @@
+//! Commits new offsets for partitions whose next offset the source does not have. Each function returns those partitions.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use common::ids::TopicPartition;
+use common::offsets::NextOffset;
+use common::plural::listed;
+use common::reason::{Reason, StopCause};
+use kafka::client::admin::ClusterAdmin;
+
+use super::{Selection, log_ranges};
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::TIMEOUT;
+
+pub(super) async fn skip_deleted(api: &Api, mut selection: Selection) -> Result<BTreeSet<TopicPartition>, ApiError> {
+    selection.held.retain(|_, reason| reason.stop_cause() == Some(StopCause::OutOfRange));
+    commit(api, "--skip-deleted", selection, |log| log.start).await
+}
+
+pub(super) async fn set_offset(
+    api: &Api,
+    mut selection: Selection,
+    offset: i64,
+) -> Result<BTreeSet<TopicPartition>, ApiError> {
+    selection.held.retain(|_, reason| matches!(reason, Reason::OutOfRange { .. } | Reason::Truncated { .. }));
+    commit(api, &format!("--to-offset {offset}"), selection, move |_| offset).await
+}
+
+async fn commit(
+    api: &Api,
+    flag: &str,
+    Selection { settings, source, topics, held, .. }: Selection,
+    choose: impl Fn(&Range<i64>) -> i64 + Send + 'static,
+) -> Result<BTreeSet<TopicPartition>, ApiError> {
+    if held.is_empty() {
+        return Err(ApiError::Conflict(format!(
+            "{flag}: no selected partition of topic {} waits for that decision; see `replisome assignment list`",
+            listed(topics.keys())
+        )));
+    }
+    let request = move |admin: &dyn ClusterAdmin| {
+        let mut offsets = Vec::new();
+        for (partition, log) in held.keys().zip(log_ranges(admin, held.keys())?) {
+            let offset = choose(&log);
+            if !(log.start..=log.end).contains(&offset) {
+                return Ok(Err(format!("give an offset of {partition} from {} to {}", log.start, log.end)));
+            }
+            offsets.push((partition.clone(), NextOffset(offset)));
+        }
+        admin.set_group_offsets(&settings.group, &offsets)?;
+        Ok(Ok(held.into_keys().collect()))
+    };
+    match api.probes.ask(source, TIMEOUT, request).await {
+        Ok(result) => result.map_err(|remedy| ApiError::Invalid(format!("{flag}: {remedy}"))),
+        Err(error) => Err(ApiError::Conflict(format!("{flag}: {error}"))),
+    }
+}

@@ -1,0 +1,64 @@
+//! Moves groups past the copies of a deleted source topic, once a new topic with its name is copied. Blocks.
+//!
+//! Kafka deletes committed offsets with their topic, and then the groups that have no others. So these groups are found
+//! at the target.
+
+use std::collections::BTreeMap;
+
+use common::ids::{Partition, TopicPartition};
+use common::offsets::NextOffset;
+use kafka::client::admin::GroupOffsets;
+use kafka::client::offsets::GroupOffset;
+use kafka::error::{Error, ErrorKind};
+
+use super::translate::Translator;
+use super::view::View;
+use crate::leader::clusters::Cluster;
+
+pub(super) fn skip_deleted_topics(
+    view: &View,
+    translator: &Translator,
+    target: &Cluster,
+    is_selected: impl Fn(&str) -> bool,
+) -> Result<(), Error> {
+    let first_copies = first_copies(view, translator);
+    if first_copies.is_empty() {
+        return Ok(());
+    }
+    let groups = Vec::from_iter(target.empty_groups()?.iter().filter(|name| is_selected(name)).cloned());
+    let advanced = |(partition, committed): &(TopicPartition, GroupOffset)| {
+        let next_offset = *first_copies.get(partition).filter(|first| **first > committed.next_offset)?;
+        Some((partition.clone(), GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }))
+    };
+    let mut commits = Vec::new();
+    // This sync may just have committed later offsets.
+    for (group, offsets) in groups.iter().zip(target.fresh().offsets_of_groups(&groups)?) {
+        let offsets: GroupOffsets = offsets?.iter().filter_map(advanced).collect();
+        if !offsets.is_empty() {
+            commits.push((group.clone(), offsets));
+        }
+    }
+    if commits.is_empty() {
+        return Ok(());
+    }
+    let mut errors = target.admin().set_offsets_of_groups(&commits)?.into_iter().filter_map(Result::err);
+    errors.find(|error| error.kind != ErrorKind::GroupHasMembers).map_or(Ok(()), Err)
+}
+
+/// Where the new topics begin, by target partition. Omits those in which a group would skip records of other routes.
+fn first_copies(view: &View, translator: &Translator) -> BTreeMap<TopicPartition, NextOffset> {
+    let mut all = BTreeMap::new();
+    for (name, topic) in &view.recreated {
+        if view.shared.contains_key(&topic.target) || !topic.former_writers.is_empty() {
+            continue;
+        }
+        // The table gets them only with the next checkpoint.
+        let committed = (0..topic.facts.map_or(0, |facts| facts.partitions)).map(Partition).filter_map(|partition| {
+            Some((partition, translator.first_sync(&TopicPartition::new(name.clone(), partition))?.target))
+        });
+        for (partition, offset) in committed.chain(topic.first_copies.clone()) {
+            all.insert(TopicPartition::new(topic.target.clone(), partition), NextOffset(offset));
+        }
+    }
+    all
+}

@@ -1,0 +1,47 @@
+//! What operators are told about purges. Pure.
+
+use std::ops::Range;
+
+use common::command;
+use common::config::Engine;
+use common::ids::TopicName;
+use kafka::error::Error;
+
+use super::view::View;
+use crate::condition::{Code, Condition};
+use crate::leader::groups::translate::TranslationRequest;
+
+pub(super) fn grows(view: &View, topic: &TopicName) -> Condition {
+    let detail = format!("the source purges topic {topic}, but its copy has no retention and grows for ever");
+    let engine = (view.settings.engine == Engine::Records).then_some("batches");
+    let follow = command!("replisome route update {} --on-purge delete", view.route).with("--engine", engine);
+    let remedy = format!("let all target topics of the route delete what the source deletes: {follow}");
+    Condition::failed(Code::TargetGrows, detail, remedy).on_route(&view.route).on_topic(topic)
+}
+
+/// `offsets` are those of the target that remain.
+pub(super) fn blocked(view: &View, starts: &TranslationRequest, offsets: Range<i64>) -> Condition {
+    let detail = format!(
+        "target partition {} keeps purged records, because the record at offset {} precedes them and is not known to be \
+         a copy of this route",
+        starts.target, offsets.start
+    );
+    let remedy = format!(
+        "wait for the target's retention; or, if no record before offset {} is needed, delete them with \
+         kafka-delete-records on cluster {}",
+        offsets.end, view.settings.target
+    );
+    Condition::failed(Code::PurgeBlocked, detail, remedy).on_route(&view.route).on_topic(&starts.source.topic)
+}
+
+pub(super) fn refused(view: &View, starts: &TranslationRequest, error: &Error) -> Condition {
+    let detail = format!("purged records of target partition {} are not deleted: {error}", starts.target);
+    let condition = if error.is_retryable() {
+        Condition::unknown(Code::PurgeBlocked, detail)
+    } else {
+        let keep = command!("replisome route update {} --on-purge keep", view.route);
+        let remedy = format!("grant Read and Delete on the target topic; or keep the records: {keep}");
+        Condition::failed(Code::PurgeBlocked, detail, remedy)
+    };
+    condition.on_route(&view.route).on_topic(&starts.source.topic)
+}

@@ -1,0 +1,294 @@
+//! One round of a route: compares the log start offsets, and deletes or reports the copies of purged records. Blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use common::config::Engine;
+use common::identity::{CommittedBy, CommittedOffset};
+use common::ids::{Partition, RouteName, TopicName, TopicPartition};
+use common::offset_syncs::{DivergedRange, OffsetSyncs};
+use common::reason::Side;
+use common::route_options::OnPurge;
+use kafka::batch::Batch;
+use kafka::client::admin::TopicConfigs;
+use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
+
+use super::conditions;
+use super::ownership::Ownership;
+use super::prefix::{Obstacle, Prefix, PrefixClient, TIMEOUT};
+use super::view::{View, running_topics};
+use crate::condition::Condition;
+use crate::leader::clusters::Cluster;
+use crate::leader::groups::scan::Scanner;
+use crate::leader::groups::translate::{CopyProgress, TranslationRequest, Translator};
+use crate::leader::topics::configs::is_compacted;
+use crate::leader::topics::selection::describe;
+use crate::state::State;
+
+/// How often the settings of topics are read again.
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(super) struct Follower {
+    /// For each source topic, whether its settings make purges matter.
+    is_watched: BTreeMap<TopicName, bool>,
+    settings_read_at: Option<Instant>,
+    translator: Translator,
+    /// The purges that need no further request until a log start offset moves, with their conditions.
+    settled: BTreeMap<TranslationRequest, Option<Condition>>,
+}
+
+/// A source partition that has deleted its first records.
+struct Purge {
+    /// Has the log start offsets of both clusters.
+    starts: TranslationRequest,
+    offset_syncs: Option<OffsetSyncs>,
+}
+
+impl Follower {
+    pub fn has_work(&self, state: &State, route: &RouteName) -> bool {
+        let is_due = self.are_settings_outdated();
+        running_topics(state, route).any(|(name, _)| is_due || self.is_watched.get(name).is_none_or(|watched| *watched))
+    }
+
+    fn are_settings_outdated(&self) -> bool {
+        self.settings_read_at.is_none_or(|read_at| read_at.elapsed() >= SETTINGS_INTERVAL)
+    }
+
+    /// Returns at most one condition for each topic.
+    pub fn round(&mut self, view: &View, clusters: &[Cluster; 2]) -> Result<Vec<Condition>, Error> {
+        self.read_settings(view, clusters)?;
+        let purges = self.read_purges(view, clusters)?;
+        let mut conditions = match view.settings.options.on_purge {
+            OnPurge::Keep => self.find_growth(view, clusters, &purges)?,
+            OnPurge::Delete => self.follow(view, clusters, purges)?,
+        };
+        conditions.sort_by(|one, other| one.scope.topics.cmp(&other.scope.topics));
+        conditions.dedup_by(|one, other| one.scope.topics == other.scope.topics);
+        Ok(conditions)
+    }
+
+    fn read_settings(&mut self, view: &View, [source, target]: &[Cluster; 2]) -> Result<(), Error> {
+        if self.are_settings_outdated() {
+            self.is_watched.clear();
+            self.settings_read_at = Some(Instant::now());
+        }
+        let names = Vec::from_iter(view.topics.keys().filter(|name| !self.is_watched.contains_key(*name)).cloned());
+        let targets = Vec::from_iter(names.iter().map(|name| view.topics[name].target.clone()));
+        let read = |cluster: &Cluster, topics: &[TopicName]| match cluster.topic_configs(topics) {
+            Err(error) if error.kind == ErrorKind::Unsupported => Ok(vec![Err(error); topics.len()]),
+            configs => configs,
+        };
+        let configs = read(source, &names)?.into_iter().zip(read(target, &targets)?);
+        for (name, (source, target)) in names.into_iter().zip(configs) {
+            // The comparison of settings reports those that cannot be read.
+            let target = target.unwrap_or_default();
+            let is_watched = match view.settings.options.on_purge {
+                // If only the target has no retention, it is meant to be an archive.
+                OnPurge::Keep => keeps_all(&source.unwrap_or_default()) && keeps_all(&target),
+                OnPurge::Delete => target.deletes(),
+            };
+            self.is_watched.insert(name, is_watched);
+        }
+        Ok(())
+    }
+
+    /// A partition without a leader is left to the next round.
+    fn read_purges(&mut self, view: &View, [source, target]: &[Cluster; 2]) -> Result<Vec<Purge>, Error> {
+        let mut sources = Vec::new();
+        for (name, topic) in view.topics.iter().filter(|(name, _)| self.is_watched[*name]) {
+            let all = (0..topic.facts.map_or(0, |facts| facts.partitions)).map(Partition);
+            let running = all.filter(|partition| !topic.paused_partitions.contains(partition));
+            sources.extend(running.map(|partition| TopicPartition::new(name.clone(), partition)));
+        }
+        let starts = sources.iter().zip(source.starts(&sources)?);
+        let starts = starts.filter_map(|(partition, start)| Some((partition, start.ok()?.0)));
+        let purged = Vec::from_iter(starts.filter(|(_, start)| *start > 0));
+        if purged.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut progress = BTreeMap::new();
+        for (partition, offset) in source.offsets_of_route(&view.settings.group)?.iter() {
+            let committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+            if let CommittedOffset {
+                offset_syncs: Some(offset_syncs), rules, committed_by: CommittedBy::Us(by), ..
+            } = committed
+                && let Some(facts) = view.topics.get(&partition.topic).and_then(|topic| topic.facts)
+                && facts.ids() == (by.source_topic_id, by.target_topic_id)
+            {
+                progress
+                    .insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
+            }
+        }
+        self.translator.update(&progress);
+        let at_target =
+            |source: &TopicPartition| TopicPartition::new(view.topics[&source.topic].target.clone(), source.partition);
+        let target_starts = target.starts(&Vec::from_iter(purged.iter().map(|(source, _)| at_target(source))))?;
+        let purges = purged.into_iter().zip(target_starts).filter_map(|((source, source_offset), target_start)| {
+            let starts = TranslationRequest {
+                source: source.clone(),
+                source_offset,
+                target: at_target(source),
+                target_start: target_start.ok()?.0,
+                is_shared: false,
+            };
+            Some(Purge { starts, offset_syncs: progress.get(source).map(|progress| progress.offset_syncs) })
+        });
+        Ok(purges.collect())
+    }
+
+    /// Finds the topics whose target has purged records, without reading any record.
+    fn find_growth(
+        &self,
+        view: &View,
+        [source, target]: &[Cluster; 2],
+        purges: &[Purge],
+    ) -> Result<Vec<Condition>, Error> {
+        let mut growing = BTreeSet::new();
+        if view.settings.engine == Engine::Batches {
+            for purge in purges {
+                if self.translator.lower_bound(&purge.starts).is_some_and(|end| purge.has_copies_before(view, end)) {
+                    growing.insert(&purge.starts.source.topic);
+                }
+            }
+        } else {
+            // Without offset syncs, only the lengths of the logs show it. New records must not count for the target alone.
+            let target_ends = target.ends(&Vec::from_iter(purges.iter().map(|purge| purge.starts.target.clone())))?;
+            let source_ends =
+                source.fresh().ends(&Vec::from_iter(purges.iter().map(|purge| purge.starts.source.clone())))?;
+            for (Purge { starts, .. }, ends) in purges.iter().zip(source_ends.into_iter().zip(target_ends)) {
+                if let (Ok(source_end), Ok(target_end)) = ends
+                    && target_end.0 - starts.target_start > source_end.0 - starts.source_offset
+                    && !view.shared.contains(&starts.source.topic)
+                {
+                    growing.insert(&starts.source.topic);
+                }
+            }
+        }
+        Ok(growing.into_iter().map(|topic| conditions::grows(view, topic)).collect())
+    }
+
+    /// Deletes the copies of purged records, as far as the time limits allow.
+    fn follow(
+        &mut self,
+        view: &View,
+        clusters: &[Cluster; 2],
+        mut purges: Vec<Purge>,
+    ) -> Result<Vec<Condition>, Error> {
+        let [source, target] = clusters;
+        let current = BTreeSet::from_iter(purges.iter().map(|purge| &purge.starts));
+        self.settled.retain(|starts, _| current.contains(starts));
+        purges.retain(|purge| !self.settled.contains_key(&purge.starts));
+        let mut found = Vec::from_iter(self.settled.values().flatten().cloned());
+        let requests = purges.iter().map(|purge| purge.starts.clone()).collect();
+        let connect = || Ok(Scanner::new(source.batch_client(target)?, TIMEOUT));
+        self.translator.search(&requests, target.admin(), &view.batch_filters, connect)?;
+
+        let deletions = Vec::from_iter(purges.iter().filter_map(|purge| self.plan(view, purge)));
+        let prefixes = delete(view, clusters, &deletions)?;
+        for Deletion { purge, end, is_final, .. } in deletions {
+            let Some(prefix) = prefixes.get(&purge.starts.target) else { continue };
+            let condition = match &prefix.obstacle {
+                None if prefix.end < end => continue,
+                Some(Obstacle::Failed(error)) => {
+                    found.push(conditions::refused(view, &purge.starts, error));
+                    continue;
+                }
+                Some(Obstacle::OtherBatch) if purge.has_copies_before(view, end) => {
+                    Some(conditions::blocked(view, &purge.starts, prefix.end..end))
+                }
+                Some(Obstacle::OtherBatch) | None => None,
+            };
+            found.extend(condition.clone());
+            if is_final {
+                let target_start = purge.starts.target_start.max(prefix.end);
+                self.settled.insert(TranslationRequest { target_start, ..purge.starts.clone() }, condition);
+            }
+        }
+        Ok(found)
+    }
+
+    /// `None` while nothing is known about the copies.
+    fn plan<'a>(&self, view: &View, purge: &'a Purge) -> Option<Deletion<'a>> {
+        let TranslationRequest { source, source_offset, target, target_start, .. } = &purge.starts;
+        let offset_syncs = purge.offset_syncs?;
+        let translation = self.translator.get(&purge.starts).ok().flatten();
+        // A comparison that misses records may have passed copies that it did not recognise.
+        let trusted = translation.filter(|translation| translation.missing == 0).map(|translation| translation.offset);
+        let mut exclusive = Vec::from_iter(view.originals.get(target).cloned());
+        exclusive.extend(self.translator.exclusive_ranges(source));
+        if offset_syncs.diverged.is_some_and(DivergedRange::is_empty) {
+            // These existing records were compared with the source.
+            exclusive.insert(0, offset_syncs.identical_from()..offset_syncs.first().source);
+        }
+        let is_shared = view.shared.contains(&source.topic);
+        let earlier_copies = if is_shared { 0..0 } else { purge.first_copy(view)?..offset_syncs.first().target };
+        Some(Deletion {
+            purge,
+            end: trusted.max(self.translator.lower_bound(&purge.starts)).unwrap_or(*target_start),
+            is_final: translation.is_some() && self.translator.has_copied(source, *source_offset),
+            ownership: Ownership { producer: offset_syncs.producer, earlier_copies, exclusive },
+        })
+    }
+}
+
+impl Purge {
+    fn first_copy(&self, view: &View) -> Option<i64> {
+        let TopicPartition { topic, partition } = &self.starts.source;
+        view.topics[topic].first_copies.get(partition).copied().or(self.offset_syncs.map(|syncs| syncs.first().target))
+    }
+
+    fn has_copies_before(&self, view: &View, target_offset: i64) -> bool {
+        self.first_copy(view).is_some_and(|first| first.max(self.starts.target_start) < target_offset)
+    }
+}
+
+struct Deletion<'a> {
+    purge: &'a Purge,
+    /// The source has no record whose copy is before this target offset.
+    end: i64,
+    /// False if a later round can find a greater offset for the same purge.
+    is_final: bool,
+    ownership: Ownership,
+}
+
+/// Deletes the route's own records before the ends. Returns how far that went, by target partition.
+fn delete(
+    view: &View,
+    [source, target]: &[Cluster; 2],
+    deletions: &[Deletion<'_>],
+) -> Result<BTreeMap<TopicPartition, Prefix>, Error> {
+    if deletions.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let deletions = BTreeMap::from_iter(deletions.iter().map(|deletion| (&deletion.purge.starts.target, deletion)));
+    let unknown = deletions.values().map(|Deletion { purge, end, ownership, .. }| {
+        (purge.starts.target.clone(), ownership.known_until(purge.starts.target_start)..*end)
+    });
+    let mut client = PrefixClient::new(source.batch_client(target)?);
+    let mut prefixes = client.read(Side::Target, &unknown.collect(), |partition, Batch { header, .. }| {
+        deletions[partition].ownership.owns_batch(header.producer, header.base_offset..header.next_offset())
+    });
+    // Requests name topics, so the ids are checked after all reads.
+    let names = BTreeSet::from_iter(deletions.values().map(|deletion| &deletion.purge.starts.source.topic));
+    let at_source = describe(source.admin(), names.iter().copied())?.0;
+    let at_target = describe(target.admin(), names.iter().map(|name| &view.topics[*name].target))?.0;
+    prefixes.retain(|partition, _| {
+        let name = &deletions[partition].purge.starts.source.topic;
+        match (&at_source[name], &at_target[&partition.topic], view.topics[name].facts) {
+            (Ok(Some(source)), Ok(Some(target)), Some(facts)) => facts.ids() == (source.id, target.id),
+            _ => false,
+        }
+    });
+    let ends = prefixes.iter().map(|(partition, prefix)| (partition, prefix.end));
+    let errors = client.delete(ends.filter(|(partition, end)| *end > deletions[partition].purge.starts.target_start));
+    for (partition, error) in errors {
+        prefixes.entry(partition).and_modify(|prefix| prefix.obstacle = Some(Obstacle::Failed(error)));
+    }
+    Ok(prefixes)
+}
+
+fn keeps_all(configs: &TopicConfigs) -> bool {
+    !is_compacted(configs) && configs.value("retention.ms") == Some("-1") && configs.retention_bytes().is_none()
+}

@@ -1,0 +1,53 @@
+//! Decides which records of a target partition a route may delete. Pure.
+
+use std::ops::Range;
+
+use common::offset_syncs::is_computed;
+
+pub(super) struct Ownership {
+    /// The current producer id of the partition.
+    pub producer: i64,
+    /// The offsets that the route has written with earlier producer ids. Applications may have written there too, but
+    /// no other route.
+    pub earlier_copies: Range<i64>,
+    /// Offsets with nothing but copies, or originals of a reverse route, in ascending order.
+    pub exclusive: Vec<Range<i64>>,
+}
+
+impl Ownership {
+    /// The first offset from `start` on whose owner only a fetch can show.
+    pub fn known_until(&self, start: i64) -> i64 {
+        self.exclusive.iter().fold(start, |offset, range| if range.contains(&offset) { range.end } else { offset })
+    }
+
+    pub fn owns_batch(&self, producer: i64, offsets: Range<i64>) -> bool {
+        producer == self.producer
+            || is_computed(producer) && self.earlier_copies.contains(&offsets.start)
+            || self.known_until(offsets.start) >= offsets.end
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_copies_and_copied_originals_belong_to_the_route() {
+        const APPLICATION: i64 = 7;
+        const OWN: i64 = 1 << 62;
+        const OTHER: i64 = OWN + 1;
+        let ownership = Ownership { producer: OWN, earlier_copies: 20..30, exclusive: vec![5..10, 30..40, 40..50] };
+        assert_eq!([0, 5, 10, 35].map(|start| ownership.known_until(start)), [0, 10, 10, 50]);
+        for (case, producer, offsets, is_owned) in [
+            ("originals", APPLICATION, 5..10, true),
+            ("partly stranded", APPLICATION, 8..12, false),
+            ("copies from before the route", OTHER, 12..20, false),
+            ("an earlier producer id", OTHER, 20..25, true),
+            ("an application among them", APPLICATION, 25..26, false),
+            ("another copier", OTHER, 50..55, false),
+            ("the current producer id", OWN, 55..60, true),
+        ] {
+            assert_eq!(ownership.owns_batch(producer, offsets), is_owned, "{case}");
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Deletes *strays* before a topic is copied again from its start. Blocks.
+//!
+//! A Produce request names its topic, so a target topic that is created again can get some copies before the worker
+//! sees the new id. These strays are copies of records after the committed offset.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use common::identity::CommittedOffset;
+use common::ids::{TopicName, TopicPartition};
+use common::reason::Side;
+use kafka::batch::Batch;
+use kafka::client::batches::BatchClient;
+
+use super::prefix::PrefixClient;
+
+/// About 30 MB. Strays are the traffic of a few seconds at most.
+const FINGERPRINTS_MAX: usize = 1_000_000;
+
+/// A partition of a new target topic that has records.
+pub(crate) struct Suspect {
+    pub source: TopicPartition,
+    /// The source must still have this offset.
+    pub committed: CommittedOffset,
+    pub target_offsets: Range<i64>,
+}
+
+/// Deletes the strays at the beginning of these target partitions. Returns the target topics that still have records.
+pub(crate) fn delete(
+    client: Box<dyn BatchClient>,
+    suspects: &BTreeMap<TopicPartition, Suspect>,
+) -> BTreeSet<TopicName> {
+    let mut client = PrefixClient::new(client);
+    // The engine `records` has no known producer id, so its copies are recognised by their content.
+    let compared = suspects.values().filter(|suspect| suspect.committed.offset_syncs.is_none());
+    let uncommitted =
+        compared.map(|suspect| (suspect.source.clone(), suspect.committed.position.next_offset.0..i64::MAX));
+    let mut originals = BTreeMap::<TopicPartition, BTreeSet<u64>>::new();
+    client.read(Side::Source, &uncommitted.collect(), |source, batch| {
+        let known = originals.entry(source.clone()).or_default();
+        known.extend(fingerprints(batch).unwrap_or_default());
+        known.len() < FINGERPRINTS_MAX / suspects.len()
+    });
+    let logs = suspects.iter().map(|(target, suspect)| (target.clone(), suspect.target_offsets.clone())).collect();
+    let strays = client.read(Side::Target, &logs, |target, batch| match suspects[target].committed.offset_syncs {
+        Some(offset_syncs) => batch.header.producer == offset_syncs.producer,
+        None => {
+            let known = originals.get(&suspects[target].source);
+            fingerprints(batch).zip(known).is_some_and(|(found, known)| found.is_subset(known))
+        }
+    });
+    let ends = strays.iter().map(|(target, prefix)| (target, prefix.end));
+    let errors = client.delete(ends.clone().filter(|(target, end)| *end > logs[*target].start));
+    let remaining = ends.filter(|(target, end)| *end < logs[*target].end || errors.contains_key(*target));
+    remaining.map(|(target, _)| target.topic.clone()).collect()
+}
+
+/// `None` if the batch is damaged.
+fn fingerprints(batch: &Batch) -> Option<BTreeSet<u64>> {
+    batch.records().ok()?.iter().map(|record| Some(record.ok()?.fingerprint(false))).collect()
+}

@@ -1,0 +1,82 @@
+//! The part of the table that a round needs, as a value for a blocking thread.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
+
+use crate::leader::base::each_route::Incarnation;
+use crate::leader::groups::scan::Filters;
+use crate::leader::groups::{current_route, other_copies};
+use crate::state::{State, Topic};
+
+pub(super) struct View {
+    pub route: RouteName,
+    pub settings: RouteSettings,
+    /// See `running_topics`.
+    pub topics: BTreeMap<TopicName, Topic>,
+    /// The source topics whose target topics also have records of other routes.
+    pub shared: BTreeSet<TopicName>,
+    /// For a reverse route: the offsets of each target partition that the switched route has copied.
+    pub originals: BTreeMap<TopicPartition, Range<i64>>,
+    pub batch_filters: Filters,
+}
+
+impl View {
+    /// `None` if the route is gone or switched.
+    pub fn of(state: &State, incarnation: &Incarnation) -> Option<Self> {
+        let name = &incarnation.0;
+        let settings = current_route(state, incarnation)?.settings.clone();
+        let mut topics = BTreeMap::new();
+        let mut shared = BTreeSet::from_iter(other_copies(state, name).into_iter().map(|link| link.own.source.topic));
+        let mut originals = BTreeMap::new();
+        for (source, topic) in running_topics(state, name) {
+            topics.insert(source.clone(), topic.clone());
+            if !topic.former_writers.is_empty() {
+                shared.insert(source.clone());
+            }
+            let switched = settings.way_back_of.iter().flat_map(|route| state.slots_of(route, &topic.target));
+            originals.extend(switched.filter_map(|(id, _)| Some((id.source(), copied_offsets(state, id, topic)?))));
+        }
+        Some(Self {
+            route: name.clone(),
+            settings,
+            topics,
+            shared,
+            originals,
+            batch_filters: state.late_copies_of(name),
+        })
+    }
+}
+
+/// The source and the target. `None` if the route is gone or switched.
+pub(super) fn clusters(state: &State, route: &Incarnation) -> Option<[ClusterConfig; 2]> {
+    let settings = &current_route(state, route)?.settings;
+    Some([state.clusters().get(&settings.source)?.clone(), state.clusters().get(&settings.target)?.clone()])
+}
+
+/// The topics that are being copied. A recovery keeps all records, and with provenance each cluster has its own.
+pub(super) fn running_topics<'a>(
+    state: &'a State,
+    name: &'a RouteName,
+) -> impl Iterator<Item = (&'a TopicName, &'a Topic)> {
+    let route = state.routes().get(name);
+    let runs = route.is_some_and(|route| !route.paused && route.recovers.is_none() && !route.settings.has_provenance());
+    state.topics_of(name).filter(move |(_, topic)| {
+        runs && topic.facts.is_some() && topic.waiting.is_none() && !topic.paused && !topic.leaving
+    })
+}
+
+/// The source offsets of a switched partition whose records were all copied to the source of the `reverse` topic.
+fn copied_offsets(state: &State, id: &RoutePartition, reverse: &Topic) -> Option<Range<i64>> {
+    let settings = &state.routes().get(&id.route)?.settings;
+    let facts = state.topics().get(&(id.route.clone(), id.topic.clone()))?.facts?;
+    let is_same_pair = reverse.facts?.ids() == (facts.target_topic_id, facts.source_topic_id);
+    if !is_same_pair || !state.is_cut_over(id) || settings.may_have_dropped_records() {
+        return None;
+    }
+    let slot = state.slots().get(id)?;
+    let checkpoint = slot.checkpoint.as_deref()?;
+    Some(checkpoint.offset_syncs?.first.source..checkpoint.copied_until().0)
+}

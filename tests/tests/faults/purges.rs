@@ -1,0 +1,135 @@
+//! The source deletes its first records: groups, `--on-purge`, and partitions that are out of range.
+
+use replisome_tests::admin::Admin;
+use replisome_tests::compare::assert_equal;
+use replisome_tests::fleet::{Fleet, TIMEOUT};
+use replisome_tests::groups::{records, wait_for_state, write_ledger};
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::produce::Producer;
+use replisome_tests::{contents, wait};
+
+const FOR_EVER: &[(&str, &str)] = &[("retention.ms", "-1")];
+
+#[track_caller]
+fn wait_for_log(admin: &Admin, topic: &str, expected: (i64, i64)) {
+    wait::until_or_none(TIMEOUT, || (admin.offsets(topic, 0, false) == expected).then_some(()));
+    assert_eq!(admin.offsets(topic, 0, false), expected, "{topic}");
+}
+
+#[test]
+fn groups_skip_purged_records_and_the_target_deletes_only_their_copies() {
+    let (west, east) = shared();
+    let source = Admin::new(west.bootstrap());
+    let target = Admin::new(east.bootstrap());
+    let producer = Producer::new(west.bootstrap());
+    let topics @ [plain, ledger, mixed, gap] = ["purged-plain", "purged-ledger", "purged-mixed", "purged-gap"];
+    for topic in topics {
+        source.create_topic(topic, 1, FOR_EVER);
+        producer.send_all(topic, &records("bad", 100));
+    }
+    write_ledger(west.bootstrap(), ledger, 3);
+    let groups = ["purged-stopped", "purged-moved"].map(str::to_owned);
+    let [stopped, moved] = &groups;
+    groups.iter().for_each(|group| source.commit(group, plain, 0, 60, ""));
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("purged", west, east, &["--include", "purged-.*", "--groups", "purged-.*"]);
+    fleet.wait_until_caught_up(west.bootstrap(), &topics);
+    wait_for_state(&fleet, &groups, "synced");
+    fleet.wait_for_codes(&[]);
+
+    target.commit(moved, plain, 0, 70, "");
+    Producer::new(east.bootstrap()).send_all(mixed, &records("foreign", 3));
+    producer.send_all(mixed, &records("bad too", 20));
+    producer.send_all(plain, &records("good", 5));
+    fleet.wait_until_caught_up(west.bootstrap(), &topics);
+    for (topic, before) in [(plain, 100), (ledger, 117), (mixed, 110)] {
+        source.delete_records(topic, 0, before);
+    }
+    wait::until_true("the group gets 5 records", TIMEOUT, || target.committed(stopped, plain)[&0].offset == 100);
+    wait_for_state(&fleet, &groups[1..], "in-use");
+    assert_eq!(target.committed(moved, plain)[&0].offset, 70, "it reads at the target");
+
+    let resume = ["topic", "resume", "--route", "purged", gap];
+    fleet.cli(&[&resume[..], &["--skip-deleted"]].concat()).expect(4, &["no selected partition"]);
+    let purge_uncopied = |before| {
+        fleet.ok(&["topic", "pause", "--route", "purged", gap]);
+        fleet.wait_for_table("it is released", TIMEOUT, |table| table.rows[&(gap.to_owned(), 0)].state == "paused");
+        producer.send_all(gap, &records(&format!("around {before}"), 50));
+        source.delete_records(gap, 0, before);
+        fleet.ok(&resume);
+        fleet.wait_for_topic("purged", gap, "replicating", Some("out-of-range"));
+    };
+    purge_uncopied(130);
+    let to_offset = |offset| fleet.cli(&[&resume[..], &["--partition", "0", "--to-offset", offset]].concat());
+    to_offset("129").expect(2, &["--to-offset 129", "from 130 to 150"]);
+    to_offset("140").expect(0, &[]);
+    wait_for_log(&target, gap, (0, 110));
+    purge_uncopied(180);
+    fleet.follow_remedy("topic resume --route purged purged-gap --skip-deleted");
+    wait_for_log(&target, gap, (0, 130));
+
+    assert_eq!(target.offsets(plain, 0, false), (0, 105), "by default, the target keeps everything");
+    fleet.follow_remedy("route update purged --on-purge delete");
+    wait_for_log(&target, plain, (100, 105));
+    wait_for_log(&target, gap, (110, 130));
+    wait_for_log(&target, mixed, (100, 123));
+    let kept = contents::read(west.bootstrap(), ledger);
+    let end = target.offsets(ledger, 0, false).1;
+    wait_for_log(&target, ledger, (end - kept.len() as i64, end));
+    assert_equal(&kept, &contents::read(east.bootstrap(), ledger));
+    let is_blocked = || fleet.json(&["status"])["problems"].to_string().contains("the record at offset 100 precedes");
+    wait::until_true("the foreign record is reported", TIMEOUT, is_blocked);
+    target.delete_records(mixed, 0, 103);
+    wait_for_log(&target, mixed, (113, 123));
+    wait::until_true("the report ends", TIMEOUT, || !is_blocked());
+}
+
+#[test]
+fn a_reverse_route_deletes_only_originals_whose_copies_were_purged() {
+    let (west, east) = shared();
+    let at_west = Admin::new(west.bootstrap());
+    let at_east = Admin::new(east.bootstrap());
+    let topics @ [whole, late] = ["repurged-whole", "repurged-late"];
+    let producer = Producer::new(west.bootstrap());
+    for topic in topics {
+        at_west.create_topic(topic, 1, FOR_EVER);
+        producer.send_all(topic, &records("first", 50));
+    }
+    at_west.delete_records(whole, 0, 10);
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("repurged", west, east, &["--include", whole, "--on-purge", "delete"]);
+    fleet.ok(&["topic", "add", "--route", "repurged", late, "--start", "latest"]);
+    fleet.wait_until_copying(2);
+    topics.iter().for_each(|topic| producer.send_all(topic, &records("second", 50)));
+    fleet.ok(&["route", "switch", "repurged"]);
+
+    let producer = Producer::new(east.bootstrap());
+    topics.iter().for_each(|topic| producer.send_all(topic, &records("third", 20)));
+    wait_for_log(&at_west, late, (0, 120));
+    at_east.delete_records(late, 0, 60);
+    at_east.delete_records(whole, 0, 25);
+    wait_for_log(&at_west, whole, (35, 120));
+    at_east.delete_records(whole, 0, 95);
+    wait_for_log(&at_west, whole, (105, 120));
+    fleet.wait_for_codes(&["purge-blocked"]);
+    assert_eq!(at_west.offsets(late, 0, false), (0, 120), "its first records were never copied");
+    fleet.ok(&["verify", "--route", "repurged-back", "--topic", whole]);
+}
+
+#[test]
+fn identical_offsets_follow_a_purge_past_markers() {
+    let (west, east) = shared();
+    let source = Admin::new(west.bootstrap());
+    let topic = "cleared-identical";
+    source.create_topic(topic, 1, FOR_EVER);
+    write_ledger(west.bootstrap(), topic, 3);
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("cleared", west, east, &["--include", topic, "--offsets", "identical", "--on-purge", "delete"]);
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+    source.delete_records(topic, 0, source.offsets(topic, 0, false).1);
+    wait_for_log(&Admin::new(east.bootstrap()), topic, source.offsets(topic, 0, false));
+    Producer::new(west.bootstrap()).send_all(topic, &records("later", 5));
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+    fleet.ok(&["verify", "--route", "cleared"]);
+    fleet.wait_for_codes(&[]);
+}

@@ -1,0 +1,102 @@
+//! Topics that are deleted, or deleted and created again, under a running route.
+
+use std::slice::from_ref;
+
+use replisome_tests::admin::Admin;
+use replisome_tests::compare::assert_equal;
+use replisome_tests::engine::Engine;
+use replisome_tests::fleet::{Fleet, TIMEOUT};
+use replisome_tests::groups::{records, wait_for_state};
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::{Load, fill, usual_pace};
+use replisome_tests::produce::Producer;
+use replisome_tests::{contents, wait, with_both_engines};
+
+#[test]
+fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_old_records() {
+    let (west, east) = shared();
+    let source = Admin::new(west.bootstrap());
+    let target = Admin::new(east.bootstrap());
+    let topics @ [_, deleted, narrow, empty] = ["reborn-healthy", "reborn-deleted", "reborn-narrow", "reborn-empty"];
+    for topic in topics {
+        source.create_topic(topic, 2, &[]);
+        fill(west.bootstrap(), topic, 2, 100, 0);
+    }
+    let group = "reborn-reader".to_owned();
+    (0..2).for_each(|partition| source.commit(&group, narrow, partition, 60, ""));
+    let mut fleet = Fleet::start(1, 1);
+    fleet.add_route("reborn", west, east, &["--include", "reborn-.*", "--groups", &group]);
+    fleet.wait_until_caught_up(west.bootstrap(), &topics);
+    wait_for_state(&fleet, from_ref(&group), "synced");
+
+    [deleted, narrow, empty].iter().for_each(|topic| source.delete_topic(topic));
+    source.create_topic(narrow, 1, &[]);
+    source.create_topic(empty, 2, &[]);
+    Producer::new(west.bootstrap()).send_all(narrow, &records("new", 20));
+    let wait_for_lag = |fleet: &Fleet, lag: u64| {
+        wait::until(&format!("the lag is {lag}"), TIMEOUT, || {
+            let route = fleet.json_or_none(&["route", "describe", "reborn"])?;
+            (route["lag"] == lag && route["lag_state"] == "current").then_some(route)
+        })
+    };
+    wait_for_lag(&fleet, 20);
+    fleet.cli(&["topic", "resume", "-r", "reborn", "--cause", "source-recreated"]).expect(2, &["needs --continue"]);
+    fleet.follow_remedy("topic resume --route reborn --cause source-recreated --continue");
+    wait::until_true("the group is past the deleted topic", TIMEOUT, || {
+        target.committed(&group, narrow).values().map(|committed| committed.offset).eq([100, 100])
+    });
+
+    fleet.kill_controllers();
+    fleet.start_controllers();
+    assert_eq!(wait_for_lag(&fleet, 0)["failover_loss"]["seconds"], 0.0);
+    assert_eq!(fleet.wait_for_codes(&["topic-deleted"])[0]["severity"], "info");
+    assert_eq!(target.offsets(narrow, 0, false), (0, 120));
+    fleet.ok(&["verify", "--route", "reborn"]);
+    fleet.ok(&["route", "wait", "reborn"]);
+    eprintln!("{}", fleet.ok(&["route", "switch", "reborn"]));
+    fleet.wait_for_topic("reborn-back", "reborn-healthy", "replicating", None);
+    fleet.wait_for_topic("reborn-back", empty, "replicating", None);
+    assert_eq!(source.partitions(deleted), 0, "the reverse route must not create it again");
+    Producer::new(east.bootstrap()).send_all(empty, &records("after the switch", 5));
+    wait::until_true("records return", TIMEOUT, || source.offsets(empty, 0, false).1 >= 5);
+    assert_eq!(source.offsets(empty, 0, false), (0, 5), "those of the deleted topic must not return");
+}
+
+with_both_engines!(recreated_target_topics_have_each_record_once_after_from_start);
+fn recreated_target_topics_have_each_record_once_after_from_start(engine: Engine) {
+    let (west, east) = shared();
+    let source = Admin::new(west.bootstrap());
+    let target = Admin::new(east.bootstrap());
+    let route = engine.prefixed("refilled");
+    let topics @ [busy, quiet] = ["refilled-busy", "refilled-quiet"].map(|name| engine.prefixed(name));
+    let producer = Producer::new(west.bootstrap());
+    for topic in topics {
+        source.create_topic(topic, 1, &[]);
+        producer.send_all(topic, &records("old", 500));
+    }
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route(route, west, east, &["--include", busy, "--include", quiet, "--engine", engine.name()]);
+    let load = Load::start(west.bootstrap(), &[(busy, 0)], usual_pace());
+    fleet.wait_until_caught_up(west.bootstrap(), &topics);
+    for topic in topics {
+        target.delete_topic(topic);
+        target.create_topic(topic, 1, &[]);
+    }
+    producer.send_all(quiet, &records("before the next check", 5));
+    for topic in topics {
+        fleet.wait_for_topic(route, topic, "waiting", Some("topic-recreated"));
+    }
+    fleet.wait_for_table("workers hold both", TIMEOUT, |table| table.rows.values().all(|row| row.state == "failed"));
+    load.stop();
+    eprintln!("before the resume: {:?}", target.ends(&topics));
+    assert!(target.offsets(quiet, 0, false).1 <= 5, "the old records must not be copied again");
+
+    fleet.follow_remedy(&format!("topic resume --route {route} --cause target-recreated --from-start"));
+    fleet.wait_until_copying(2);
+    fleet.wait_until_caught_up(west.bootstrap(), &topics);
+    for topic in topics {
+        assert_equal(&contents::read(west.bootstrap(), topic), &contents::read(east.bootstrap(), topic));
+    }
+    fleet.ok(&["verify", "--route", route]);
+    fleet.wait_for_codes(&[]);
+}
