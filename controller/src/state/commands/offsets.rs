@@ -49,7 +49,7 @@ impl State {
         }
         let late = self.slots_of(route, topic).filter(|(_, row)| row.start != StartPosition::Earliest);
         for id in Vec::from_iter(late.map(|(id, _)| id.clone())) {
-            self.slots.start_again(&id, StartPosition::Earliest);
+            self.slots.forget_start(&id);
         }
     }
 

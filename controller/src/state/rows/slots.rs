@@ -317,6 +317,10 @@ impl Rows<RoutePartition, PartitionRow> {
         slot.checkpoint_epoch_min = slot.epoch.next();
     }
 
+    pub fn forget_start(&mut self, id: &RoutePartition) {
+        self.row(id).start = StartPosition::Earliest;
+    }
+
     /// Deletes the noted offset of a partition that now belongs to another source topic, and sets where that starts.
     pub fn start_again(&mut self, id: &RoutePartition, start: StartPosition) {
         let slot = self.row(id);
