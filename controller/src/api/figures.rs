@@ -221,7 +221,8 @@ fn write_route(scrape: &mut Scrape, route: &v1::Route) {
 fn write_failover_loss(scrape: &mut Scrape, route: Label<'_>, loss: FailoverLoss) {
     // A gauge cannot say "at least", so it is 0 only if that is certain.
     let gauge = |value: Option<f64>| value.filter(|value| *value > 0.0 || !loss.is_lower_bound()).unwrap_or(f64::NAN);
-    scrape.add(FAILOVER_LOSS_RECORDS, &[route], if loss.lacks_copies { f64::NAN } else { loss.lag.gauge() });
+    let is_uncounted = loss.lacks_copies && loss.lag.records() == 0;
+    scrape.add(FAILOVER_LOSS_RECORDS, &[route], if is_uncounted { f64::NAN } else { loss.lag.gauge() });
     scrape.add(FAILOVER_LOSS_SECONDS, &[route], gauge(loss.rpo_seconds));
     if loss.groups != GroupLoss::NotKept {
         scrape.add(FAILOVER_LOSS_GROUPS, &[route], gauge(loss.groups.count().map(f64::from)));

@@ -58,6 +58,19 @@ fn only_a_known_result_for_its_topic_replaces_a_failure() {
 }
 
 #[test]
+fn a_found_problem_stays_until_all_its_topics_have_a_result() {
+    let b: TopicName = "b".parse().unwrap();
+    let found = [on("a", Code::CopiesDeleted).on_topic(&b)];
+    let mut problems = Vec::new();
+    remember(&mut problems, &found, &BTreeSet::new());
+    remember(&mut problems, &[], &[b].into());
+    remember(&mut problems, &[Condition::unknown(Code::ContentsUnreadable, "denied")], &BTreeSet::new());
+    assert_eq!(problems, found);
+    remember(&mut problems, &[], &BTreeSet::new());
+    assert_eq!(problems, []);
+}
+
+#[test]
 fn a_condition_keeps_its_onset_until_it_is_known_to_have_ended() {
     let since = |onsets: &mut Onsets, now_ms| {
         let mut conditions = [on("a", Code::StaleKeys)];

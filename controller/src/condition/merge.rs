@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
+use common::ids::TopicName;
 use common::plural::{counted, listed_up_to};
 
 use super::{Condition, ConditionState};
@@ -55,10 +56,25 @@ pub fn refresh(earlier: Vec<Condition>, mut fresh: Vec<Condition>) -> Vec<Condit
     let replaces = |new: &Condition, old: &Condition| {
         new.code == old.code
             && (new.state != ConditionState::Unknown || old.state == ConditionState::Unknown)
-            && old.covers_any(&new.scope.topics)
+            && old.is_within(&new.scope.topics)
     };
     let kept = Vec::from_iter(earlier.into_iter().filter(|old| !fresh.iter().any(|new| replaces(new, old))));
     fresh.retain(|new| new.state != ConditionState::Ok || !new.detail.is_empty());
     fresh.extend(kept);
     fresh
+}
+
+/// Updates the problems that one check has found so far. It has `checked` these topics, or all if the set is empty. A
+/// problem stays until all its topics have a result.
+pub fn remember(problems: &mut Vec<Condition>, found: &[Condition], checked: &BTreeSet<TopicName>) {
+    let is_undecided = |old: &Condition| {
+        found.iter().any(|new| new.state == ConditionState::Unknown && new.covers_any(&old.scope.topics))
+    };
+    problems.retain(|old| !old.is_within(checked) || is_undecided(old));
+    for new in found.iter().filter(|new| new.state == ConditionState::Failed && new.severity().is_some()) {
+        problems.retain(|old| !old.is_within(&new.scope.topics));
+        if !problems.iter().any(|old| new.is_within(&old.scope.topics)) {
+            problems.push(new.clone());
+        }
+    }
 }

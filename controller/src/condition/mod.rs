@@ -25,7 +25,7 @@ use common::ids::{RouteName, TopicName};
 use common::states::Severity;
 
 pub use codes::Code;
-pub use merge::{merge_topics, refresh};
+pub use merge::{merge_topics, refresh, remember};
 pub use onsets::Onsets;
 pub use rule::{Area, Effect, Rule};
 pub use views::{add_outlook, problems};
@@ -141,6 +141,11 @@ impl Condition {
 
     pub fn is_on_route(&self, route: &RouteName) -> bool {
         self.scope.route.as_deref() == Some(route.as_str())
+    }
+
+    /// Whether these topics include all of its own. An empty set stands for the whole route.
+    fn is_within(&self, topics: &BTreeSet<TopicName>) -> bool {
+        topics.is_empty() || (!self.scope.topics.is_empty() && self.scope.topics.is_subset(topics))
     }
 
     /// Whether it is about one of these topics. An empty set stands for the whole route.

@@ -28,7 +28,7 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership, lookup};
 use crate::compare::deleted::{Counter, Deleted, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
-use crate::condition::{Code, Condition, ConditionState};
+use crate::condition::{Code, Condition, remember};
 use crate::leader::now_ms;
 use crate::leader::topics::configs::is_compacted;
 
@@ -95,19 +95,11 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let findings = find(api, partitions, clusters).await;
     let findings = findings.unwrap_or_else(|error| Findings { error: Some(error), ..Findings::default() });
     let conditions = findings.conditions(route);
-    remember(leading.checked.lock().entry(route.clone()).or_default(), &conditions, moving);
-    Ok(conditions)
-}
-
-/// A failure stays until a check of its topics has a result.
-fn remember(failures: &mut Vec<Condition>, found: &[Condition], checked: &BTreeSet<TopicName>) {
-    let deleted = found.iter().filter(|condition| condition.code == Code::CopiesDeleted);
-    let failed = deleted.clone().find(|condition| condition.state == ConditionState::Failed);
-    let is_unknown = deleted.clone().any(|condition| condition.state == ConditionState::Unknown);
-    if failed.is_some() || !is_unknown {
-        failures.retain(|failure| !failure.covers_any(checked));
-        failures.extend(failed.cloned());
+    // A failover does not wait for the source, so its silence proves nothing.
+    if !api.probes.has_lost_cluster() {
+        remember(leading.checked.lock().entry(route.clone()).or_default(), &conditions, moving);
     }
+    Ok(conditions)
 }
 
 fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<TopicName>) -> Vec<CopiedPartition> {
