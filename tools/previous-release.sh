@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Change this after each release.
-commit=b7aaaaa
+commit=772fe02
 cached=${REPLISOME_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/replisome}/replisome-$commit
 
 if [ ! -x "$cached" ]; then

@@ -11,8 +11,8 @@ use tempfile::TempDir;
 
 use crate::{Fleet, Process, configured, free_address, wait_for};
 
-/// The commits of the releases, oldest first. They wrote the data formats 7, 10 and 11.
-const RELEASES: [&str; 3] = ["7017ef2", "8be27c3", "b7aaaaa"];
+/// The commits of the releases, oldest first. They wrote the data formats 7, 10, 11 and 14.
+const RELEASES: [&str; 4] = ["7017ef2", "8be27c3", "b7aaaaa", "772fe02"];
 
 /// The lists, with their fields that come from stored data. All others depend on running workers and clusters.
 const STORED: &[(&str, &[&str], &[&str])] = &[
@@ -31,6 +31,8 @@ const OBSERVED_OF_ROUTE: &[&str] = &[
     "lag_records",
     "lag_state",
     "lag_seconds",
+    "failover_loss",
+    "source_seen_at",
     "records_per_second",
     "bytes_per_second",
     "trouble",
