@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{ClusterName, FleetId, PoolName, Revision, RouteName, TopicName};
 use crate::offsets::StartPosition;
-use crate::route_options::{OnPurge, Provenance, RouteOptions};
+use crate::route_options::{OnPurge, Provenance, RouteOptions, Schemas};
 
 /// Kafka client properties by name. `Debug` prints only the names, because a value may be a secret.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -99,6 +99,9 @@ pub struct RouteSettings {
     /// Whether `auto` widens target topics and gives them the replicas of their sources. Routes from before data format
     /// 15 lack it, so that an upgrade changes no topic.
     pub has_target_defaults: bool,
+    /// Whether ids are translated only in topics that are known to have schemas. Routes of 0.3.0 did not have to name
+    /// such topics.
+    pub holds_ambiguous_ids: bool,
 }
 
 /// The place of the name in `RouteSettings::rename`.
@@ -129,6 +132,7 @@ impl RouteSettings {
             had_record_filter: false,
             translates_since_update: false,
             has_target_defaults: false,
+            holds_ambiguous_ids: false,
         }
     }
 
@@ -140,6 +144,17 @@ impl RouteSettings {
     /// Whether the route has, or once had, a record filter.
     pub fn may_have_dropped_records(&self) -> bool {
         self.had_record_filter || !self.options.record_filter().is_empty()
+    }
+
+    /// Whether the route translates what looks like the id of a record name, in any topic.
+    pub fn assumes_schemas(&self) -> bool {
+        self.options.schemas == Schemas::Translate && !self.holds_ambiguous_ids
+    }
+
+    /// The options as workers apply them.
+    pub fn effective_options(&self) -> RouteOptions {
+        let options = self.options.clone();
+        if self.assumes_schemas() { options.assuming_schemas() } else { options }
     }
 
     /// Whether target topics get later changes of the settings of their source topics.

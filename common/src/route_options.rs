@@ -363,6 +363,13 @@ route_options! {
         heading: Heading::Schemas,
         label: Some("Subjects"),
     }
+    schema_topics: Vec<String> = Vec::new(), {
+        format: 15,
+        help: "Source topics whose records have schemas although no subject is named after them, as with \
+               RecordNameStrategy",
+        heading: Heading::Schemas,
+        label: Some("Schema topics"),
+    }
     schemaless_topics: Vec<String> = Vec::new(), {
         format: 14,
         help: "Source topics without schemas, whose records may only seem to begin with a schema id",
@@ -586,6 +593,11 @@ impl RouteOptions {
     pub fn with_record_filter(self, filter: RecordFilter) -> Self {
         let RecordFilter { keep_header, drop_header, keep_key, drop_key, drop_tombstones } = filter;
         Self { keep_header, drop_header, keep_key, drop_key, drop_tombstones, ..self }
+    }
+
+    /// The options under which each topic counts as one with schemas, unless it is named as schemaless.
+    pub fn assuming_schemas(self) -> Self {
+        Self { schema_topics: vec![".*".to_owned()], ..self }
     }
 
     /// The flag of an option that needs `RecordRules`.

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use common::command;
+use common::config::RouteSettings;
 use common::record_rules::RecordFilter;
 use common::route_options::{ReplicationFactor, RouteOptions, Schemas};
-use kafka::registry::Contexts;
-use kafka::transform::is_schemaless;
+use kafka::registry::{Contexts, NamePatterns};
 use proto::v1;
 
 use super::observation::Listing;
@@ -64,8 +64,22 @@ pub fn inherit_schemas(request: &mut v1::AddRouteRequest, switched: &RouteOption
     options.schema_context = reversed.schema_context;
     options.translate_keys = reversed.translate_keys;
     options.subjects = reversed.subjects;
+    options.schema_topics = reversed.schema_topics;
     options.schemaless_topics = reversed.schemaless_topics;
     options.ignore_schema_id = reversed.ignore_schema_id;
+}
+
+/// Tells an existing reverse route which topics have schemas, if the switched route knows that.
+pub fn inherit_schema_topics(known: &mut RouteSettings, switched: &RouteSettings, proposed: &v1::AddRouteRequest) {
+    if !switched.holds_ambiguous_ids || known.options.schemas != Schemas::Translate {
+        return;
+    }
+    known.holds_ambiguous_ids = true;
+    for pattern in RouteOptions::from(proposed.options.clone().unwrap_or_default()).schema_topics {
+        if !known.options.schema_topics.contains(&pattern) {
+            known.options.schema_topics.push(pattern);
+        }
+    }
 }
 
 /// The options for schemas name contexts, ids and topics of the source.
@@ -74,13 +88,16 @@ fn with_reversed_schemas(mut options: RouteOptions, topics: &[v1::Topic]) -> Rou
     if options.schemas == Schemas::Translate {
         options.ignore_schema_id.clear();
     }
-    if !options.schemaless_topics.is_empty() {
-        let is_exempt = |name: &str| name.parse().is_ok_and(|name| is_schemaless(&options, &name).unwrap_or_default());
-        let renamed = topics.iter().filter(|topic| is_exempt(&topic.topic) && !is_exempt(&topic.target_topic));
-        let patterns = Vec::from_iter(renamed.map(|topic| regex::escape(&topic.target_topic)));
-        options.schemaless_topics.extend(patterns);
-    }
+    add_target_names(&mut options.schema_topics, topics);
+    add_target_names(&mut options.schemaless_topics, topics);
     options
+}
+
+/// Lets the patterns match the copy of each topic that they match.
+fn add_target_names(patterns: &mut Vec<String>, topics: &[v1::Topic]) {
+    let Ok(known) = NamePatterns::new(patterns) else { return };
+    let renamed = topics.iter().filter(|topic| known.matches(&topic.topic) && !known.matches(&topic.target_topic));
+    patterns.extend(renamed.map(|topic| regex::escape(&topic.target_topic)));
 }
 
 /// The note on a reverse route that is added for a whole route.

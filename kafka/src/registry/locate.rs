@@ -1,4 +1,7 @@
 //! Finds the subject and the version at the source that the id in a record stands for.
+//!
+//! Any bytes can look like an id. So one is translated only if the topic has a subject, or if the operator has named
+//! the topic or the subject.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -31,7 +34,7 @@ enum Relation {
 }
 
 pub fn locate(replication: &mut Replication<'_>, topics: &TopicPair, used: SchemaUse) -> Result<Location, Error> {
-    let SchemaUse { field, id, mode } = used;
+    let SchemaUse { field, id, mode, .. } = used;
     if id == SchemaId::ApicurioHeader {
         let why =
             "ids in Apicurio's own headers are not supported; to copy such records unchanged, add --schemaless-topics";
@@ -81,16 +84,48 @@ pub fn locate(replication: &mut Replication<'_>, topics: &TopicPair, used: Schem
         found = search(source.subjects()?.names)?;
     }
     let Some((subject, version)) = found else { return unknown() };
-    let is_unrelated = relation(&subject) == Relation::OfOtherTopic && !has_own_subject()?;
-    // Integers of 8 bytes look like small ids from 16,777,216 on.
-    if is_unrelated && field == Field::Key && mode == IdMode::Keep && subject.ends_with("-value") {
-        return Ok(Location::NoSchema);
-    }
-    if is_unrelated && mode == IdMode::Translate {
-        return Ok(Location::Unknown(format!(
-            "schema id {id} belongs to subject {subject}, and there is no subject {own_subject}; if the records have \
-             that schema, add the subject to --subjects; if they only look so, add the topic to --schemaless-topics"
-        )));
+    let relation = relation(&subject);
+    match mode {
+        IdMode::Keep => {
+            let is_of_other_values = relation == Relation::OfOtherTopic && subject.ends_with("-value");
+            if field == Field::Key && is_of_other_values && !has_own_subject()? {
+                return Ok(Location::NoSchema);
+            }
+        }
+        IdMode::Translate => {
+            let is_topic_named = registries.schema_topics.matches(topics.source.as_str());
+            if let Some(confirm) = missing_confirmation(used, &subject, relation, is_topic_named)
+                && !has_own_subject()?
+            {
+                let or_keys = if field == Field::Key { ", or set --translate-keys off" } else { "" };
+                return Ok(Location::Unknown(format!(
+                    "a {field} seems to have schema id {id} of subject {subject}, but there is no subject \
+                     {own_subject}; if the records have that schema, add {confirm}; if they only look so, as numbers \
+                     can, add the topic to --schemaless-topics{or_keys}"
+                )));
+            }
+        }
     }
     Ok(Location::Found(SubjectPair::new(&subject, Some(topics)), version))
+}
+
+/// What the operator must add before an id is translated in a field that has no subject of its own.
+fn missing_confirmation(
+    used: SchemaUse,
+    subject: &str,
+    relation: Relation,
+    is_topic_named: bool,
+) -> Option<&'static str> {
+    // Only a serializer writes the header with a GUID.
+    let has_schemas = is_topic_named || matches!(used.id, SchemaId::Guid(_));
+    // `TOPIC-value` says nothing about keys, and `TOPIC-RECORDNAME` need not.
+    let fits_field = !is_key_or_value(subject) && (used.field == Field::Value || !used.may_be_integer);
+    match relation {
+        Relation::OfOtherTopic if has_schemas => Some("the subject to --subjects"),
+        Relation::OfOtherTopic => Some("the subject to --subjects and the topic to --schema-topics"),
+        _ if has_schemas => None,
+        Relation::OfTopic if fits_field => None,
+        Relation::Selected if !used.may_be_integer => None,
+        Relation::OfTopic | Relation::Selected | Relation::RecordName => Some("the topic to --schema-topics"),
+    }
 }

@@ -35,7 +35,7 @@ mod transport;
 
 pub use client::Registry;
 pub use modes::{check_import, make_writable, try_import};
-pub use names::{Contexts, check_options};
+pub use names::{Contexts, NamePatterns, check_options};
 pub use pass::{Pass, Scope};
 pub use registries::Registries;
 pub use report::{Finding, FindingKind, Report};

@@ -94,17 +94,19 @@ impl Contexts {
     }
 }
 
-/// The patterns of `--subjects`.
-pub struct SubjectPatterns(Vec<Regex>);
+/// Patterns that match whole names of subjects or topics.
+pub struct NamePatterns(Vec<Regex>);
 
-impl SubjectPatterns {
+impl NamePatterns {
+    /// # Errors
+    /// With the first invalid pattern.
     pub fn new(patterns: &[String]) -> Result<Self, String> {
-        let compile = |pattern: &String| whole_match(pattern).map_err(|why| format!("--subjects {pattern:?}: {why}"));
+        let compile = |pattern: &String| whole_match(pattern).map_err(|why| format!("{pattern:?}: {why}"));
         patterns.iter().map(compile).collect::<Result<_, _>>().map(Self)
     }
 
-    pub fn matches(&self, subject: &str) -> bool {
-        self.0.iter().any(|pattern| pattern.is_match(subject.as_bytes()))
+    pub fn matches(&self, name: &str) -> bool {
+        self.0.iter().any(|pattern| pattern.is_match(name.as_bytes()))
     }
 }
 
@@ -114,7 +116,9 @@ impl SubjectPatterns {
 /// With the flag, the value and the remedy.
 pub fn check_options(options: &RouteOptions) -> Result<(), String> {
     Contexts::parse(&options.schema_context)?;
-    SubjectPatterns::new(&options.subjects).map(drop)
+    NamePatterns::new(&options.subjects).map_err(|why| format!("--subjects {why}"))?;
+    NamePatterns::new(&options.schema_topics).map_err(|why| format!("--schema-topics {why}"))?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -8,14 +8,15 @@ use common::route_options::RouteOptions;
 use parking_lot::Mutex;
 
 use super::client::Registry;
-use super::names::{Contexts, SubjectPatterns};
+use super::names::{Contexts, NamePatterns};
 use crate::error::{Error, ErrorKind};
 
 pub struct Registries {
     pub(super) source: Registry,
     pub(super) target: Registry,
     pub(super) options: RouteOptions,
-    pub(super) patterns: SubjectPatterns,
+    pub(super) patterns: NamePatterns,
+    pub(super) schema_topics: NamePatterns,
     /// Held while a version is written. Registries assign ids one at a time, and Apicurio fails on concurrent writes.
     pub(super) write_lock: Arc<Mutex<()>>,
     /// Held while a subject that several topics may need is in IMPORT mode. It is taken before `write_lock`.
@@ -37,7 +38,8 @@ impl Registries {
             source: source.in_context(contexts.source),
             target: target.in_context(contexts.target),
             options: options.clone(),
-            patterns: SubjectPatterns::new(&options.subjects).map_err(invalid)?,
+            patterns: NamePatterns::new(&options.subjects).map_err(invalid)?,
+            schema_topics: NamePatterns::new(&options.schema_topics).map_err(invalid)?,
             write_lock,
             shared_mode_lock: Mutex::default(),
             import_failure: OnceLock::new(),

@@ -161,13 +161,17 @@ impl Resolver {
         let resolution = resolution(&mut replication, used, &subject, &version)?;
         // The other ids of the subject then cost two requests each, and not a reading of all versions.
         let histories = replication.histories(&subject)?;
+        let is_own_subject = subject.source == format!("{}-{}", topics.source, used.field);
+        let fits_any_size = is_own_subject && used.mode == IdMode::Translate;
+        let sizes: &[bool] = if fits_any_size { &[false, true] } else { &[used.may_be_integer] };
         for original in &histories.source {
             if self.source_hashes.len() < CACHE_ENTRIES_MAX {
                 self.source_hashes.entry(SchemaId::Number(original.id)).or_insert(original.schema.text_hash());
             }
-            if let Some(copy) = histories.copy_of(original) {
+            let Some(copy) = histories.copy_of(original) else { continue };
+            for &may_be_integer in sizes {
                 let result = Ok(Resolution::Present(SchemaId::Number(copy.id), copy.schema.text_hash()));
-                let key = (topics.clone(), SchemaUse { id: SchemaId::Number(original.id), ..used });
+                let key = (topics.clone(), SchemaUse { id: SchemaId::Number(original.id), may_be_integer, ..used });
                 self.cache.entry(key).or_insert(Entry { result, expires_at: Instant::now() });
             }
         }

@@ -48,6 +48,7 @@ impl From<GivenOptions> for v1::RouteOptions {
             schema_context: from.schema_context,
             translate_keys: from.translate_keys,
             subjects: from.subjects.map(patterns_field),
+            schema_topics: from.schema_topics.map(patterns_field),
             schemaless_topics: from.schemaless_topics.map(patterns_field),
             ignore_schema_id: from.ignore_schema_id.map(patterns_field),
         }
@@ -92,6 +93,7 @@ impl From<v1::RouteOptions> for GivenOptions {
             schema_context: from.schema_context,
             translate_keys: from.translate_keys,
             subjects: from.subjects.map(|list| list.patterns),
+            schema_topics: from.schema_topics.map(|list| list.patterns),
             schemaless_topics: from.schemaless_topics.map(|list| list.patterns),
             ignore_schema_id: from.ignore_schema_id.map(|list| list.patterns),
         }

@@ -48,7 +48,11 @@ impl State {
     fn look_up(&mut self, plan: &Plan, partition: &CopiedPartition, schema: SchemaUse) -> Result<(), Error> {
         let resolver = match &mut self.resolver {
             Some(resolver) => resolver,
-            none => none.insert(KafkaClients.schema_resolver(&plan.source, &plan.target, &plan.options)?),
+            none => {
+                // The route may have named other topics when it made the copies.
+                let options = plan.options.clone().assuming_schemas();
+                none.insert(KafkaClients.schema_resolver(&plan.source, &plan.target, &options)?)
+            }
         };
         let topics = TopicPair { source: partition.source.topic.clone(), target: partition.target.topic.clone() };
         let target_id = resolver.find(&topics, schema)?;

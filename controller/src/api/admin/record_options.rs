@@ -38,6 +38,10 @@ pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
         (!options.schema_context.is_empty() && !has_context(schemas), "--schema-context needs --schemas copy or check"),
         (schemas == Schemas::None && !options.subjects.is_empty(), "--subjects has no effect without --schemas"),
         (
+            schemas == Schemas::None && !options.schema_topics.is_empty(),
+            "--schema-topics has no effect without --schemas",
+        ),
+        (
             schemas == Schemas::None && !options.schemaless_topics.is_empty(),
             "--schemaless-topics has no effect without --schemas",
         ),
@@ -71,6 +75,7 @@ pub fn set_schemas(options: &mut RouteOptions, schemas: Schemas) {
     }
     if schemas == Schemas::None {
         options.subjects.clear();
+        options.schema_topics.clear();
         options.schemaless_topics.clear();
         options.ignore_schema_id.clear();
     }

@@ -173,6 +173,7 @@ pub fn dropped_pattern_notes(from: &RouteSettings, to: &RouteSettings) -> Vec<St
         ("--drop-key", &from.options.drop_key, &to.options.drop_key),
         ("--shorter-retention", &from.options.shorter_retention, &to.options.shorter_retention),
         ("--subjects", &from.options.subjects, &to.options.subjects),
+        ("--schema-topics", &from.options.schema_topics, &to.options.schema_topics),
         ("--schemaless-topics", &from.options.schemaless_topics, &to.options.schemaless_topics),
         ("--ignore-schema-id", &from.options.ignore_schema_id, &to.options.ignore_schema_id),
     ] {
@@ -233,10 +234,13 @@ fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteS
         to.options.rewind_groups = false;
         to.options.mm2_checkpoints = false;
     }
+    let assumed_schemas = to.assumes_schemas();
     if let Some(schemas) = given.schemas {
         record_options::set_schemas(&mut to.options, schemas);
     }
     to.options = to.options.with(given);
+    let keeps_assuming = assumed_schemas && to.options.schema_topics.is_empty();
+    to.holds_ambiguous_ids = to.options.schemas == Schemas::Translate && !keeps_assuming;
     Ok(to)
 }
 

@@ -103,14 +103,16 @@ pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequ
         let state = leading.handle.state();
         // Storing it would end the way back to an earlier release, which is the operator's decision.
         let mut has_target_defaults = state.enabled_format() >= TARGETS;
-        if let Some(switched) =
-            parse::filter::<RouteName>(&asked.way_back_of)?.and_then(|name| state.routes().get(&name))
-        {
+        let switched = parse::filter::<RouteName>(&asked.way_back_of)?.and_then(|name| state.routes().get(&name));
+        if let Some(switched) = switched {
             reverse::inherit_schemas(&mut asked, &switched.settings.options);
             has_target_defaults = switched.settings.has_target_defaults;
         }
         let mut settings = route_settings::added(route, state.fleet(), asked)?;
         settings.has_target_defaults = has_target_defaults || settings.options.widen_topics == WidenTopics::On;
+        if switched.is_some_and(|switched| switched.settings.assumes_schemas()) {
+            settings.holds_ambiguous_ids = false;
+        }
         record_options::check_paths(&state, route, &settings)?;
         let clusters = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
         // No note for the default pool: its workers often start after the first route is added.

@@ -166,6 +166,7 @@ fn settings(settings: &RouteSettings) -> Value {
         had_record_filter: _,
         translates_since_update: _,
         has_target_defaults: _,
+        holds_ambiguous_ids: _,
     } = settings;
     let mut audited = json!({
         "source": source.as_str(),

@@ -14,6 +14,7 @@ use common::route_options::{RouteOptions, Schemas};
 
 use crate::state::rows::{AssignmentState, PartitionRow, State, UnassignedReason};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
+use crate::state::types::format::TARGETS;
 use crate::state::types::handover::{
     Cursor, HandedTopic, Handover, LastKnown, Recovers, SettledRecords, StrandedAction,
 };
@@ -151,6 +152,10 @@ impl State {
         settings.pool = running.settings.pool.clone();
         settings.engine = route.settings.engine;
         settings.options = recovery_options(&route.settings.options, *active != route.settings.source);
+        settings.holds_ambiguous_ids = match route.settings.options.schemas {
+            Schemas::Copy => self.enabled_format >= TARGETS,
+            _ => route.settings.holds_ambiguous_ids,
+        };
         for topic in sources.values() {
             let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
             if stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
@@ -234,6 +239,7 @@ fn recovery_options(route: &RouteOptions, changes_cluster: bool) -> RouteOptions
         schema_context: route.schema_context.clone(),
         translate_keys: route.translate_keys,
         subjects: route.subjects.clone(),
+        schema_topics: route.schema_topics.clone(),
         schemaless_topics: route.schemaless_topics.clone(),
         ignore_schema_id: route.ignore_schema_id.clone(),
         ..options

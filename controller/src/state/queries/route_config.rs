@@ -21,7 +21,7 @@ impl State {
             engine: settings.engine,
             accept_foreign_offsets: settings.accept_foreign_offsets,
             commit_interval: settings.commit_interval,
-            options: settings.options.clone(),
+            options: settings.effective_options(),
             left_out: self.left_out(name),
         })
     }

@@ -76,7 +76,10 @@ frozen! {
         manage_topics: bool,
         accept_foreign_offsets: bool,
         commit_interval: Duration,
-    } new { engine, groups, rename, options, way_back_of, had_record_filter, translates_since_update, has_target_defaults };
+    } new {
+        engine, groups, rename, options, way_back_of, had_record_filter, translates_since_update, has_target_defaults,
+        holds_ambiguous_ids
+    };
 
     enum Side { Source, Target };
 

@@ -138,7 +138,11 @@ impl Choices {
                 CopySchemas | CopyIntoContext => "--schemas copy",
                 TranslateValues => "--schemas translate",
                 TranslateKeys => "--schemas translate --translate-keys on",
-                OtherSubject => &format!("--schemas translate --subjects {}", self.value_subject(source)),
+                OtherSubject => &format!(
+                    "--schemas translate --subjects {} --schema-topics {}",
+                    self.value_subject(source),
+                    self.topic(source)
+                ),
                 Schemaless => &format!("--schemas translate --schemaless-topics {}", self.topic(source)),
                 IgnoreId => &format!("--schemas translate --ignore-schema-id {UNKNOWN_ID}"),
                 _ => continue,

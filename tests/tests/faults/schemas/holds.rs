@@ -73,6 +73,42 @@ fn binary_data_that_looks_like_an_id_is_never_rewritten() {
 }
 
 #[test]
+fn numbers_keep_their_values_beside_subjects_of_record_names() {
+    let setup = Setup::start("schemas-numbers").with_conflicting_ids();
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    let number = 20_000_000_i64.to_be_bytes();
+    let id = west.registry.register("shop.Buyer", &avro("Buyer"));
+    assert_eq!(unframed(&number).expect("it looks like an id").0, id);
+    assert_eq!(west.registry.register(subject, &avro("Buyer")), id);
+    west.send(topic, &[NewRecord::new(0, number, framed(id, b"ann"))]);
+    let [counts, pairs, buyers] = ["counts", "pairs", "buyers"].map(|name| format!("{topic}.{name}"));
+    for (name, value) in [(&counts, number.to_vec()), (&pairs, number.repeat(2)), (&buyers, framed(id, b"bob"))] {
+        west.admin().create_topic(name, 1, &[]);
+        west.send(name, &[NewRecord::new(0, "key", value)]);
+    }
+    let remedies = ["--schema-topics", "--schemaless-topics"];
+    setup.add_route("translate", &["--translate-keys", "on"]);
+    setup.wait_until_held(topic, 0, &["--translate-keys off"]);
+    for name in [&counts, &pairs, &buyers] {
+        setup.wait_until_held(name, 0, &remedies);
+    }
+
+    // Neither the remedy for another topic nor a named subject makes an id of a number.
+    let update = ["route", "update", topic, "--translate-keys", "off", "--schemaless-topics", &pairs];
+    fleet.ok(&[&update[..], &["--schema-topics", &buyers, "--subjects", "shop.*"]].concat());
+    east.wait_for_records(&buyers, 1);
+    setup.wait_until_held(&counts, 0, &remedies);
+    fleet.ok(&[&update[..], &["--schemaless-topics", &counts]].concat());
+    setup.wait_until_copied();
+    for name in [&counts, &pairs] {
+        assert_equal(&west.read(name), &east.read(name));
+    }
+    setup.assert_same_meaning(topic);
+    setup.assert_same_meaning(&buyers);
+    setup.assert_verified();
+}
+
+#[test]
 fn an_id_that_the_source_gives_to_another_schema_holds_its_partition() {
     let setup = Setup::start("schemas-reassigned").with_conflicting_ids();
     let Setup { topic, subject, fleet, west, .. } = &setup;

@@ -81,6 +81,11 @@ pub async fn prepare(
     let (mut settings, mut notes) = match known {
         Some((mut known, is_paused)) => {
             let notes = add_needs(&back, &mut known, is_paused, &proposed)?;
+            reverse::inherit_schema_topics(
+                &mut known,
+                &lookup::route(&leading.handle.state(), route)?.settings,
+                &proposed,
+            );
             (continued(route, known, is_paused, proposed, is_whole), notes)
         }
         None => {
@@ -240,6 +245,7 @@ fn add_schemas(back: &RouteName, known: &mut RouteSettings, proposed: &v1::AddRo
     changed.options.schema_context = needed.schema_context;
     changed.options.translate_keys = needed.translate_keys;
     changed.options.subjects = needed.subjects;
+    changed.options.schema_topics = needed.schema_topics;
     changed.options.schemaless_topics = needed.schemaless_topics;
     // A contradiction must not prevent a failover.
     match route_settings::check_engine(back, &changed).and_then(|()| route_settings::checked(changed)) {

@@ -73,6 +73,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             had_record_filter,
             translates_since_update,
             has_target_defaults,
+            holds_ambiguous_ids,
         } = self;
         let RouteOptions {
             provenance,
@@ -97,6 +98,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             schema_context,
             translate_keys,
             subjects,
+            schema_topics,
             schemaless_topics,
             ignore_schema_id,
         } = options.clone();
@@ -117,6 +119,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             way_back_of: way_back_of.store(),
             had_record_filter: *had_record_filter,
             translates_since_update: *translates_since_update,
+            holds_ambiguous_ids: *holds_ambiguous_ids,
             provenance: provenance == Provenance::Header,
             on_delete: on_delete.store(),
             on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
@@ -141,6 +144,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             schema_context,
             translate_keys,
             subjects,
+            schema_topics,
             schemaless_topics,
             ignore_schema_id,
         })
@@ -169,6 +173,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             had_record_filter: message.had_record_filter,
             translates_since_update: message.translates_since_update,
             has_target_defaults: message.has_target_defaults,
+            holds_ambiguous_ids: message.holds_ambiguous_ids,
             options: RouteOptions::default().with(GivenOptions {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
@@ -192,6 +197,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
                 schema_context: Some(message.schema_context),
                 translate_keys: Some(message.translate_keys),
                 subjects: Some(message.subjects),
+                schema_topics: Some(message.schema_topics),
                 schemaless_topics: Some(message.schemaless_topics),
                 ignore_schema_id: Some(message.ignore_schema_id),
             }),
