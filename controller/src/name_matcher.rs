@@ -9,6 +9,8 @@ use common::ids::TopicName;
 use parking_lot::Mutex;
 use regex::Regex;
 
+use crate::state_topics;
+
 /// A filter ready to match. Patterns are matched whole: `test` is not `my-test-2`.
 #[derive(Clone, Debug)]
 pub struct NameMatcher {
@@ -72,6 +74,18 @@ impl NameMatcher {
     /// Whether the topic belongs to the route. One that is undecided does, and waits. Kafka's own topics never do.
     pub fn matches(&self, topic: &TopicName) -> bool {
         self.selects(topic.as_str()) != Ok(false) && !topic.is_internal()
+    }
+
+    /// The tool that keeps its state in the topic, unless a pattern spells the name out, as `a` and `a|b.*` do for `a`.
+    pub fn tool_of_unnamed(&self, topic: &TopicName) -> Option<&'static str> {
+        let tool = state_topics::tool(topic)?;
+        let is_named = self.include.iter().any(|pattern| pattern.names(topic.as_str()));
+        (!is_named).then_some(tool)
+    }
+
+    /// Whether the topic belongs to the route whatever the target has. For the state of a tool, an inspection decides.
+    pub fn always_matches(&self, topic: &TopicName) -> bool {
+        self.matches(topic) && self.tool_of_unnamed(topic).is_none()
     }
 
     /// The name at the target of a topic that no operator named: see `RouteSettings::rename`. `None` if that is no valid name, or
@@ -154,6 +168,15 @@ impl Pattern {
             }
             Err(error) => Err(bad(error.to_string())),
         }
+    }
+
+    fn names(&self, name: &str) -> bool {
+        let text = match self {
+            Self::Literal(text) | Self::Backtracking(_, text) => text,
+            Self::Linear(regex) => regex.as_str(),
+        };
+        let mut alternatives = text.split(['|', '(', ')', ':', '^', '$']);
+        self.matches(name) == Ok(true) && alternatives.any(|alternative| alternative.replace('\\', "") == name)
     }
 
     fn capture_count(&self) -> usize {

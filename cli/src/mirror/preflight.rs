@@ -82,6 +82,14 @@ pub async fn check<C: Clients>(
             args.consumer_config.display()
         )));
     }
+    // Inspections leave the same topics out, and say so.
+    let is_guarded = |topic: &TopicName| {
+        !config.topics.always_matches(topic) && !stored.keys().any(|partition| partition.topic == *topic)
+    };
+    if topics.keys().any(is_guarded) {
+        let existing = target.ask("listing topics", |admin| admin.topics()).await?.unwrap_or_default();
+        topics.retain(|topic, _| !is_guarded(topic) || !existing.contains_key(topic));
+    }
     check_room(config, &target, &topics, &stored).await?;
     let may_skip =
         stored.is_empty() && config.settings.start == StartPosition::Latest && !config.settings.accept_foreign_offsets;

@@ -44,6 +44,7 @@ mod safe_settings;
 mod same_configuration;
 mod schemas;
 mod share_groups;
+mod state_topics;
 mod stranded_records;
 mod switch;
 mod switch_checks;

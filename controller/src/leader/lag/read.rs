@@ -76,7 +76,7 @@ fn topics_beyond(listing: &Listing, query: &LagQuery, source: &Cluster) -> Resul
     let mut partitions = Vec::new();
     for (topic, &count) in source.topics()? {
         let known = listing.known.get(topic);
-        if listing.removed.contains(topic) || (known.is_none() && !matcher.matches(topic)) {
+        if listing.removed.contains(topic) || (known.is_none() && !matcher.always_matches(topic)) {
             continue;
         }
         let (first, start) = known.copied().unwrap_or_default();

@@ -95,7 +95,7 @@ impl View {
         for name in listing.keys() {
             let is_known =
                 topics.contains_key(name) || self.topics.contains(name) || self.route.removed_topics.contains(name);
-            if is_known || !matcher.matches(name) || self.origins.excludes(settings, name) {
+            if is_known || !matcher.always_matches(name) || self.origins.excludes(settings, name) {
                 continue;
             }
             if !was_source_seen || is_watched_if_new(name) {

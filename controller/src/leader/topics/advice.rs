@@ -6,10 +6,11 @@ use common::command;
 use common::ids::TopicName;
 
 use super::observe::{Observed, partitions_of};
-use super::state_topics;
+use super::tool_state::LeftOut;
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
 use crate::state::{EventKind, NewEvent};
+use crate::state_topics;
 
 /// How many conditions one inspection logs. More would push other events out of the table.
 const CONDITIONS_MAX: usize = 100;
@@ -18,15 +19,22 @@ const CONDITIONS_MAX: usize = 100;
 pub(super) struct Advisor {
     is_mirror: bool,
     has_inspected: bool,
-    /// The topics of tools that were reported.
+    /// The topics of tools that were reported as copied, and as left out.
     reported: BTreeSet<TopicName>,
     /// The conditions of the last inspection.
     standing: BTreeSet<(Code, TopicName)>,
+    left_out: BTreeSet<TopicName>,
 }
 
 impl Advisor {
     pub fn new(is_mirror: bool) -> Self {
-        Self { is_mirror, has_inspected: false, reported: BTreeSet::new(), standing: BTreeSet::new() }
+        Self {
+            is_mirror,
+            has_inspected: false,
+            reported: BTreeSet::new(),
+            standing: BTreeSet::new(),
+            left_out: BTreeSet::new(),
+        }
     }
 
     /// The warnings about topics that may be copied by mistake. `has_run` says whether the route has copied before.
@@ -81,6 +89,15 @@ impl Advisor {
             }
         }
         warnings
+    }
+
+    pub fn left_out(&mut self, view: &RouteView, topics: &[LeftOut]) -> Vec<NewEvent> {
+        let new = topics.iter().filter(|left_out| self.left_out.insert(left_out.topic.clone()));
+        let warn = |left_out: &LeftOut| {
+            let Condition { detail, remedy, .. } = left_out.condition(view, self.is_mirror);
+            warning(view, &left_out.topic, format!("{detail}; {remedy}"))
+        };
+        new.map(warn).collect()
     }
 
     /// The warning about a topic that is copied before the search for opposite copiers is complete.

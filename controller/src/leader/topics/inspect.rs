@@ -32,7 +32,7 @@ use super::plan::{Plan, Planner};
 use super::replicas::Replicas;
 use super::shared_target::peers;
 use super::view::RouteView;
-use super::{announcement, notes, way_back};
+use super::{announcement, notes, tool_state, way_back};
 use crate::leader::base::command_log::CommandLog;
 use crate::leader::clusters::{Cluster, Expected};
 use crate::state::command::{Finding, TopicReport};
@@ -119,7 +119,9 @@ impl Inspector {
         let listing = source.topics()?;
         inspection.source_partitions = listing.values().sum();
         self.memory.lock().acls.begin(view, source);
-        let observed = self.observer.observe(view, clusters, &mut inspection)?;
+        let mut observed = self.observer.observe(view, clusters, &mut inspection)?;
+        let left_out = tool_state::remove_observed(view, &mut observed, &self.creator.created);
+        inspection.warnings.extend(self.advisor.left_out(view, &left_out));
 
         let (first, created) = (self.observer.first.as_ref(), &self.creator.created);
         let planner = Planner { view, observed: &observed, first, created, may_have_rival: self.may_have_rival };

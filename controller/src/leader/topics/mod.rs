@@ -55,9 +55,9 @@ pub(crate) mod selection;
 #[cfg(test)]
 mod settings_test;
 pub(crate) mod shared_target;
-mod state_topics;
 #[cfg(test)]
 mod synced_test;
+mod tool_state;
 #[cfg(test)]
 mod topics_test;
 pub(crate) mod view;

@@ -11,6 +11,7 @@ use kafka::client::offsets::GroupStore;
 use kafka::error::Error;
 
 use super::selection::Selected;
+use super::tool_state::guarded_tool;
 use super::view::RouteView;
 use crate::leader::clusters::ClusterAccess;
 use crate::state::State;
@@ -53,6 +54,11 @@ impl Question {
         let listing = source.topics()?;
         let mut partitions = Vec::new();
         for topic in Selected::of(view, &listing)?.topics.into_keys() {
+            let is_left_out =
+                view.surveyed && !view.topics.contains_key(&topic) && guarded_tool(view, &topic).is_some();
+            if is_left_out {
+                continue;
+            }
             // The source may hide a topic that it has. Only a topic that waits is known to be gone.
             let known = view.topics.get(&topic).filter(|known| known.waiting.is_none()).and_then(|known| known.facts);
             let count = listing.get(&topic).copied().or(known.map(|facts| facts.partitions)).unwrap_or(0);

@@ -15,6 +15,7 @@ use super::forecast::{Candidate, Forecast};
 use super::gap_report::Reporter;
 use super::selection::{Selected, describe};
 use super::shared_target::peers_of;
+use super::tool_state;
 use super::view::RouteView;
 use crate::condition::Condition;
 use crate::state::State;
@@ -65,8 +66,9 @@ impl Preview {
 
     pub fn changes(&self, source: &dyn ClusterAdmin, target: &dyn ClusterAdmin) -> Result<Planned, Error> {
         let view = &self.view;
-        let Selected { topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
+        let Selected { mut topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
         let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
+        let left_out = tool_state::remove(view, &mut topics, |_, target| matches!(at_target[target], Ok(Some(_))));
         let actions = actions(view, (&at_source, &at_target));
         let wait = |reason: &Reason| Some(("wait", reason.to_string()));
         let mut candidates = Vec::new();
@@ -133,7 +135,9 @@ impl Preview {
         });
         let needs = keeps_offsets.then(|| Change { topics: None, action: "needs", detail: fill_cost::needs(view) });
         let changes = changes.chain(needs).collect();
-        Ok(Planned { changes, conditions: forecast.conditions, topics })
+        let mut conditions = forecast.conditions;
+        conditions.extend(left_out.iter().map(|left_out| left_out.condition(view, false)));
+        Ok(Planned { changes, conditions, topics })
     }
 }
 

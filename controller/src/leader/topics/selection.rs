@@ -21,7 +21,7 @@ pub(super) struct Selected {
     pub topics: BTreeMap<TopicName, TopicName>,
     /// Those that have to wait because of their names.
     pub misnamed: BTreeMap<TopicName, Reason>,
-    /// Topics of the table that were never copied, and have turned out to be copies.
+    /// Topics of the table that were never copied, and have turned out to be copies or the state of a tool.
     pub returning: Vec<TopicName>,
 }
 

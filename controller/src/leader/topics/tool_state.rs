@@ -1,0 +1,80 @@
+//! Keeps a pattern from copying the state of a tool into a topic that the target already has. Pure.
+//!
+//! Such a topic never enters the table, so neither a switch nor the lag waits for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::command;
+use common::ids::TopicName;
+
+use super::observe::{Observed, partitions_of};
+use super::view::RouteView;
+use crate::condition::{Code, Condition};
+
+/// The tool of a topic that only a wildcard selects, and that was not copied before in either direction.
+pub(super) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'static str> {
+    let is_accepted = view.topics.get(topic).is_some_and(|known| known.by_name || known.facts.is_some());
+    if is_accepted || view.originals.contains_key(topic) {
+        return None;
+    }
+    view.matcher.as_ref().ok()?.tool_of_unnamed(topic)
+}
+
+/// Removes the guarded topics whose target topic `is_foreign`, which gets both names.
+pub(super) fn remove(
+    view: &RouteView,
+    topics: &mut BTreeMap<TopicName, TopicName>,
+    is_foreign: impl Fn(&TopicName, &TopicName) -> bool,
+) -> Vec<LeftOut> {
+    let mut left_out = Vec::new();
+    topics.retain(|topic, target| match guarded_tool(view, topic) {
+        Some(tool) if is_foreign(topic, target) => {
+            left_out.push(LeftOut { topic: topic.clone(), target: target.clone(), tool });
+            false
+        }
+        _ => true,
+    });
+    left_out
+}
+
+/// Removes them from an observation. `created` are the target topics that this leader has created.
+pub(super) fn remove_observed(
+    view: &RouteView,
+    observed: &mut Observed,
+    created: &BTreeSet<TopicName>,
+) -> Vec<LeftOut> {
+    let left_out = remove(view, &mut observed.selected.topics, |topic, target| {
+        let has_offsets = observed.stored.range(partitions_of(topic)).next().is_some();
+        matches!(observed.target[target], Ok(Some(_))) && !created.contains(target) && !has_offsets
+    });
+    for LeftOut { topic, .. } in &left_out {
+        observed.source.remove(topic);
+        if view.topics.contains_key(topic) {
+            observed.selected.returning.push(topic.clone());
+        }
+    }
+    left_out
+}
+
+pub(super) struct LeftOut {
+    pub topic: TopicName,
+    target: TopicName,
+    tool: &'static str,
+}
+
+impl LeftOut {
+    pub fn condition(&self, view: &RouteView, is_mirror: bool) -> Condition {
+        let Self { topic, target, tool } = self;
+        let detail = format!(
+            "topic {topic} is left out: {tool} keeps its state in it, and a copy would overwrite the state in the \
+             existing target topic {target}"
+        );
+        let remedy = match is_mirror {
+            true => "to copy it nevertheless, name it in --whitelist".to_owned(),
+            false => {
+                format!("to copy it nevertheless: {}", command!("replisome topic add --route {} {}", view.route, topic))
+            }
+        };
+        Condition::failed(Code::StateTopicLeftOut, detail, remedy).on_route(&view.route).on_topic(topic)
+    }
+}
