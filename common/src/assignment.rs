@@ -128,7 +128,7 @@ pub struct Progress {
     /// When the open transaction at `source_end` was first seen, if there is one. In milliseconds since the Unix epoch,
     /// by the worker's clock.
     pub transaction_since_ms: Option<i64>,
-    /// The age of the last copied record; zero without lag.
+    /// The age of the last copied record, but at most the duration of the lag; zero without lag.
     pub lag_time: Duration,
     /// The number of records that this worker has copied under this epoch.
     pub records: u64,

@@ -19,14 +19,13 @@ pub struct FailoverLoss {
     pub lacks_copies: bool,
     /// When the source last responded, in milliseconds since the Unix epoch.
     pub source_seen_ms: Option<i64>,
-    /// Whether a route has the engine `records`. See [`qualifier`].
-    pub is_estimate: bool,
 }
 
-/// The words before a number of records that were missing when the source last responded. The engine `records` has no
-/// sequence numbers, so its copies since the last checkpoint count as missing, and the number is only an estimate.
-pub fn qualifier(is_estimate: bool) -> &'static str {
-    if is_estimate { "about" } else { "at least" }
+/// The word before a number of records that were missing when the source last responded. The number is no bound. It
+/// lacks later writes, and it counts offsets: also markers, aborted, compacted and filtered records, and copies that a
+/// lost worker has not reported.
+pub fn qualifier(records: u64) -> &'static str {
+    if records == 0 { "at least" } else { "about" }
 }
 
 /// The consumer groups that would not continue at the target where they are at the source.
@@ -74,7 +73,6 @@ impl Add for FailoverLoss {
             groups,
             lacks_copies: self.lacks_copies || other.lacks_copies,
             source_seen_ms: self.source_seen_ms.into_iter().chain(other.source_seen_ms).min(),
-            is_estimate: self.is_estimate || other.is_estimate,
         }
     }
 }
@@ -88,7 +86,7 @@ impl fmt::Display for FailoverLoss {
         match self.records() {
             None => write!(f, "an unknown number of records")?,
             Some(records) if self.is_lower_bound() => {
-                write!(f, "{} {}", qualifier(self.is_estimate), counted(records, "record"))?;
+                write!(f, "{} {}", qualifier(records), counted(records, "record"))?;
                 if let Some(Ok(time)) = self.source_seen_ms.map(Timestamp::from_millisecond) {
                     write!(f, ", as of {time:.0}")?;
                 }
@@ -124,7 +122,6 @@ mod tests {
         groups: GroupLoss::NotKept,
         lacks_copies: false,
         source_seen_ms: Some(1_700_000_060_000),
-        is_estimate: false,
     };
     const LAST_KNOWN: FailoverLoss = FailoverLoss {
         lag: Lag::new(250, Basis::LastKnown),
@@ -132,7 +129,6 @@ mod tests {
         groups: GroupLoss::NotCurrent(2),
         lacks_copies: false,
         source_seen_ms: Some(1_700_000_000_123),
-        is_estimate: false,
     };
     const UNKNOWN: FailoverLoss = FailoverLoss {
         lag: Lag::UNKNOWN,
@@ -140,7 +136,6 @@ mod tests {
         groups: GroupLoss::Unknown,
         lacks_copies: false,
         source_seen_ms: None,
-        is_estimate: false,
     };
 
     #[test]
@@ -148,12 +143,8 @@ mod tests {
         for (loss, text) in [
             (CURRENT, "1 record (RPO 0.5s, no groups kept)"),
             (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
-            (CURRENT + LAST_KNOWN, "at least 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)"),
-            (LAST_KNOWN + UNKNOWN, "at least 250 records, as of 2023-11-14T22:13:20Z (RPO unknown, groups unknown)"),
-            (
-                FailoverLoss { is_estimate: true, ..CURRENT } + LAST_KNOWN,
-                "about 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)",
-            ),
+            (CURRENT + LAST_KNOWN, "about 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)"),
+            (LAST_KNOWN + UNKNOWN, "about 250 records, as of 2023-11-14T22:13:20Z (RPO unknown, groups unknown)"),
         ] {
             assert_eq!(loss.to_string(), text);
         }

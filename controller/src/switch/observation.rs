@@ -34,7 +34,6 @@ pub struct Observation {
     /// What the target lacks, and as of when.
     pub lag: Lag,
     pub source_seen_ms: Option<i64>,
-    pub(super) estimates_loss: bool,
     /// How far each partition is copied at least.
     pub positions: Vec<v1::SourcePosition>,
     pub has_workers: bool,
@@ -101,7 +100,6 @@ impl Observation {
             translates_since_update: route.translates_since_update,
             lag: Lag::ZERO,
             source_seen_ms: route.source_seen_ms,
-            estimates_loss: route.estimates_loss(),
             positions: Vec::new(),
             has_workers: false,
             has_stalls: false,

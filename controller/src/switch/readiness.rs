@@ -56,7 +56,7 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
         let detail = match observed.lag.records() {
             0 => "it is not known whether all records are at the target".to_owned(),
             missing => {
-                let bound = qualifier(observed.estimates_loss);
+                let bound = qualifier(missing);
                 format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]))
             }
         };

@@ -24,13 +24,7 @@ impl v1::Route {
             groups,
             lacks_copies: self.lacks_copies,
             source_seen_ms: self.source_seen_ms,
-            is_estimate: self.estimates_loss(),
         })
-    }
-
-    /// Whether copies since the last checkpoint, or records that a filter would drop, count as missing.
-    pub fn estimates_loss(&self) -> bool {
-        self.engine() == v1::Engine::Records || !self.spec().options.record_filter().is_empty()
     }
 
     /// Continues "a failover".

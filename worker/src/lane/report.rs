@@ -119,6 +119,8 @@ pub struct Report {
     records: u64,
     bytes: u64,
     last_timestamp_ms: Option<i64>,
+    /// The target has all records that the source had at this time.
+    caught_up_at: Option<Instant>,
     /// When and why records were last copied again.
     copied_again: Option<Event>,
     /// The last event that affects the offsets or the schema ids of copies.
@@ -138,6 +140,7 @@ impl Report {
             records: 0,
             bytes: 0,
             last_timestamp_ms: None,
+            caught_up_at: None,
             copied_again: None,
             offsets_event: None,
             was_stalled: false,
@@ -267,7 +270,7 @@ impl Report {
     }
 
     /// Completes a progress report, of which the caller has set the acked and the committed offset.
-    pub(super) fn progress(&self, offsets: Progress, copy_state: CopyState, delays: &Delays, now: Now) -> Progress {
+    pub(super) fn progress(&mut self, offsets: Progress, copy_state: CopyState, delays: &Delays, now: Now) -> Progress {
         let is_recent = |event: &&Event| now.instant.saturating_duration_since(event.occurred_at) < EVENT_RETENTION;
         let is_throttled = |until: std::time::Instant| now.instant.into_std() < until + THROTTLE_RETENTION;
         let end = self.source_end;
@@ -288,10 +291,27 @@ impl Report {
             lost: self.foreign_writes.lost,
             ..offsets
         };
+        if let Some(end) = end
+            && !end.is_stale
+            && progress.next_offset >= Some(end.high_watermark)
+        {
+            self.caught_up_at = Some(end.requested_at);
+        }
         if progress.lag().records() > 0 {
-            let age_ms = self.last_timestamp_ms.map_or(0, |last| now.wall_ms.saturating_sub(last).max(0));
-            progress.lag_time = Duration::from_millis(age_ms.unsigned_abs());
+            progress.lag_time = self.lag_time(&progress, now);
         }
         progress
+    }
+
+    /// How long the first missing record has waited. In a quiet partition, the last copied one can be much older.
+    fn lag_time(&self, progress: &Progress, now: Now) -> Duration {
+        // Zero would mean that there is no lag.
+        let age = |at_ms: i64| Duration::from_millis(now.wall_ms.saturating_sub(at_ms).max(1).unsigned_abs());
+        let lagging_for = match self.caught_up_at {
+            Some(at) => Some(now.instant.saturating_duration_since(at)),
+            None if progress.open_transaction(now.wall_ms).is_some() => progress.transaction_since_ms.map(age),
+            None => None,
+        };
+        self.last_timestamp_ms.map(age).into_iter().chain(lagging_for).min().unwrap_or_default()
     }
 }

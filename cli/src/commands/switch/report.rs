@@ -140,7 +140,7 @@ impl Report {
         let reply = self.reply.as_ref().filter(|_| plan.now && self.failure().is_none())?;
         let as_of = self.source_seen_at().map(|time| format!(", as of {time}")).unwrap_or_default();
         let target = &route.target;
-        let bound = qualifier(route.estimates_loss());
+        let bound = qualifier(lag_of(reply).records());
         let mut loss = match lag_of(reply) {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),

@@ -40,7 +40,7 @@ fn a_lost_source_has_the_loss_of_its_routes_and_the_command() {
     let Condition { detail: what, remedy, .. } = problem(&routes, &["c"]);
     assert_eq!(
         what,
-        "cluster west does not respond; a failover of routes a, b to cluster east would lose at least 250 records, as \
+        "cluster west does not respond; a failover of routes a, b to cluster east would lose about 250 records, as \
          of 2023-11-14T22:13:20Z (RPO 4.0s, no groups kept)"
     );
     assert_eq!(

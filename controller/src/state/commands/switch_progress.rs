@@ -12,7 +12,6 @@
 
 use std::collections::BTreeSet;
 
-use common::config::Engine;
 use common::failover::qualifier;
 use common::ids::{Revision, RouteName, TopicName};
 use common::lag::Lag;
@@ -125,7 +124,7 @@ impl State {
         let loss: Lag = topics.iter().map(|topic| self.checkpoint_lag(name, topic)).sum();
         if is_failover && loss.records() > 0 {
             let records = counted_with(loss.records(), "record", ["is", "are"]);
-            let bound = qualifier(self.routes[name].settings.engine == Engine::Records);
+            let bound = qualifier(loss.records());
             let text = format!("route {name} fails over: {bound} {records} not at the target");
             self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
         }

@@ -47,10 +47,8 @@ pub fn check_report(site: &Site, topics: &[TopicName], engine: Engine, response:
     if response.lag_records > 0 {
         site.world.bit("loss-reported");
     }
-    let is_lower_bound =
-        engine == Engine::Batches || response.checks.iter().any(|check| check.detail.contains("at least"));
-    let (limit, rule) = if is_lower_bound {
-        (lost_offsets, "a lower bound of the loss is never above the true loss")
+    let (limit, rule) = if engine == Engine::Batches {
+        (lost_offsets, "the reported loss is never above the true one in offsets")
     } else {
         (unconfirmed_offsets, "an estimate of the loss counts only offsets behind the reported positions")
     };

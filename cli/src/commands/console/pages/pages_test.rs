@@ -124,7 +124,7 @@ fn pages_show_notes_switches_and_what_a_failover_would_lose() {
     assert!(html.contains("<code>replisome controller upgrade-format</code>"), "{html}");
     assert!(html.contains("switching: draining"), "{html}");
     let html = route_page(view, Vec::new(), Vec::new()).content.into_string();
-    assert!(html.contains("at least 250 records, as of 2023-11-14T22:13:20Z"), "{html}");
+    assert!(html.contains("about 250 records, as of 2023-11-14T22:13:20Z"), "{html}");
     assert!(html.contains("draining, started at") && !html.contains('\u{202e}'), "{html}");
 }
 

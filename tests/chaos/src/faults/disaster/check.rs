@@ -46,7 +46,7 @@ pub fn all(sites: &Sites<'_>, evidence: &Evidence) -> Result<Totals, String> {
     let live = count(&checker.logs[Side::Target as usize]);
     let recovered = count(&checker.recovered);
     let late = checker.late_copies();
-    sites.timeline.effect(&format!("loss reported as at least {reported}, truly {}", checker.true_loss()));
+    sites.timeline.effect(&format!("loss reported as about {reported}, truly {}", checker.true_loss()));
     sites.timeline.effect(&format!("{live} live ({late} copied late), {recovered} recovered"));
     if checker.findings.is_empty() {
         Ok(Totals { records: live + recovered, twice: 0, group_offsets })
