@@ -15,6 +15,7 @@ use crate::output::lag::LagFields;
 use crate::output::offsets::OffsetFields;
 use crate::output::print::{self, Column, Row};
 use crate::output::reason::{self, ReasonRow};
+use crate::output::switched::shown_state;
 use crate::output::units;
 
 /// Show and change which worker copies which partition
@@ -117,6 +118,8 @@ pub struct AssignmentRow {
     lag_seconds: Option<f64>,
     reason: Option<ReasonRow>,
     pause_reason: Option<String>,
+    #[serde(skip)]
+    switched: bool,
     pinned_to: Option<String>,
     bytes_per_second: Option<u64>,
     noted_offset: Option<i64>,
@@ -143,6 +146,7 @@ impl From<Assignment> for AssignmentRow {
             lag_seconds: assignment.lag_seconds,
             reason: assignment.reason.map(ReasonRow::from),
             pause_reason: units::given(assignment.pause_reason),
+            switched: assignment.switched,
             pinned_to: units::given(assignment.pinned_to),
             bytes_per_second: assignment.bytes_per_second,
             noted_offset: assignment.noted_offset,
@@ -154,7 +158,11 @@ impl From<Assignment> for AssignmentRow {
 impl AssignmentRow {
     /// The reason if the partition is stalled, whether its offsets are identical, and its pin if it has one.
     fn why(&self) -> String {
-        let reason = reason::text(self.reason.as_ref(), self.pause_reason.as_deref());
+        let reason = if self.switched {
+            String::new()
+        } else {
+            reason::text(self.reason.as_ref(), self.pause_reason.as_deref())
+        };
         let pin = self.pinned_to.as_ref().map(|pin| match &self.worker {
             Some(worker) if worker != pin => {
                 format!("pinned to {pin}, moves there when that worker accepts this pool's partitions and moves are not frozen")
@@ -189,7 +197,7 @@ impl Row for AssignmentRow {
             self.route.clone(),
             self.topic.clone(),
             self.partition.to_string(),
-            self.state.clone(),
+            shown_state(&self.state, self.switched).to_owned(),
             units::text(self.worker.as_deref().unwrap_or_default()),
             self.epoch.to_string(),
             units::offset(self.next_offset),

@@ -19,6 +19,7 @@ use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
 use crate::output::print::{self, Column, Row};
 use crate::output::reason::{self, ReasonRow};
+use crate::output::switched::shown_state;
 use crate::output::units;
 
 /// Manage the topics of a route
@@ -149,6 +150,8 @@ pub struct TopicRow {
     reason: Option<ReasonRow>,
     pause_reason: Option<String>,
     switched: bool,
+    #[serde(skip)]
+    route_switched: bool,
 }
 
 impl From<Topic> for TopicRow {
@@ -163,7 +166,25 @@ impl From<Topic> for TopicRow {
             reason: topic.reason.map(ReasonRow::from),
             pause_reason: units::given(topic.pause_reason),
             switched: topic.switched,
+            route_switched: topic.route_switched,
         }
+    }
+}
+
+impl TopicRow {
+    fn is_switched(&self) -> bool {
+        self.switched || self.route_switched
+    }
+
+    fn state_cell(&self) -> String {
+        shown_state(&self.state, self.is_switched()).to_owned()
+    }
+
+    fn reason_cell(&self) -> String {
+        if self.is_switched() {
+            return String::new();
+        }
+        reason::text(self.reason.as_ref(), self.pause_reason.as_deref())
     }
 }
 
@@ -184,9 +205,9 @@ impl Row for TopicRow {
             self.topic.clone(),
             self.target_topic.clone(),
             self.partitions.to_string(),
-            self.state.clone(),
+            self.state_cell(),
             self.lag.cell(),
-            reason::text(self.reason.as_ref(), self.pause_reason.as_deref()),
+            self.reason_cell(),
         ]
     }
 }
@@ -264,8 +285,8 @@ async fn describe(fleet: Fleet, named: TopicArgs) -> Result<(), Failure> {
             ("Route", topic.route.clone()),
             ("Topic", topic.topic.clone()),
             ("Target topic", topic.target_topic.clone()),
-            ("State", format!("{}{}", topic.state, if topic.switched { ", after a switch" } else { "" })),
-            ("Reason", reason::text(topic.reason.as_ref(), topic.pause_reason.as_deref())),
+            ("State", topic.state_cell()),
+            ("Reason", topic.reason_cell()),
             ("Lag", topic.lag.cell()),
             ("Partitions", topic.partitions.to_string()),
         ]);

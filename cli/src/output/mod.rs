@@ -14,6 +14,7 @@ pub mod offsets;
 pub mod print;
 pub mod prose;
 pub mod reason;
+pub mod switched;
 pub mod units;
 
 use std::fmt;

@@ -12,6 +12,7 @@ mod deleted_data;
 mod disaster_manual;
 mod distant_controllers;
 mod engine_change;
+mod failover_outlook;
 mod filled_targets;
 mod filters;
 mod fleet_changes;

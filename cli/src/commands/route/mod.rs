@@ -28,6 +28,7 @@ use crate::output::failover::{LossFields, SwitchRow};
 use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
 use crate::output::print::{self, Column, Row};
+use crate::output::switched::shown_state;
 use crate::output::{reason, units};
 use flags::{AddFlags, UpdateFlags};
 use neighbours::NeighbourRow;
@@ -239,9 +240,14 @@ impl RouteRow {
         if self.switched { units::count(None) } else { self.lag.cell() }
     }
 
+    /// The reason of a pause that an operator can end.
+    fn operator_pause(&self) -> Option<&str> {
+        if self.switched { None } else { self.pause_reason.as_deref() }
+    }
+
     fn trouble_cell(&self) -> String {
         let mut parts: Vec<String> = self.switches.iter().map(SwitchRow::summary).collect();
-        parts.extend(self.pause_reason.as_deref().map(reason::paused));
+        parts.extend(self.operator_pause().map(reason::paused));
         parts.extend(self.trouble.clone());
         parts.join("; ")
     }
@@ -267,7 +273,7 @@ impl Row for RouteRow {
             self.source.clone(),
             self.target.clone(),
             self.spec.pool.to_string(),
-            self.state.clone(),
+            shown_state(&self.state, self.switched).to_owned(),
             self.topics.to_string(),
             self.partitions.to_string(),
             self.lag_cell(),
@@ -353,8 +359,8 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Name", route.name.clone()),
             ("Source", route.source.clone()),
             ("Target", route.target.clone()),
-            ("State", format!("{}{}", route.state, if route.switched { ", after a switch" } else { "" })),
-            ("Pause reason", route.pause_reason.clone().unwrap_or_default()),
+            ("State", shown_state(&route.state, route.switched).to_owned()),
+            ("Pause reason", route.operator_pause().unwrap_or_default().to_owned()),
             ("Trouble", route.trouble.clone().unwrap_or_default()),
             ("Group", route.group.clone()),
         ];

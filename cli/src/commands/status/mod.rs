@@ -14,6 +14,7 @@ use super::worker::WorkerRow;
 use crate::client::{Admin, Fleet, FleetArgs};
 use crate::output::failure::Failure;
 use crate::output::print::{self, Row};
+use crate::output::switched::shown_partitions;
 use crate::output::{prose, units};
 
 /// Show the fleet on one page: controllers, workers, routes, lag, and problems with their fixes
@@ -48,6 +49,8 @@ struct Status {
     workers: Vec<WorkerRow>,
     routes: Vec<RouteRow>,
     partitions: BTreeMap<String, u32>,
+    #[serde(skip)]
+    shown_partitions: BTreeMap<String, u32>,
     rebalance: Option<Rebalance>,
     problems: Vec<Problem>,
     notes: Vec<String>,
@@ -91,6 +94,7 @@ impl From<GetStatusReply> for Status {
             topics: problem.topics,
         };
         Self {
+            shown_partitions: shown_partitions(&reply),
             fleet: units::given(reply.fleet),
             led: reply.led,
             revision: reply.revision,
@@ -145,7 +149,7 @@ impl Status {
         let known = |text: &Option<String>| units::text(text.as_deref().unwrap_or_default());
         let mut page = if self.led {
             let partitions: Vec<_> = self
-                .partitions
+                .shown_partitions
                 .iter()
                 .filter(|(_, count)| **count > 0)
                 .map(|(state, count)| format!("{count} {state}"))

@@ -97,6 +97,7 @@ fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_
         lag_seconds: lag.certain().and(progress).filter(|_| is_heard).map(|progress| progress.lag_time.as_secs_f64()),
         reason: row.reason.map(Into::into),
         pause_reason: pauses.reason(&row.id.route, Some(&row.id.topic), Some(row.id.partition)),
+        switched: row.topic.switched || state.routes().get(&row.id.route).is_some_and(|route| route.switched),
         bytes_per_second: rate,
         noted_offset: row.slot.noted_offset.get().map(|noted| noted.0),
         pinned_to: row.slot.pin.as_ref().map(WorkerId::to_string).unwrap_or_default(),

@@ -18,7 +18,7 @@ use super::route_conflicts::{self, Topics};
 use super::same_cluster::{self, Comparison};
 use super::{failover_loss, groups, path_change, record_options, route_recover, route_settings, route_start};
 use crate::api::base::errors::ApiError;
-use crate::api::base::view::{Observed, Sum};
+use crate::api::base::view::{Observed, PartitionState, Sum};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::outages::without_address_advice;
 use crate::api::checks::task_errors::RouteErrors;
@@ -395,8 +395,11 @@ pub fn all(
         let copied = observed.throughput(name, sum);
         let lag_time = observed.lag_time(name, sum);
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
+        let switched = state.topics_of(name).filter(|(_, topic)| route.switched || topic.switched);
+        let switched = switched.filter_map(|(topic, _)| sums.get(&(name.clone(), topic.clone())));
         v1::Route {
             left_out,
+            switched_partitions: switched.map(|sum| sum.count(PartitionState::Paused)).sum(),
             delivery: match route.settings.engine {
                 Engine::Batches if !with_hidden_sequences.contains(name) => v1::Delivery::ExactlyOnce.into(),
                 Engine::Batches | Engine::Records => v1::Delivery::AtLeastOnce.into(),

@@ -189,6 +189,7 @@ fn describe(
         by_name: topic.by_name,
         switched: topic.switched,
         source_recreated: topic.follows_deleted_topic || topic.is_source_recreated(),
+        route_switched: state.routes().get(route).is_some_and(|route| route.switched),
         start: topic.start.map(Into::into),
         ..v1::Topic::default()
     }

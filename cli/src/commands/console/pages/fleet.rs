@@ -8,6 +8,7 @@ use super::parts::{self, message, state, table};
 use super::{Page, View, route, topology};
 use crate::commands::console::request::query::{Part, Query, Window, link};
 use crate::output::failover::SwitchRow;
+use crate::output::switched::{SWITCHED, shown_partitions, shown_state};
 use crate::output::{grouped, units};
 
 pub fn page(
@@ -20,17 +21,17 @@ pub fn page(
     let selected = topology::selected_routes(view, clusters);
     let status = view.status;
     let share = |some: u64, all: u64| format!("{} / {}", grouped(some), grouped(all));
-    let partitions = |state| status.partitions.get(state).map_or(0, |count| u64::from(*count));
+    let mut partitions = shown_partitions(status);
+    partitions.remove(SWITCHED);
+    let assigned = partitions.get("assigned").copied().unwrap_or(0);
+    let unswitched = status.routes.iter().filter(|route| !route.switched).count();
     let live = status.workers.iter().filter(|worker| worker.state == "live").count();
     let reached = status.controllers.iter().filter(|controller| controller.role != "unreachable").count();
     let running =
         status.routes.iter().filter(|route| RouteState::parse(&route.state) == Some(RouteState::Running)).count();
     let summary = [
-        ("Routes running", share(running as u64, status.routes.len() as u64)),
-        (
-            "Partitions assigned",
-            share(partitions("assigned"), status.partitions.values().copied().map(u64::from).sum()),
-        ),
+        ("Routes running", share(running as u64, unswitched as u64)),
+        ("Partitions assigned", share(assigned.into(), partitions.into_values().map(u64::from).sum())),
         ("Workers live", share(live as u64, status.workers.len() as u64)),
         ("Controllers reachable", share(reached as u64, status.controllers.len() as u64)),
     ];
@@ -83,8 +84,7 @@ fn routes(view: View<'_>, routes: &Part<&Route>, history: &[RouteHistory]) -> Ma
                 small { (route.source) " → " (route.target) }
             }
             td {
-                (state(&route.state))
-                @if route.switched { " " span .tag { "switched" } }
+                (state(shown_state(&route.state, route.switched)))
                 @for switch in &route.switches { small { (SwitchRow::from(switch.clone()).summary()) } }
             }
             td .number { (grouped(route.topics.into())) }

@@ -7,6 +7,7 @@ use proto::v1::Assignment;
 
 use super::{View, parts};
 use crate::commands::console::request::query::{Part, link};
+use crate::output::switched::shown_state;
 
 /// With more cells, they are too small for their numbers.
 const NUMBERED_MAX: usize = 300;
@@ -69,7 +70,7 @@ fn cell(view: View<'_>, cell: &Assignment) -> Markup {
 fn unusual(cell: &Assignment) -> Option<&str> {
     match cell.state.as_str() {
         "assigned" => cell.reason.as_ref().map(|_| "waiting"),
-        state => Some(state),
+        state => Some(shown_state(state, cell.switched)),
     }
 }
 

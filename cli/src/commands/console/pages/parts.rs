@@ -11,6 +11,7 @@ use crate::commands::console::request::action::Action;
 use crate::commands::console::request::query::{Part, Window, link};
 use crate::output::lag::LagFields;
 use crate::output::offsets::OffsetFields;
+use crate::output::switched::shown_state;
 use crate::output::{grouped, units};
 
 /// The problems on one page. The most severe ones come first.
@@ -203,13 +204,13 @@ pub fn partitions(view: View<'_>, part: &Part<Assignment>) -> Markup {
         html! {
             td { a href=(link("topic", &[("route", &id.route), ("topic", &id.topic)])) { (id.topic) } "/" (id.partition) }
             td { a href=(link("route", &[("route", &id.route)])) { (id.route) } }
-            td { (state(&row.state)) }
+            td { (state(shown_state(&row.state, row.switched))) }
             td { (worker(view, &row.worker)) @if !row.pinned_to.is_empty() { " " span .tag { "pinned to " (row.pinned_to) } } }
             td .number { (units::offset(row.next_offset)) @if let Some(text) = OffsetFields::of(row).text() { " " span .tag { (text) } } }
             td .number { (lag(row.lag, row.lag_records, &row.lag_state)) }
             td .number { (units::behind(row.lag_seconds)) }
             td .number { (units::rate(row.bytes_per_second)) }
-            (reason(row.reason.as_ref(), &row.pause_reason))
+            @if row.switched { td {} } @else { (reason(row.reason.as_ref(), &row.pause_reason)) }
             td .number { @if !row.worker.is_empty() { (button(view, &Action::Move(id))) } }
         }
     };

@@ -10,6 +10,7 @@ use super::{Page, View, map};
 use crate::commands::console::request::action::Action;
 use crate::commands::console::request::query::{Part, link};
 use crate::output::failover::SwitchRow;
+use crate::output::switched::shown_state;
 use crate::output::{grouped, units};
 
 pub fn page(
@@ -24,8 +25,7 @@ pub fn page(
     let is_paused = RouteState::parse(&route.state) == Some(RouteState::Paused);
     let action = if is_paused { Action::Resume(name.clone()) } else { Action::Pause(name.clone()) };
     let beside = html! {
-        (state(&route.state))
-        @if route.switched { span .tag { "switched" } }
+        (state(shown_state(&route.state, route.switched)))
         span .aside { (route.source) " → " (route.target) " · pool " (route.pool) }
         nav .jumps aria-label="Sections" {
             a href="#topics" { "Topics" }
@@ -45,7 +45,7 @@ pub fn page(
     let checks = link("switch", &[("route", name)]);
     let content = html! {
         (parts::heading(&[], name, beside))
-        @if !route.pause_reason.is_empty() { p #pause .notice { "Paused: " (message(&route.pause_reason)) } }
+        @if !route.switched && !route.pause_reason.is_empty() { p #pause .notice { "Paused: " (message(&route.pause_reason)) } }
         (switches(route))
         (parts::problems(parts::problems_of_route(view, route)))
         (parts::summary(&summary))
@@ -85,15 +85,16 @@ fn switches(route: &Route) -> Markup {
 
 fn topics(view: View<'_>, topics: &Part<Topic>) -> Markup {
     let row = |topic: &Topic| {
+        let is_switched = topic.switched || topic.route_switched;
         html! {
             td {
                 a .name href=(link("topic", &[("route", &topic.route), ("topic", &topic.topic)])) { (topic.topic) }
                 @if topic.target_topic != topic.topic { small { "→ " (topic.target_topic) } }
             }
-            td { (state(&topic.state)) }
+            td { (state(shown_state(&topic.state, is_switched))) }
             td .number { (grouped(topic.partitions.into())) }
             td .number { (parts::lag(topic.lag, topic.lag_records, &topic.lag_state)) }
-            (parts::reason(topic.reason.as_ref(), &topic.pause_reason))
+            @if is_switched { td {} } @else { (parts::reason(topic.reason.as_ref(), &topic.pause_reason)) }
         }
     };
     let (columns, empty) =

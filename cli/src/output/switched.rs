@@ -1,0 +1,24 @@
+//! A switch leaves routes, topics and partitions paused for good. JSON says `paused`, and people read `switched`.
+
+use std::collections::BTreeMap;
+
+use proto::v1::GetStatusReply;
+
+pub const SWITCHED: &str = "switched";
+const PAUSED: &str = "paused";
+
+/// The state for a table or a page.
+pub fn shown_state(state: &str, is_switched: bool) -> &str {
+    if is_switched && state == PAUSED { SWITCHED } else { state }
+}
+
+/// The number of partitions in each shown state.
+pub fn shown_partitions(status: &GetStatusReply) -> BTreeMap<String, u32> {
+    let mut counts = BTreeMap::from_iter(status.partitions.clone());
+    let switched = status.routes.iter().map(|route| route.switched_partitions).sum();
+    if let Some(paused) = counts.get_mut(PAUSED) {
+        *paused = paused.saturating_sub(switched);
+    }
+    counts.insert(SWITCHED.to_owned(), switched);
+    counts
+}
