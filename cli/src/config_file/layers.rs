@@ -10,6 +10,7 @@ use common::text::{self, Place, UNDECODED};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::input::pasted;
 use crate::output::failure::Failure;
 
 /// The prefix of environment variables.
@@ -119,7 +120,7 @@ impl Layers {
         let file = File { name, text };
         let document = DeTable::parse(text).map_err(|error| {
             let place = error.span().map_or_else(|| name.to_owned(), |span| file.line(span.start));
-            let hint = error.span().and_then(|span| file.foreign_character(span.start)).unwrap_or_default();
+            let hint = error.span().map(|span| pasted::toml_hint(text, span.start)).unwrap_or_default();
             Failure::usage(format!("{place}: is not TOML: {}{hint}", error.message()))
         })?;
         self.take_table("", document.get_ref(), keys, &file)
@@ -271,17 +272,6 @@ impl File<'_> {
     fn line(&self, at: usize) -> String {
         format!("{}:{}", self.name, Place::of(self.text, at).line)
     }
-
-    /// Reports a typographic character in the line of a byte offset. Word processors and web pages insert them.
-    fn foreign_character(&self, at: usize) -> Option<String> {
-        let line = Place::of(self.text, at).line;
-        let (index, found) = self.text.lines().nth(line - 1)?.chars().enumerate().find(|(_, c)| {
-            let is_quote = matches!(c, '“' | '”' | '„' | '‟' | '‘' | '’' | '‚' | '«' | '»');
-            is_quote || !c.is_ascii() && c.is_whitespace() || matches!(c, '\u{200B}'..='\u{200F}' | '\u{FEFF}')
-        })?;
-        let remedy = "replace it with a plain quotation mark or space";
-        Some(format!("; column {} has the character {found:?}: {remedy}", index + 1))
-    }
 }
 
 impl Given {
@@ -416,8 +406,9 @@ mod tests {
     #[test]
     fn characters_of_text_processors_and_code_pages_are_named_with_their_column() {
         for (file, texts) in [
-            ("node-id = “1”\n", ["c.toml:1: is not TOML", "column 11 has the character '“'"]),
-            ("\nnode-id\u{A0}= 1\n", ["c.toml:2: is not TOML", "column 8 has the character '\\u{a0}'"]),
+            ("node-id = “1”\n", ["c.toml:1: is not TOML", "column 11 has a typographic quote (U+201C)"]),
+            ("\nnode-id\u{A0}= 1\n", ["c.toml:2: is not TOML", "column 8 has a non-breaking space (U+00A0)"]),
+            ("```toml\nnode-id = 1\n```\n", ["c.toml:1: is not TOML", "a Markdown code fence"]),
             ("controllers = ['k\u{FFFD}ln:1']\n", ["c.toml:1: key controllers: column 18", "save the file in UTF-8"]),
         ] {
             let failure = layers(file, &[]).err().unwrap();

@@ -2,6 +2,7 @@
 
 pub mod java_regex;
 pub mod other_tools;
+pub mod pasted;
 pub mod properties;
 pub mod properties_file;
 pub mod route_options;

@@ -6,7 +6,7 @@ use std::ops::Range;
 use common::config::ClientProperties;
 use common::ids::{ClusterName, TopicName};
 use common::route_options::{Delivery, EngineChoice, GivenSpec, Kind, RouteOption, RouteSpec, all_options};
-use common::text::{SAVE_AS_UTF_8, UNDECODED};
+use common::text::{Place, SAVE_AS_UTF_8, UNDECODED};
 use controller::api::check_new_route;
 use kafka::properties;
 use proto::v1::{AddRouteRequest, UpdateRouteRequest};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Spanned, Value};
 
 use crate::input::route_options::{self, from_toml, to_toml};
-use crate::input::start;
+use crate::input::{pasted, start};
 
 /// Clusters and routes, by name. Keys that are missing have their defaults.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -320,9 +320,8 @@ fn syntax_error(error: toml::de::Error) -> SyntaxError {
 
 /// Adds the number of the line to an error. The line itself is not shown, because it may contain a secret.
 fn with_line(text: &str, span: Option<Range<usize>>, why: &str) -> String {
-    let before = span.and_then(|span| text.get(..span.start));
-    let place = before.map(|before| format!("line {}: ", before.matches('\n').count() + 1));
-    format!("{}{why}", place.unwrap_or_default())
+    let Some(Range { start, .. }) = span else { return why.to_owned() };
+    format!("line {}: {why}{}", Place::of(text, start).line, pasted::toml_hint(text, start))
 }
 
 #[cfg(test)]
@@ -404,5 +403,21 @@ mod tests {
             let wrong = FleetFile::parse(text, &BTreeSet::from(["b"])).unwrap_err().join("; ");
             assert!(wrong.contains(part) && !wrong.contains("canary"), "{text}: {wrong}");
         }
+    }
+
+    #[test]
+    fn an_error_names_a_pasted_character_only_if_it_can_be_the_cause() {
+        let error = |text: &str| FleetFile::parse(text, &BTreeSet::new()).unwrap_err().concat();
+        for (text, cause) in [
+            ("[routes.a]\nsource\u{a0}= 'a'", "column 7 has a non-breaking space"),
+            ("[routes.a]\n\u{200b}source = 'a'", "column 1 has an invisible character"),
+            ("[routes.a]\nsource = \"a”\n", "column 12 has a typographic quote"),
+            ("[routes.a]\nrate–limit = '1MiB'", "column 5 has a typographic dash"),
+            ("```toml\n[routes.a]\n```\n", "a Markdown code fence"),
+            ("[routes.a]\n```", "a Markdown code fence"),
+        ] {
+            assert!(error(text).contains(cause), "{text:?}: {}", error(text));
+        }
+        assert!(!error("[routes.a]\nsorce = 'a–b' # “c”").contains("typographic"));
     }
 }

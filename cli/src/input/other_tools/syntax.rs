@@ -4,7 +4,8 @@
 use common::text::Place;
 use serde_json::Value;
 
-const FENCE: &str = "a Markdown code fence: keep only the text between the fences";
+use crate::input::pasted::{FENCE, is_fence, lookalike};
+
 const TAB: &str = "a tab: YAML allows only spaces for indentation";
 
 /// Whether a text is meant as JSON, also if something else comes first.
@@ -94,21 +95,4 @@ fn parser_mistake(message: &str) -> &'static str {
     ];
     let cause = causes.into_iter().find(|(word, _)| summary.contains(word));
     cause.map_or("check the indentation, the quotes and the brackets here and in the line before", |(_, cause)| cause)
-}
-
-fn is_fence(text: &str) -> bool {
-    text.starts_with("```") || text.starts_with("~~~")
-}
-
-/// Describes a character that looks like another one, or like none.
-fn lookalike(char: char) -> Option<String> {
-    let (name, remedy) = match char {
-        '\u{a0}' | '\u{2007}' | '\u{202f}' => ("a non-breaking space", "replace it by a plain space"),
-        '\u{2000}'..='\u{200a}' | '\u{3000}' => ("a typographic space", "replace it by a plain space"),
-        '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => ("an invisible character", "remove it"),
-        '\u{2018}'..='\u{201f}' => ("a typographic quote", "replace it by a straight quote"),
-        '\u{2010}'..='\u{2014}' => ("a typographic dash", "replace it by a hyphen"),
-        _ => return None,
-    };
-    Some(format!("{name} (U+{:04X}): {remedy}", u32::from(char)))
 }
