@@ -117,6 +117,11 @@ pub enum Reason {
         /// The condition and the fix.
         text: String,
     },
+    /// The target topic's `retention.bytes` has no room for the markers of identical offsets. Scripts see `Waiting`.
+    NoRoomForMarkers {
+        /// The target topic, the sizes and the fix.
+        detail: String,
+    },
     /// An operator has paused copying.
     Paused,
     /// An open transaction at the source blocks all records from its first one on.
@@ -164,6 +169,7 @@ impl Reason {
             | Self::TooFewPartitions { .. }
             | Self::Unreachable { .. }
             | Self::Waiting { .. }
+            | Self::NoRoomForMarkers { .. }
             | Self::OpenTransaction { .. } => true,
             Self::TopicRecreated { .. }
             | Self::ForeignOffset { .. }
@@ -191,7 +197,7 @@ impl Reason {
             Self::GroupHasMembers => "group-has-members",
             Self::TooFewPartitions { .. } => "too-few-partitions",
             Self::Unreachable { .. } => "unreachable",
-            Self::Waiting { .. } => "waiting",
+            Self::Waiting { .. } | Self::NoRoomForMarkers { .. } => "waiting",
             Self::Paused => "paused",
             Self::OpenTransaction { .. } => "open-transaction",
         }
@@ -309,6 +315,9 @@ impl fmt::Display for Reason {
             ),
             Self::Unreachable { side, error } => write!(f, "trouble with the {side} cluster: {error}"),
             Self::Waiting { text } => f.write_str(text),
+            Self::NoRoomForMarkers { detail } => {
+                write!(f, "markers for identical offsets would push records out of {detail}")
+            }
             Self::Paused => f.write_str("paused by an operator"),
             Self::OpenTransaction { from, seconds } => write!(
                 f,

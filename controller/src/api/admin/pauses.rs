@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use common::ids::{Partition, RouteName, TopicName};
 
-use crate::state::{EventKind, State};
+use crate::state::State;
 
 /// A route, one of its topics, or a partition of that.
 type Scope<'a> = (&'a RouteName, Option<&'a TopicName>, Option<Partition>);
@@ -40,9 +40,9 @@ impl<'a> Pauses<'a> {
 }
 
 fn reasons(state: &State) -> BTreeMap<Scope<'_>, &str> {
-    let pauses = state.events().into_iter().map(|stored| &stored.event).filter(|event| event.kind == EventKind::Pause);
-    let reasons = pauses.filter_map(|event| {
-        Some(((event.route.as_ref()?, event.topic.as_ref(), event.partition), event.text.split_once(" paused: ")?.1))
+    let events = state.events().into_iter().map(|stored| &stored.event);
+    let reasons = events.filter_map(|event| {
+        Some(((event.route.as_ref()?, event.topic.as_ref(), event.partition), event.pause_reason.as_deref()?))
     });
     reasons.collect()
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use common::command;
 use common::ids::TopicName;
 use common::plural::counted;
+use common::reason::Reason;
 use kafka::batch::MARKER_BYTES;
 use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::client::batches::BatchClient;
@@ -19,9 +20,6 @@ use super::view::RouteView;
 
 pub(crate) const EFFECTS: &str = "kafka-go and kafka-python 2.0 deliver markers as messages, and a search by time can \
                                   return too early an offset, because markers have the timestamp of the copy";
-
-/// How the reason of a waiting topic begins. A new leader recognises it by that.
-pub(super) const PUSHES_OUT: &str = "markers for identical offsets would push records out";
 
 pub(crate) struct MarkerReport {
     pub subject: Subject,
@@ -90,7 +88,7 @@ impl MarkerReport {
     }
 
     pub fn reason_to_wait(&self) -> Option<String> {
-        reason_to_wait(&self.subject.target, &self.survey, self.subject.retention)
+        reason_to_wait(&self.subject.target, &self.survey, self.subject.retention).map(|reason| reason.to_string())
     }
 }
 
@@ -106,14 +104,15 @@ pub(super) fn amount(subject: &Subject, survey: &Survey) -> String {
     format!("{qualifier}{} ({bytes} bytes) that the source lacks", counted(survey.added_markers, "marker"))
 }
 
-pub(super) fn reason_to_wait(target: &TopicName, survey: &Survey, retention: Retention) -> Option<String> {
+pub(super) fn reason_to_wait(target: &TopicName, survey: &Survey, retention: Retention) -> Option<Reason> {
     let limit = survey.exceeded(retention)?;
-    Some(format!(
-        "{PUSHES_OUT} of target topic {target}: a partition needs {} bytes, and retention.bytes is {limit}; set \
+    let detail = format!(
+        "target topic {target}: a partition needs {} bytes, and retention.bytes is {limit}; set \
          --offsets translated, or {}",
         survey.retention_bytes_min,
         larger_limit(target, survey)
-    ))
+    );
+    Some(Reason::NoRoomForMarkers { detail })
 }
 
 /// Suggests twice the needed size, which leaves room for further records.

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::config_sync::ConfigSync;
-use super::marker_report::{EFFECTS, PUSHES_OUT, amount, larger_limit, reason_to_wait};
+use super::marker_report::{EFFECTS, amount, larger_limit, reason_to_wait};
 use super::marker_survey::{Subject, Survey, Surveyor};
 use super::observe::Observed;
 use super::outcome::{Findings, Inspection};
@@ -56,11 +56,8 @@ struct Watched {
 }
 
 /// Why a topic waits in the table, if this module is the cause.
-pub(super) fn held_for<'a>(view: &'a RouteView, topic: &TopicName) -> Option<&'a String> {
-    match &view.topics.get(topic)?.waiting {
-        Some(Reason::Waiting { text }) if text.starts_with(PUSHES_OUT) => Some(text),
-        _ => None,
-    }
+pub(super) fn held_for<'a>(view: &'a RouteView, topic: &TopicName) -> Option<&'a Reason> {
+    view.topics.get(topic)?.waiting.as_ref().filter(|reason| matches!(reason, Reason::NoRoomForMarkers { .. }))
 }
 
 impl MarkerWatch {
@@ -90,13 +87,13 @@ impl MarkerWatch {
         }
         for (topic, finding) in findings.iter_mut().filter(|(_, finding)| matches!(finding, Finding::Ready { .. })) {
             let survey = self.topics.get(topic).and_then(|watched| watched.survey);
-            let text = match (sync.retention(topic), survey) {
+            let reason = match (sync.retention(topic), survey) {
                 (Some(retention), _) if retention.bytes.is_none() => None,
                 (Some(retention), Some(survey)) => reason_to_wait(&observed.selected.topics[topic], &survey, retention),
                 _ => held_for(view, topic).cloned(),
             };
-            if let Some(text) = text {
-                *finding = Finding::Waiting(Reason::Waiting { text });
+            if let Some(reason) = reason {
+                *finding = Finding::Waiting(reason);
                 inspection.stop.insert(topic.clone());
             }
         }
@@ -188,7 +185,10 @@ impl Watched {
                 return;
             }
             (Some(survey), _) => (
-                format!("{PUSHES_OUT}, because a partition needs {} bytes", survey.retention_bytes_min),
+                format!(
+                    "markers for identical offsets would push records out, because a partition needs {} bytes",
+                    survey.retention_bytes_min
+                ),
                 format!("raise it at the source, or {}", larger_limit(target, survey)),
             ),
             (None, Some(error)) => (

@@ -144,8 +144,8 @@ impl State {
             return Ok(Effect::Exists);
         }
         self.routes.set_paused(name, paused);
-        let text = if paused { format!("route {name} paused: {reason}") } else { format!("route {name} resumed") };
-        self.events.record(stamp, NewEvent::new(EventKind::Pause, text).on_route(name));
+        let event = NewEvent::paused_or_resumed(&format!("route {name}"), paused.then_some(reason));
+        self.events.record(stamp, event.on_route(name));
         Ok(Effect::Done)
     }
 

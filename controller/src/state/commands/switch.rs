@@ -42,8 +42,7 @@ impl State {
         for name in topics {
             self.hand_over((route, back), name, named.contains(name), is_whole);
             if !is_whole {
-                let text = format!("topic {name} paused: {reason}");
-                self.events.record(stamp, NewEvent::new(EventKind::Pause, text).on_topic(route, name));
+                self.events.record(stamp, NewEvent::paused(&format!("topic {name}"), &reason).on_topic(route, name));
             }
         }
         if is_whole {
@@ -69,9 +68,8 @@ impl State {
         self.ensure_topic(back, &copy, name.clone());
         self.topics.set_paused(back, &copy, None, true);
         let cluster = &self.routes[back].settings.target;
-        let text =
-            format!("topic {copy} paused: it also has records of other routes, which would reach cluster {cluster}");
-        self.events.record(stamp, NewEvent::new(EventKind::Pause, text).on_topic(back, &copy));
+        let reason = format!("it also has records of other routes, which would reach cluster {cluster}");
+        self.events.record(stamp, NewEvent::paused(&format!("topic {copy}"), &reason).on_topic(back, &copy));
     }
 
     fn check_switch(
@@ -132,10 +130,8 @@ impl State {
         for name in Vec::from_iter(left) {
             self.topics.set_switched(back, &name, false);
             self.topics.set_paused(back, &name, None, true);
-            let text = format!(
-                "topic {name} paused: route {route} did not copy it at the switch; if resumed, its copies return"
-            );
-            self.events.record(stamp, NewEvent::new(EventKind::Pause, text).on_topic(back, &name));
+            let reason = format!("route {route} did not copy it at the switch; if resumed, its copies return");
+            self.events.record(stamp, NewEvent::paused(&format!("topic {name}"), &reason).on_topic(back, &name));
         }
     }
 

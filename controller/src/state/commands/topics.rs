@@ -110,8 +110,7 @@ impl State {
             Some(partition) => format!("partition {partition} of topic {name}"),
             None => format!("topic {name}"),
         };
-        let text = pause.map_or_else(|| format!("{what} resumed"), |reason| format!("{what} paused: {reason}"));
-        let mut event = NewEvent::new(EventKind::Pause, text).on_topic(route, name);
+        let mut event = NewEvent::paused_or_resumed(&what, pause).on_topic(route, name);
         event.partition = partition;
         self.events.record(stamp, event);
         Ok(Effect::Done)

@@ -14,6 +14,7 @@ use common::weight::Weight;
 use serde::{Deserialize, Serialize};
 
 use super::frozen::{Frozen, Item, Newer, Rows, Thawed, frozen, size};
+use super::in_text::InText;
 use crate::state::rows::requests::{Answer, Requests};
 use crate::state::rows::{Events, State};
 use crate::state::types::command::{Command as LiveCommand, Envelope as LiveEnvelope};
@@ -55,6 +56,23 @@ impl Frozen for GroupAndDelivery {
 
     fn thaw(self) -> String {
         self.0
+    }
+}
+
+/// A value with a part that is stored inside its text.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Packed<T>(T);
+
+impl<T: Frozen<Live: InText + Clone>> Frozen for Packed<T> {
+    type Live = T::Live;
+
+    fn freeze(live: &T::Live) -> Result<Self, Newer> {
+        T::freeze(&live.clone().packed()).map(Self)
+    }
+
+    fn thaw(self) -> T::Live {
+        self.0.thaw().unpacked()
     }
 }
 
@@ -100,7 +118,7 @@ frozen! {
         Unreachable { side: Side, error: String },
         Waiting { text: String },
         Paused,
-    } new { OpenTransaction };
+    } new { NoRoomForMarkers, OpenTransaction };
 }
 
 // The rows of the table.
@@ -126,8 +144,8 @@ frozen! {
         paused: bool,
         paused_partitions: BTreeSet<Partition>,
         facts: Option<TopicFacts>,
-        waiting: Option<Reason>,
-        beyond: Option<Reason>,
+        waiting: Option<Packed<Reason>>,
+        beyond: Option<Packed<Reason>>,
         leaving: bool,
         accepting: Option<Accepting>,
     } new { switched, tombstones, former_writers, first_copies, follows_deleted_topic, later };
@@ -186,7 +204,7 @@ frozen! {
 
     struct Run { since: Revision, moves_max: Option<u32>, moves: u32 };
 
-    struct Event { revision: Revision, time_ms: i64, actor: String, event: NewEvent };
+    struct Event { revision: Revision, time_ms: i64, actor: String, event: Packed<NewEvent> };
 
     struct NewEvent {
         kind: EventKind,
@@ -194,8 +212,8 @@ frozen! {
         topic: Option<TopicName>,
         partition: Option<Partition>,
         text: String,
-        detail: Option<Reason>,
-    } new { change };
+        detail: Option<Packed<Reason>>,
+    } new { change, pause_reason };
 }
 
 // Commands.
@@ -250,7 +268,7 @@ frozen! {
         EndClaims(ends: Vec<ClaimEnd>),
         RaiseEpoch { partition: RoutePartition, granted: Epoch, stored: Epoch },
         NoteOffsets(noted: Vec<NotedOffset>),
-        RecordEvents(events: Vec<NewEvent>),
+        RecordEvents(events: Vec<Packed<NewEvent>>),
     } new {
         UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch, Stranded,
         EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced,
@@ -279,8 +297,8 @@ frozen! {
     };
 
     enum Finding {
-        Ready { facts: TopicFacts, new_partitions: BTreeMap<Partition, PartitionFacts>, beyond: Option<Reason> },
-        Waiting(reason: Reason),
+        Ready { facts: TopicFacts, new_partitions: BTreeMap<Partition, PartitionFacts>, beyond: Option<Packed<Reason>> },
+        Waiting(reason: Packed<Reason>),
     };
 
     struct PartitionFacts { stored_epoch: Epoch, start: StartPosition };

@@ -15,6 +15,7 @@
 mod format_7;
 mod format_8;
 mod frozen;
+mod in_text;
 #[cfg(test)]
 mod stored_test;
 

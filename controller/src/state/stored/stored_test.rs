@@ -11,6 +11,7 @@ use super::*;
 use crate::raft::Backup;
 use crate::state::random_test::{any_command, any_steps};
 use crate::state::state_test::{cluster, done, envelope, fleet, route, settings, try_do};
+use crate::state::types::event::Stamp;
 use crate::state::{EventKind, NewEvent};
 
 const RELEASED: &[u8] = include_bytes!("../../../../cli/tests/commands/released/7017ef2/fleet.backup");
@@ -138,4 +139,27 @@ fn a_value_that_format_7_cannot_express_is_written_in_format_8() {
     let bytes = state.to_bytes();
     assert_eq!(bytes[0], MESSAGES);
     assert_eq!(State::from_bytes(&bytes).unwrap(), state);
+}
+
+#[test]
+fn the_sentences_of_earlier_releases_are_decoded_into_values_and_stored_unchanged() {
+    let route = "r".parse().unwrap();
+    let waits = |reason| NewEvent::new(EventKind::Pause, "topic t waits: it is paused: no").because(reason);
+    let with_events = |events: [NewEvent; 2]| {
+        let mut state = fleet();
+        let stamp = Stamp { revision: state.revision(), time_ms: 0, actor: String::new() };
+        for event in events {
+            state.events.record(&stamp, event.on_route(&route));
+        }
+        state
+    };
+    let text = "markers for identical offsets would push records out of target topic t".to_owned();
+    let released =
+        with_events([waits(Reason::Waiting { text }), NewEvent::new(EventKind::Pause, "route r paused: b paused: c")]);
+    let detail = "target topic t".to_owned();
+    let typed = with_events([waits(Reason::NoRoomForMarkers { detail }), NewEvent::paused("route r", "b paused: c")]);
+    for encode in [State::to_bytes, |state: &State| format_8::encode_table(state, vec![MESSAGES])] {
+        assert_eq!(encode(&typed), encode(&released));
+        assert_eq!(State::from_bytes(&encode(&released)).unwrap(), typed);
+    }
 }

@@ -5,6 +5,9 @@ use common::reason::Reason;
 
 use super::request_id::RequestId;
 
+/// Part of the data formats, which keep the reason of a pause in the text of its event.
+pub(in crate::state) const BEFORE_PAUSE_REASON: &str = " paused: ";
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum EventKind {
     /// A topic was created or extended, one of its settings could not be copied, or records had to be copied again.
@@ -36,6 +39,8 @@ pub struct NewEvent {
     pub detail: Option<Reason>,
     /// Only for the kind `Audit`.
     pub change: Option<Box<Change>>,
+    /// Why the route, topic or partition was paused, if the event says that it was.
+    pub pause_reason: Option<String>,
 }
 
 /// An event as the table stores it.
@@ -73,7 +78,29 @@ pub struct Stamp {
 impl NewEvent {
     /// An event about the whole fleet.
     pub fn new(kind: EventKind, text: impl Into<String>) -> Self {
-        Self { kind, route: None, topic: None, partition: None, text: text.into(), detail: None, change: None }
+        Self {
+            kind,
+            route: None,
+            topic: None,
+            partition: None,
+            text: text.into(),
+            detail: None,
+            change: None,
+            pause_reason: None,
+        }
+    }
+
+    pub fn paused(what: &str, reason: &str) -> Self {
+        let text = format!("{what}{BEFORE_PAUSE_REASON}{reason}");
+        Self { pause_reason: Some(reason.to_owned()), ..Self::new(EventKind::Pause, text) }
+    }
+
+    /// The event of a pause with this reason, or of its end.
+    pub fn paused_or_resumed(what: &str, reason: Option<&str>) -> Self {
+        match reason {
+            Some(reason) => Self::paused(what, reason),
+            None => Self::new(EventKind::Pause, format!("{what} resumed")),
+        }
     }
 
     pub fn on_route(mut self, route: &RouteName) -> Self {

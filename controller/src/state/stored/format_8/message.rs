@@ -13,6 +13,7 @@ use common::reason::Reason;
 use common::weight::Weight;
 use proto::store as m;
 
+use crate::state::stored::in_text::InText;
 use crate::state::types::format::Unreadable;
 use crate::state::types::request_id::RequestId;
 use crate::state::types::synced::ConfigBaseline;
@@ -180,13 +181,13 @@ impl Stored<Option<i64>> for OptionalOffset {
 /// As JSON, like in the output for scripts.
 impl Stored<String> for Reason {
     fn store(&self) -> String {
-        serde_json::to_string(self).expect("a reason consists of strings and numbers")
+        serde_json::to_string(&self.clone().packed()).expect("a reason consists of strings and numbers")
     }
 
     fn load(json: String) -> Result<Self, Unreadable> {
         let reason: Self = serde_json::from_str(&json).map_err(|_| Unreadable::Later("a reason"))?;
         // serde ignores unknown fields.
-        if reason.store() == json { Ok(reason) } else { Err(Unreadable::Later("a reason")) }
+        if reason.store() == json { Ok(reason.unpacked()) } else { Err(Unreadable::Later("a reason")) }
     }
 }
 
@@ -277,8 +278,9 @@ impl Stored<Vec<m::Property>> for ClientProperties {
 
 /// Types with the same fields as their message. `a as b` maps a field that has another name in the message.
 /// `later` is a field of the type alone.
+/// A function after `=>` completes a loaded value.
 macro_rules! messages {
-    ($($live:path as $message:ident { $($field:ident $(as $stored:ident)?),+ $(,)? } $(+ $later:ident)?;)+) => {$(
+    ($($live:path as $message:ident { $($field:ident $(as $stored:ident)?),+ $(,)? } $(+ $later:ident)? $(=> $finish:path)?;)+) => {$(
         const _: () = {
             use $live as Live;
 
@@ -292,7 +294,7 @@ macro_rules! messages {
 
                 fn load(message: m::$message) -> Result<Self, Unreadable> {
                     let m::$message { $($($stored:)? $field,)+ .. } = message;
-                    Ok(Live { $($field: Stored::load($field)?,)+ $($later: Default::default())? })
+                    Ok(Live { $($field: Stored::load($field)?,)+ $($later: Default::default())? })$(.map($finish))?
                 }
             }
 

@@ -11,6 +11,7 @@ use common::route_options::{
 use proto::store as m;
 
 use super::message::{Stored, choices, enumerations, messages, required};
+use crate::state::stored::in_text::InText;
 use crate::state::types::checkpoint::{Checkpoint, ShortOffsetSyncs, SourceSeen};
 use crate::state::types::command::{Cause, TopicFacts};
 use crate::state::types::event::{Change, EventKind, NewEvent};
@@ -24,7 +25,7 @@ messages! {
     NameFilter as Filter { include, exclude };
     TombstoneCheck as TombstoneCheck { partition, unchecked_from, stale_keys };
     TopicFacts as TopicFacts { source_topic_id, target_topic_id, partitions };
-    NewEvent as NewEvent { kind, route, topic, partition, text, detail, change };
+    NewEvent as NewEvent { kind, route, topic, partition, text, detail, change } + pause_reason => InText::unpacked;
     Change as Change { address, request, old, new };
     Checkpoint as Checkpoint { next_offset, source_end, offset_syncs as trail, records_beyond };
     ShortOffsetSyncs as ShortTrail { producer, first, newest, diverged as differing, hides_sequences };

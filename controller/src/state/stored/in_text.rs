@@ -1,0 +1,47 @@
+//! Values that the data formats keep inside a text. Earlier releases read and write the same words, so these never
+//! change. Only decoding looks for them.
+
+use common::reason::Reason;
+
+use crate::state::types::event::{BEFORE_PAUSE_REASON, EventKind, NewEvent};
+
+const NO_ROOM_FOR_MARKERS: &str = "markers for identical offsets would push records out of ";
+
+pub trait InText {
+    /// The value as it is stored.
+    fn packed(self) -> Self;
+
+    fn unpacked(self) -> Self;
+}
+
+impl InText for Reason {
+    fn packed(self) -> Self {
+        match self {
+            Self::NoRoomForMarkers { detail } => Self::Waiting { text: format!("{NO_ROOM_FOR_MARKERS}{detail}") },
+            other => other,
+        }
+    }
+
+    fn unpacked(self) -> Self {
+        if let Self::Waiting { text } = &self
+            && let Some(detail) = text.strip_prefix(NO_ROOM_FOR_MARKERS)
+        {
+            return Self::NoRoomForMarkers { detail: detail.to_owned() };
+        }
+        self
+    }
+}
+
+impl InText for NewEvent {
+    fn packed(self) -> Self {
+        Self { pause_reason: None, ..self }
+    }
+
+    fn unpacked(mut self) -> Self {
+        // An event with a detail is about a waiting topic, and can quote any error.
+        if self.kind == EventKind::Pause && self.route.is_some() && self.detail.is_none() {
+            self.pause_reason = self.text.split_once(BEFORE_PAUSE_REASON).map(|(_, reason)| reason.to_owned());
+        }
+        self
+    }
+}
