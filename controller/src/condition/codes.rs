@@ -221,6 +221,8 @@ codes! {
 
     // Switches and failovers
 
+    /// A failover moves changelog topics of Kafka Streams, which need not fit the copied offsets and input.
+    StreamsState = "streams-state" => Rule::at_switch(Topics).warns("streams"),
     /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or return to.
     BlockingTransaction = "blocking-transaction" => Rule::new(Topics, Warning).stops("transactions", Risk::OpenTransactions),
     /// The target has topics of its own that match the route's patterns. The reverse route leaves them out, so this never fails.

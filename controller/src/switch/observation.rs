@@ -59,6 +59,8 @@ pub(super) struct Topics {
     pub shared: BTreeSet<String>,
     /// Their copies have lost records for good.
     pub damaged: BTreeSet<String>,
+    /// They are named as Kafka Streams names the changelogs of its state stores.
+    pub changelogs: BTreeSet<String>,
     /// With identical offsets: the topics that have a partition in each state.
     pub offsets: BTreeMap<OffsetsState, BTreeSet<String>>,
 }
@@ -137,6 +139,7 @@ impl Observation {
             (&mut self.topics.paused, is_paused && lag.current().is_some_and(|records| records > 0)),
             (&mut self.topics.shared, topic.foreign_records > 0),
             (&mut self.topics.damaged, topic.lost_records > 0),
+            (&mut self.topics.changelogs, topic.topic.ends_with("-changelog")),
         ];
         for (topics, applies) in findings {
             if applies {

@@ -23,6 +23,7 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
     conditions.extend(groups(observed, lacks_source));
     conditions.push(writers(observed));
     conditions.extend(filter(observed));
+    conditions.extend(streams(observed, plan));
     if observed.translates_since_update {
         let detail = "copies from before --schemas translate have the ids of the source, so consumers can misread them";
         conditions.push(Condition::failed(Code::SchemaIds, detail, ""));
@@ -33,6 +34,19 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
     };
     let of_lists = conditions.iter().filter_map(Condition::check).filter(|listed| !is_outdated(listed));
     of_lists.chain(clusters.iter().cloned()).map(|found| Check::judge(found, plan)).collect()
+}
+
+/// A planned switch waits until records and group offsets have all arrived.
+fn streams(observed: &Observation, plan: &SwitchPlan) -> Option<Condition> {
+    let changelogs = &observed.topics.changelogs;
+    if !plan.now || changelogs.is_empty() {
+        return None;
+    }
+    let detail = "the state of Kafka Streams can be wrong, even with exactly-once: changelogs and group offsets are \
+                  copied separately, so records can count twice or not at all";
+    let remedy = "to rebuild it from the input, start the application with a new application.id; see \
+                  docs/disaster-recovery.md";
+    Some(Condition::failed(Code::StreamsState, detail, remedy).about(changelogs))
 }
 
 fn filter(observed: &Observation) -> Option<Condition> {

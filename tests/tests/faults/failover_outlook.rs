@@ -9,8 +9,8 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::wait;
 
 #[test]
-fn transactions_inflate_neither_the_rpo_nor_a_lower_bound_and_a_switched_route_is_no_trouble() {
-    const NAME: &str = "outlook";
+fn a_failover_of_a_transactional_changelog_is_described_truthfully() {
+    const NAME: &str = "outlook-store-changelog";
     let started_at = Instant::now();
     let (west, east) = shared();
     Admin::new(west.bootstrap()).create_topic(NAME, 1, &[]);
@@ -22,6 +22,10 @@ fn transactions_inflate_neither_the_rpo_nor_a_lower_bound_and_a_switched_route_i
     let mut fleet = Fleet::start(1, 1);
     fleet.add_route(NAME, west, east, &["--include", NAME]);
     fleet.ok(&["route", "wait", NAME]);
+    let warns_of_state = |command: &[&str]| fleet.cli(command).stdout.contains("application.id");
+    assert!(warns_of_state(&["route", "switch", NAME, "--dry-run", "--now"]));
+    assert!(!warns_of_state(&["route", "switch", NAME, "--dry-run"]));
+    assert!(!warns_of_state(&["status"]));
 
     let producer = Producer::transactional(west.bootstrap(), NAME);
     producer.begin();

@@ -153,6 +153,7 @@ fn a_failover_warns_of_wrong_state_and_a_new_application_id_repairs_it() {
     fleet.start_controllers();
     fleet.leader();
     let failover = fleet.ok(&["route", "switch", NAME, "--now"]).to_string();
+    assert!(failover.contains("application.id"), "{failover}");
     let count = application.count(east, NAME, "third");
     assert!(count > 300, "{count}: the old state counts records again");
 
@@ -163,5 +164,4 @@ fn a_failover_warns_of_wrong_state_and_a_new_application_id_repairs_it() {
     fleet.ok(&["route", "wait", back, "--timeout", "2m"]);
     fleet.ok(&["route", "switch", back]);
     assert_eq!(application.count(west, NEW_ID, "fifth"), 500);
-    assert!(failover.contains("application.id"), "{failover}");
 }
