@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
+use common::ids::TopicName;
 use common::record_rules::IdMode;
 use common::route_options::Schemas;
 
 use super::client::{SUBJECTS_MAX, SubjectList, is_outage};
-use super::names::{SubjectPair, topic_of};
+use super::names::{NamePatterns, SubjectPair, is_key_or_value, topic_of};
 use super::registries::Registries;
 use super::replication::Replication;
 use super::report::{Finding, FindingKind, Report, SubjectReport};
@@ -83,6 +84,7 @@ impl<'a> Pass<'a> {
         source.check_context()?;
         target.check_context()?;
         report.is_list_cut = !at_source.is_complete;
+        report.ambiguous_topics = self.ambiguous_topics(&at_source);
         if report.is_list_cut && !options.subjects.is_empty() {
             let text = format!("{source} lists only its first subjects, so --subjects may match more");
             report.findings.push(Finding::new(FindingKind::Unknown, &text));
@@ -127,6 +129,20 @@ impl<'a> Pass<'a> {
             }
         }
         outage.into_inner().map_or_else(|| self.soft_delete(report), Err)
+    }
+
+    fn ambiguous_topics(&self, list: &SubjectList) -> Vec<TopicName> {
+        let Registries { patterns, options, .. } = self.registries;
+        let fits_any_topic = |subject: &String| !is_key_or_value(subject) || patterns.matches(subject);
+        if !list.names.iter().any(fits_any_topic) {
+            return Vec::new();
+        }
+        let schemaless = NamePatterns::new(&options.schemaless_topics);
+        let of_values = list.names.iter().filter(|subject| !subject.ends_with("-key"));
+        let with_subject = BTreeSet::from_iter(of_values.filter_map(|subject| topic_of(subject)));
+        let is_clear =
+            |topic: &str| with_subject.contains(topic) || schemaless.as_ref().is_ok_and(|all| all.matches(topic));
+        self.scope.topics.iter().map(|pair| &pair.source).filter(|topic| !is_clear(topic.as_str())).cloned().collect()
     }
 
     fn first_jobs(&self, mut list: SubjectList) -> Vec<Job<'a>> {

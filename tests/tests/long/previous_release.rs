@@ -110,7 +110,14 @@ fn a_route_with_record_names_keeps_translating_after_an_upgrade_and_a_switch() {
     assert_eq!(east_registry.schema(east_id), west_registry.schema(west_id));
     fleet.ok(&["route", "update", NAME, "--subjects", "shop.*"]);
     fleet.ok(&["route", "switch", NAME]);
-    assert_eq!(copy(&format!("{NAME}-back"), east.bootstrap(), west.bootstrap(), east_id), west_id);
+    let back = &format!("{NAME}-back");
+    assert_eq!(copy(back, east.bootstrap(), west.bootstrap(), east_id), west_id);
+
+    let has_finding = || fleet.json(&["status"])["problems"].to_string().contains("schemas-assumed");
+    wait::until_true("status names the topic", TIMEOUT, has_finding);
+    fleet.ok(&["route", "update", back, "--schema-topics", NAME]);
+    assert_eq!(copy(back, east.bootstrap(), west.bootstrap(), east_id), west_id);
+    assert!(!has_finding());
 }
 
 /// Pauses the route of the service meanwhile: `Rolling` expects the workers to copy only its own route.

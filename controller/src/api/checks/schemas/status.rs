@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use common::ids::RouteName;
+use common::command;
+use common::ids::{RouteName, TopicName};
+use common::plural::listed;
 use kafka::registry::FindingKind;
 
 use super::summary::summaries;
@@ -22,12 +24,13 @@ pub struct Gauges {
 pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, route) in state.routes().iter().filter(|(_, route)| has_schemas(route)) {
-        conditions.extend(of_route(route, results.of(name)).into_iter().map(|condition| condition.on_route(name)));
+        conditions
+            .extend(of_route(name, route, results.of(name)).into_iter().map(|condition| condition.on_route(name)));
     }
     conditions
 }
 
-fn of_route(route: &Route, RouteResult { report, mode_error, .. }: RouteResult) -> Vec<Condition> {
+fn of_route(name: &RouteName, route: &Route, RouteResult { report, mode_error, .. }: RouteResult) -> Vec<Condition> {
     let mut conditions = Vec::new();
     if let Some(error) = mode_error {
         let detail = format!("the target may refuse new schemas, because subjects are still in IMPORT mode: {error}");
@@ -47,7 +50,20 @@ fn of_route(route: &Route, RouteResult { report, mode_error, .. }: RouteResult) 
         conditions.push(Condition::unknown(Code::SchemasMissing, detail).with_remedy(CHECK_REGISTRY));
     }
     conditions.extend(summaries(&report, route.settings.options.schemas, &all_topics));
+    if route.settings.assumes_schemas() && !report.ambiguous_topics.is_empty() {
+        conditions.push(assumed(name, &report.ambiguous_topics));
+    }
     conditions
+}
+
+fn assumed(route: &RouteName, topics: &[TopicName]) -> Condition {
+    let detail =
+        format!("numbers that look like schema ids would be changed in topics without a subject: {}", listed(topics));
+    let remedy = format!(
+        "name the topics that have schemas: {}; or give the others to --schemaless-topics",
+        command!("replisome route update {} --schema-topics REGEX", route)
+    );
+    Condition::failed(Code::SchemasAssumed, detail, remedy).on_topics(topics)
 }
 
 pub fn gauges(state: &State, results: &Results) -> Vec<Gauges> {
