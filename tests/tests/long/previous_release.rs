@@ -46,7 +46,7 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
     restart(&mut rolling, &mut service, &[CONTROLLERS[2], WORKERS[0]], new);
     service.switch(&rolling.fleet, new, &[]);
     restart(&mut rolling, &mut service, &WORKERS[1..], new);
-    notes_of_healthy(&rolling.fleet);
+    assert!(notes_of_healthy(&rolling.fleet).to_string().contains("controller upgrade-format"));
     service.switch(&rolling.fleet, old, &[]);
 
     // A downgrade starts with the workers.

@@ -5,7 +5,7 @@ use proto::v1;
 use super::engines;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
-use crate::state::stored::{FAILOVER, NEWEST, TOPOLOGIES};
+use crate::state::stored::{FAILOVER, NEWEST, TARGETS, TOPOLOGIES};
 use crate::state::{Command, State};
 
 pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1::ChangeReply, ApiError> {
@@ -23,6 +23,10 @@ pub fn note(state: &State) -> Option<String> {
         format!("without data format {FAILOVER}, the fleet cannot account for records after the loss of a site")
     } else if !state.keeps_topology_state() {
         format!("without data format {TOPOLOGIES}, an election loses some of what the fleet knows about its topics")
+    } else if !state.keeps_target_state() {
+        format!(
+            "without data format {TARGETS}, new routes neither widen target topics nor give them the source's replicas"
+        )
     } else {
         return None;
     };
