@@ -109,16 +109,19 @@ pub fn decide(observation: &Observation<'_>) -> Decision {
     if let Some(reason) = recreated(Side::Source, accepted(&stored.source).into_iter().chain(known_source), source.id) {
         return Decision::Wait(reason);
     }
-    let mut target_ids: BTreeSet<TopicId> = stored.target.clone();
-    target_ids.extend(known.map(|facts| facts.target_topic_id));
+    // So does a target topic that is lost while it is copied: only an operator can give up its records.
+    let mut target_ids = accepted(&stored.target);
+    if !accept_recreated {
+        target_ids.extend(known.map(|facts| facts.target_topic_id));
+    }
     let Some(target) = target else {
         return match target_ids.last() {
-            Some(id) if !accept_foreign => Decision::Wait(deleted(observation, *id)),
-            _ if manage => Decision::Create,
-            _ => Decision::Wait(unmanaged(observation)),
+            Some(id) => Decision::Wait(deleted(observation, *id)),
+            None if manage => Decision::Create,
+            None => Decision::Wait(unmanaged(observation)),
         };
     };
-    if let Some(reason) = recreated(Side::Target, accepted(&target_ids).into_iter(), target.id) {
+    if let Some(reason) = recreated(Side::Target, target_ids.into_iter(), target.id) {
         return Decision::Wait(reason);
     }
     if source.id != TopicId::NONE && source.id == target.id {

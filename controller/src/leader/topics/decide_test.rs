@@ -87,6 +87,16 @@ fn each_inspection_result_has_its_decision() {
         ),
         ("the target is another", Case { stored: stored(&[1], &[7]), ..base.clone() }, "wait: target re-created"),
         ("… and accepted", Case { stored: stored(&[1], &[7]), accept: true, ..base.clone() }, "copy 4"),
+        (
+            "… while it is copied",
+            Case { known: Some(facts(1, 7, 4)), accept: true, ..base.clone() },
+            "wait: target re-created",
+        ),
+        (
+            "… or is missing",
+            Case { known: Some(facts(1, 7, 4)), target: None, accept: true, ..base.clone() },
+            "wait: deleted",
+        ),
         ("the source is another", Case { stored: stored(&[7], &[2]), ..base.clone() }, "wait: source re-created"),
         ("… and accepted", Case { stored: stored(&[7], &[2]), accept: true, ..base.clone() }, "copy 4"),
         (
