@@ -2,17 +2,18 @@
 //! never use Replisome.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::{Duration, UNIX_EPOCH};
 
 use replisome_tests::random::Random;
 use replisome_tests::wait;
 
 use super::choices::{Choice, Choices};
-use super::client::{Client, Transaction};
+use super::client::{Client, Producer, Transaction};
 use super::filter;
-use super::model::{Consumer, Model, Offsets, Record, RecordId, Topic, Write};
+use super::model::{Consumer, Harm, Model, Offsets, Quantity, Record, RecordId, Topic, Write};
 use super::schemas::{Registries, Serializers};
-use super::setup::{COMPACTION, OLD_RECORD_AGE_MS, PARTITIONS, SHORT_RETENTION, Setting};
+use super::setup::{COMPACTION, LARGE_RECORD_BYTES, OLD_RECORD_AGE_MS, PARTITIONS, SHORT_RETENTION, Setting};
 use super::site::{Route, Site};
 use super::steps::Action;
 
@@ -22,6 +23,11 @@ const CLEANUP_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const SETTING_DELAY: Duration = Duration::from_secs(11);
 /// The keys from here on are written again and again.
 const HOT_KEY: i32 = 996;
+/// Keys that are written only once.
+const LARGE_KEY: i32 = 900;
+const TRANSACTION_KEYS: [i32; 2] = [902, 903];
+/// The only record of the other topic.
+const OTHER_RECORD: RecordId = 1_000_000;
 const OVERWRITES: usize = 600;
 
 pub struct Applications<'a> {
@@ -33,6 +39,9 @@ pub struct Applications<'a> {
     /// The current site of each producer, by its origin.
     producers: BTreeMap<Site, Site>,
     consumers: BTreeMap<(Consumer, Site), Offsets>,
+    is_group_resting: bool,
+    /// The open transaction at west. The model gets its records at the commit.
+    open_transaction: Option<(Producer, Vec<Write>)>,
     next_id: RecordId,
     next_key: i32,
 }
@@ -40,6 +49,7 @@ pub struct Applications<'a> {
 #[derive(Clone, Copy)]
 enum Update {
     Put(i32),
+    PutLarge(i32),
     Delete(i32),
 }
 
@@ -57,6 +67,8 @@ impl<'a> Applications<'a> {
             random: Random::new(choices.seed),
             producers: choices.origins().iter().map(|origin| (*origin, *origin)).collect(),
             consumers: consumers.into_iter().map(|consumer| (consumer, Offsets::new())).collect(),
+            is_group_resting: false,
+            open_transaction: None,
             next_id: 0,
             next_key: 0,
         }
@@ -66,7 +78,21 @@ impl<'a> Applications<'a> {
     pub fn act(&mut self, action: Action) -> String {
         match action {
             Action::CreateTopic { site, partitions } => self.create_topic(site, partitions),
+            Action::CreateOtherTopic(site) => self.create_other_topic(site),
+            Action::DeleteOtherTopic => {
+                let topic = self.choices.other_topic(Site::West);
+                self.client(Site::West).delete_topic(&topic);
+                format!("delete {topic} at west")
+            }
             Action::Produce { is_old } => self.produce(if is_old { OLD_RECORD_AGE_MS } else { 0 }),
+            Action::ProduceLarge => {
+                format!("produce large {}", self.write(&[Update::PutLarge(LARGE_KEY)], 0, Transaction::None))
+            }
+            Action::BeginTransaction => {
+                let written = self.write_as(Site::West, &TRANSACTION_KEYS.map(Update::Put), 0, Transaction::LeaveOpen);
+                format!("produce {written} in an open transaction")
+            }
+            Action::CommitTransaction => self.commit_transaction(),
             Action::EvolveSchema => self.evolve_schemas(),
             Action::Overwrite => {
                 format!(
@@ -99,6 +125,14 @@ impl<'a> Applications<'a> {
                 }
                 "delete these records".to_owned()
             }
+            Action::Purge => {
+                self.model.on_purge(Site::West);
+                self.is_group_resting = true;
+                let (client, topic) = self.at(Site::West);
+                client.delete_records(&topic, &client.end_offsets(&topic));
+                "purge all records at west".to_owned()
+            }
+            Action::RecreateTarget => self.recreate_topic(Site::East),
             Action::CutTarget => {
                 let last = self.read(Site::East).iter().map(|record| (record.partition, record.offset)).collect();
                 let (client, topic) = self.at(Site::East);
@@ -121,6 +155,23 @@ impl<'a> Applications<'a> {
         }
     }
 
+    pub fn client(&self, site: Site) -> &Client {
+        &self.clients[site as usize]
+    }
+
+    pub fn has_open_transaction(&self) -> bool {
+        self.open_transaction.is_some()
+    }
+
+    /// Replaces the topic of a site by an empty one. Returns what it has done.
+    pub fn recreate_topic(&self, site: Site) -> String {
+        let (client, topic) = self.at(site);
+        let partitions = client.partitions(&topic);
+        client.delete_topic(&topic);
+        client.create_topic(&topic, partitions, &self.choices.topic_settings(site));
+        format!("delete {topic} at {site}, and create it again")
+    }
+
     /// The offsets of the consumer that keeps them outside Kafka.
     pub fn external_offsets(&self, site: Site) -> &Offsets {
         &self.consumers[&(Consumer::External, site)]
@@ -129,6 +180,7 @@ impl<'a> Applications<'a> {
     /// Moves the producer of the route's source and all consumers to its target.
     pub fn move_along(&mut self, route: Route, external: Offsets) -> String {
         let target = route.target;
+        self.is_group_resting = false;
         for site in self.producers.values_mut().filter(|site| **site == route.source) {
             *site = target;
         }
@@ -147,6 +199,27 @@ impl<'a> Applications<'a> {
     pub fn check_log(&mut self, site: Site) {
         let log = self.read(site);
         self.model.check_log(site, &log);
+    }
+
+    /// The other topic belongs at east alone by now.
+    pub fn check_other_topic(&mut self) {
+        if self.client(Site::West).partitions(&self.choices.other_topic(Site::West)) > 0 {
+            self.model.add(Site::West, Harm::ForeignTopic, OTHER_RECORD);
+        }
+        let is_deleted = self.choices.has(Choice::DeletedTopic) && self.choices.has(Choice::DeleteOnDelete);
+        if !is_deleted && self.client(Site::East).partitions(&self.choices.other_topic(Site::East)) == 0 {
+            self.model.add(Site::East, Harm::Lost, OTHER_RECORD);
+        }
+    }
+
+    /// The purged records that the sites still have.
+    pub fn unpurged(&self) -> Vec<(Site, RecordId)> {
+        let of_site = |&site: &Site| self.read(site).into_iter().map(move |record| (site, record.id));
+        self.choices.sites().iter().flat_map(of_site).filter(|(_, id)| self.model.is_purged(*id)).collect()
+    }
+
+    pub fn count(&self, quantity: Quantity, route: Route) -> RangeInclusive<usize> {
+        self.model.count(quantity, route, &self.read(route.target))
     }
 
     /// Checks what the consumers get from their offsets on.
@@ -170,7 +243,7 @@ impl<'a> Applications<'a> {
     }
 
     fn create_topic(&mut self, site: Site, partitions: i32) -> String {
-        let settings = self.choices.topic_settings(site);
+        let settings = self.choices.first_settings(site);
         let (client, name) = self.at(site);
         client.create_topic(&name, partitions, &settings);
         if self.producers.contains_key(&site) {
@@ -186,6 +259,18 @@ impl<'a> Applications<'a> {
             self.model.topics.insert(site, topic);
         }
         format!("create {name} at {site} with {partitions} partitions and {}", listed(&settings))
+    }
+
+    fn create_other_topic(&self, site: Site) -> String {
+        let topic = self.choices.other_topic(site);
+        self.client(site).create_topic(&topic, 1, &self.choices.common_settings(site));
+        if site == Site::West || self.choices.has(Choice::OwnTopic) {
+            let value = Some(String::new());
+            let record =
+                Record { id: OTHER_RECORD, key: String::new(), value, timestamp: now_ms(), partition: 0, offset: 0 };
+            self.client(site).produce(&topic, &mut [record], &|_| (b"key".to_vec(), Some(b"value".to_vec())), None);
+        }
+        format!("create {topic} at {site}")
     }
 
     fn configure(&self, settings: &[Setting]) -> String {
@@ -236,32 +321,55 @@ impl<'a> Applications<'a> {
 
     /// Each producer writes these updates, with keys of its own. Returns the ids of the records as text.
     fn write(&mut self, updates: &[Update], age_ms: i64, transaction: Transaction) -> String {
-        let mut written = Vec::new();
-        for (&origin, &site) in &self.producers {
-            let (client, topic) = self.at(site);
-            let partitions = client.partitions(&topic);
-            let ids = self.next_id..self.next_id + updates.len() as RecordId;
-            let mut records = Vec::from_iter(updates.iter().zip(ids.clone()).map(|(update, id)| Record {
-                id,
-                key: format!("{origin}{}", update.key()),
-                value: matches!(update, Update::Put(_)).then(|| id.to_string()),
-                timestamp: now_ms() - age_ms,
-                partition: update.key() % partitions,
-                offset: 0,
-            }));
-            let serialize = |record: &Record| self.serializers.serialize(origin, site, record);
-            let has_broker_time = client.produce(&topic, &mut records, &serialize, transaction);
-            if transaction != Transaction::Abort {
-                for (record, update) in records.into_iter().zip(updates) {
-                    let key_hash = update.key();
-                    let dropped_for = filter::dropped_for(self.choices, site, &record);
-                    self.model.on_write(Write { origin, site, key_hash, has_broker_time, dropped_for, record });
-                }
+        let origins = self.choices.origins().iter();
+        Vec::from_iter(origins.map(|origin| self.write_as(*origin, updates, age_ms, transaction))).join(" and ")
+    }
+
+    fn write_as(&mut self, origin: Site, updates: &[Update], age_ms: i64, transaction: Transaction) -> String {
+        let site = self.producers[&origin];
+        let ids = self.next_id..self.next_id + updates.len() as RecordId;
+        self.next_id = ids.end;
+        let (client, topic) = self.at(site);
+        let partitions = client.partitions(&topic);
+        let mut records = Vec::from_iter(updates.iter().zip(ids.clone()).map(|(update, id)| Record {
+            id,
+            key: format!("{origin}{}", update.key()),
+            value: update.value(id),
+            timestamp: now_ms() - age_ms,
+            partition: update.key() % partitions,
+            offset: 0,
+        }));
+        let serialize = |record: &Record| self.serializers.serialize(origin, site, record);
+        let producer = (transaction != Transaction::None).then(|| client.begin(&topic, &records));
+        let has_broker_time = client.produce(&topic, &mut records, &serialize, producer.as_ref());
+        let writes = Vec::from_iter(records.into_iter().zip(updates).map(|(record, update)| {
+            let dropped_for = filter::dropped_for(self.choices, site, &record);
+            Write { origin, site, key_hash: update.key(), has_broker_time, dropped_for, record }
+        }));
+        match (producer, transaction) {
+            (None, _) => self.on_writes(writes),
+            (Some(producer), Transaction::LeaveOpen) => self.open_transaction = Some((producer, writes)),
+            (Some(producer), Transaction::Abort) => client.end(&topic, &producer, transaction),
+            (Some(producer), _) => {
+                client.end(&topic, &producer, transaction);
+                self.on_writes(writes);
             }
-            self.next_id = ids.end;
-            written.push(format!("records {ids:?} at {site}"));
         }
-        written.join(" and ")
+        format!("records {ids:?} at {site}")
+    }
+
+    fn commit_transaction(&mut self) -> String {
+        let (producer, writes) = self.open_transaction.take().expect("an earlier step has begun it");
+        let (client, topic) = self.at(Site::West);
+        client.end(&topic, &producer, Transaction::Commit);
+        self.on_writes(writes);
+        "commit the open transaction".to_owned()
+    }
+
+    fn on_writes(&mut self, writes: Vec<Write>) {
+        for write in writes {
+            self.model.on_write(write);
+        }
     }
 
     /// The cleaner leaves the active segment alone, so the producers go on writing.
@@ -287,6 +395,9 @@ impl<'a> Applications<'a> {
     fn consume(&mut self, to_end: bool) -> String {
         let mut positions = Vec::new();
         for ((consumer, site), mut offsets) in self.consumers.clone() {
+            if (consumer, site) == (Consumer::Group, Site::West) && self.is_group_resting {
+                continue;
+            }
             let log = self.read(site);
             let (client, topic) = self.at(site);
             for (partition, start) in client.start_offsets(&topic) {
@@ -316,9 +427,17 @@ impl<'a> Applications<'a> {
 }
 
 impl Update {
+    fn value(self, id: RecordId) -> Option<String> {
+        match self {
+            Self::Put(_) => Some(id.to_string()),
+            Self::PutLarge(_) => Some("x".repeat(LARGE_RECORD_BYTES)),
+            Self::Delete(_) => None,
+        }
+    }
+
     fn key(self) -> i32 {
         match self {
-            Self::Put(key) | Self::Delete(key) => key,
+            Self::Put(key) | Self::PutLarge(key) | Self::Delete(key) => key,
         }
     }
 }

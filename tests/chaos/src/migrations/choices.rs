@@ -1,8 +1,8 @@
 //! What a migration can consist of, and which choices a seed makes. Pure.
 //!
-//! A migration has one choice of each dimension. Each seed begins with a pair of choices that no earlier seed of its
-//! block has, and takes the others at random. So each block covers all feasible pairs. The seeds of a wave share a
-//! fleet, so they have the same faults.
+//! A migration has one choice of each dimension. Each seed begins with some pairs of choices that no earlier seed of
+//! its block has, and takes the others at random. So each block covers all feasible pairs. The seeds of a wave share a
+//! fleet, so they have the same faults, and the same service at east.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -15,6 +15,14 @@ use Choice::*;
 pub const BLOCK: u64 = 300;
 /// The seeds 0 to 19 are the first wave.
 pub const WAVE: u64 = 20;
+/// How many uncovered pairs a seed begins with. Fewer leave pairs of a block uncovered.
+const NEW_PAIRS_MAX: usize = 3;
+
+pub const COMPACTED: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallRetention];
+/// East refuses DeleteRecords.
+pub const UNCUTTABLE: &[Choice] = &[Compacted, Changelog, ShortTombstones, MskServerless];
+pub const FAILOVERS: &[Choice] = &[Failover, Failback];
+pub const PURGES: &[Choice] = &[Purge, PurgeUncopied];
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Choice {
@@ -53,9 +61,29 @@ pub enum Choice {
     ShortRetention,
     LogAppendTime,
 
+    RecentRecords,
+    /// The first records are older than east's default retention.
+    OldRecords,
+    /// One record exceeds east's default size.
+    LargeRecord,
+
     NewTarget,
+    /// It has the settings of the source.
     ExistingTarget,
+    /// East has more partitions.
     WiderTarget,
+    /// East has the topic with the defaults of its broker, as a deployment tool creates it.
+    DefaultTarget,
+    /// Somebody has set a short retention and a small size at east, by mistake.
+    NarrowTarget,
+    /// East is meant to have a short retention, and the route says so.
+    ShorterTarget,
+
+    NoOtherTopic,
+    /// Another team has a topic at east that the patterns match.
+    OwnTopic,
+    /// West has a second topic, and deletes it when it is copied.
+    DeletedTopic,
 
     NoGroups,
     Groups,
@@ -79,6 +107,13 @@ pub enum Choice {
     FixedSettings,
     KeepOnDelete,
     DeleteOnDelete,
+
+    NoTopicOption,
+    FollowPurge,
+    /// The operator wants the standby to keep purged records.
+    KeepOnPurge,
+    NoWidening,
+    SourceReplicas,
 
     NoOtherOption,
     ExactlyOnce,
@@ -114,6 +149,8 @@ pub enum Choice {
     Pause,
     /// The other route is paused during the switch.
     PauseOther,
+    /// The main route is paused and has a known lag when west is lost.
+    Backlog,
 
     NoChange,
     ShortenRetention,
@@ -121,6 +158,23 @@ pub enum Choice {
     AddPartitions,
     /// Somebody deletes records at east.
     CutTarget,
+    /// Somebody deletes the topic at east and creates it again, while the producer writes.
+    RecreateTarget,
+    /// West deletes all its records, while the group rests before some of them.
+    Purge,
+    /// The same, but the main route has not copied the last ones.
+    PurgeUncopied,
+
+    NoOpenTransaction,
+    /// West has one when the applications are about to leave. It is committed later.
+    OpenTransaction,
+
+    /// The fleet sees east as this or one of the following services.
+    ApacheKafka,
+    Redpanda,
+    MskServerless,
+    ConfluentCloud,
+    EventHubs,
 
     NoElection,
     Election,
@@ -137,12 +191,15 @@ const DIMENSIONS: &[&[Choice]] = &[
     &[Pair, FanOut, ChainHead, ChainTail, Aggregate, BothDirections],
     &[Stay, Switch, SwitchBack, SwitchAndReplaceRoute, Failover, Failback],
     &[Plain, Cut, Transactional, Compacted, Changelog, ShortTombstones, SmallRetention, ShortRetention, LogAppendTime],
-    &[NewTarget, ExistingTarget, WiderTarget],
+    &[RecentRecords, OldRecords, LargeRecord],
+    &[NewTarget, ExistingTarget, WiderTarget, DefaultTarget, NarrowTarget, ShorterTarget],
+    &[NoOtherTopic, OwnTopic, DeletedTopic],
     &[NoGroups, Groups, RewindGroups, Mm2Checkpoints],
     &[Translated, Identical, Provenance, EngineRecords],
     &[SameName, Renamed],
     &[StartEarliest, StartLatest, TakeOverGroup],
     &[Managed, Unmanaged, FixedSettings, KeepOnDelete, DeleteOnDelete],
+    &[NoTopicOption, FollowPurge, KeepOnPurge, NoWidening, SourceReplicas],
     &[NoOtherOption, ExactlyOnce, Acls, RateLimit, Continue],
     &[NoFilter, KeepHeader, DropHeader, KeepKey, DropKey, DropTombstones],
     &[
@@ -156,8 +213,10 @@ const DIMENSIONS: &[&[Choice]] = &[
         Schemaless,
         IgnoreId,
     ],
-    &[NoPause, Pause, PauseOther],
-    &[NoChange, ShortenRetention, EnableCompaction, AddPartitions, CutTarget],
+    &[NoPause, Pause, PauseOther, Backlog],
+    &[NoChange, ShortenRetention, EnableCompaction, AddPartitions, CutTarget, RecreateTarget, Purge, PurgeUncopied],
+    &[NoOpenTransaction, OpenTransaction],
+    &[ApacheKafka, Redpanda, MskServerless, ConfluentCloud, EventHubs],
     &[NoElection, Election],
     &[NoKill, Kill],
     &[NoOutage, Outage],
@@ -170,7 +229,7 @@ impl Choice {
             Pair => &[PauseOther],
             // Their switch accepts that the clusters differ from then on.
             ChainTail | Aggregate => &[SwitchBack, Failback],
-            BothDirections => &[Translated, Identical, EngineRecords, NewTarget],
+            BothDirections => &[Translated, Identical, EngineRecords, NewTarget, DefaultTarget, NarrowTarget],
             Stay => &[PauseOther],
             NoOutage => &[Failover, Failback],
             // Only identical offsets tell a new route where another one has stopped.
@@ -193,6 +252,36 @@ impl Choice {
             EnableCompaction => &[Compacted, Changelog, ShortTombstones, SmallRetention],
             // Kafka refuses that.
             CutTarget => &[Compacted, Changelog, ShortTombstones],
+            Purge | PurgeUncopied => {
+                &[Compacted, Changelog, ShortTombstones, SmallRetention, ChainTail, BothDirections]
+            }
+            // East has more than the copies of the main route, or passes them on.
+            RecreateTarget => &[Aggregate, ChainHead, BothDirections],
+            OldRecords => &[ShortRetention, ShortenRetention, LogAppendTime],
+            LargeRecord => &[SmallRetention],
+            // A standby for old events.
+            ShorterTarget => &[
+                ChainHead,
+                ChainTail,
+                Aggregate,
+                BothDirections,
+                SwitchAndReplaceRoute,
+                Compacted,
+                Changelog,
+                ShortTombstones,
+                SmallRetention,
+                RecentRecords,
+                LargeRecord,
+                EnableCompaction,
+                CutTarget,
+                RecreateTarget,
+            ],
+            FollowPurge => &[Provenance, EngineRecords],
+            Backlog => &[Stay, Switch, SwitchBack, SwitchAndReplaceRoute, NoOutage],
+            OpenTransaction => &[Stay, ChainTail],
+            // They take no transaction markers.
+            Redpanda | EventHubs => &[Identical],
+            ConfluentCloud => &[SourceReplicas],
             _ => &[],
         }
     }
@@ -200,7 +289,8 @@ impl Choice {
     /// Choices that end a migration early, or leave little to check, are taken less often.
     fn weight(self) -> usize {
         match self {
-            BothDirections | Stay | WiderTarget | StartLatest => 1,
+            BothDirections | Stay | WiderTarget | StartLatest | OpenTransaction => 1,
+            NewTarget | NoTopicOption => 9,
             // Routes without these options take another path, which half of the migrations must test.
             NoFilter => 15,
             NoSchemas => 24,
@@ -231,12 +321,8 @@ impl Choices {
                 uncovered.clone_from(&feasible);
             }
             let mut random = Random::new(seed);
-            let faults = faults(seed / WAVE);
-            let skipped = random.below(uncovered.len().max(1) as u64) as usize;
-            let mut pairs = uncovered.iter().cycle().skip(skipped).take(uncovered.len());
-            let all = pairs.find_map(|pair| complete(&[&faults[..], pair].concat(), &mut random));
-            let all = all.or_else(|| complete(&faults, &mut random)).expect("all faults can occur together");
-
+            let chosen = with_new_pairs(of_wave(seed / WAVE), &uncovered, &mut random);
+            let all = complete(&chosen, &mut random).expect("these choices are feasible");
             let choices = Self { seed, all };
             for pair in choices.pairs() {
                 uncovered.remove(&pair);
@@ -257,7 +343,7 @@ impl Choices {
     }
 
     pub fn is_compacted(&self) -> bool {
-        self.has_any(&[Compacted, Changelog, ShortTombstones, SmallRetention])
+        self.has_any(COMPACTED)
     }
 
     pub fn is_transactional(&self) -> bool {
@@ -274,10 +360,33 @@ impl Choices {
     }
 }
 
-/// The waves take turns with all combinations. The first one has all faults.
-fn faults(wave: u64) -> [Choice; 3] {
+/// The service and the faults. The waves take turns with all combinations of faults, and the first one has all. The two
+/// waves of a service have opposite faults.
+fn of_wave(wave: u64) -> [Choice; 4] {
+    let wave = wave % (BLOCK / WAVE);
+    let service = match wave {
+        1 | 6 => Redpanda,
+        2 | 5 => MskServerless,
+        3 | 4 => ConfluentCloud,
+        7 | 8 => EventHubs,
+        _ => ApacheKafka,
+    };
     let bit = |index: u32| (wave >> index) as usize % 2;
-    [[Outage, NoOutage][bit(0)], [Kill, NoKill][bit(1)], [Election, NoElection][bit(2)]]
+    [service, [Outage, NoOutage][bit(0)], [Kill, NoKill][bit(1)], [Election, NoElection][bit(2)]]
+}
+
+/// Adds uncovered pairs to the choices of a wave. Those with its service come first, because few waves can cover them.
+fn with_new_pairs(of_wave: [Choice; 4], uncovered: &BTreeSet<[Choice; 2]>, random: &mut Random) -> Vec<Choice> {
+    let mut pairs = Vec::from_iter(uncovered);
+    pairs.rotate_left(random.below(uncovered.len().max(1) as u64) as usize);
+    pairs.sort_by_key(|pair| !pair.contains(&of_wave[0]));
+    let mut chosen = of_wave.to_vec();
+    let mut pairs = pairs.into_iter();
+    for _ in 0..NEW_PAIRS_MAX {
+        let pair = pairs.find(|pair| complete(&[&chosen, &pair[..]].concat(), random).is_some());
+        chosen.extend(pair.into_iter().flatten());
+    }
+    chosen
 }
 
 /// The pairs of choices that some migration can have.
@@ -307,12 +416,11 @@ fn complete(chosen: &[Choice], random: &mut Random) -> Option<Vec<Choice>> {
     }
 
     let open = Vec::from_iter(DIMENSIONS.iter().filter(|dimension| count(dimension) == 0));
-    let Some(next) = open.first() else {
+    // A forced choice comes first, so that a dead end shows at once.
+    let is_forced = |dimension: &[Choice]| dimension.iter().filter(|choice| choice.fits(chosen)).nth(1).is_none();
+    let Some(next) = open.iter().find(|dimension| is_forced(dimension)).or(open.first()) else {
         return Some(DIMENSIONS.concat().into_iter().filter(|choice| chosen.contains(choice)).collect());
     };
-    if !open.iter().all(|dimension| dimension.iter().any(|choice| choice.fits(chosen))) {
-        return None;
-    }
     let fitting = next.iter().filter(|choice| choice.fits(chosen));
     let mut candidates: Vec<Choice> = fitting.flat_map(|choice| vec![*choice; choice.weight()]).collect();
     while !candidates.is_empty() {

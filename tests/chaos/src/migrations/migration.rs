@@ -9,23 +9,27 @@ use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
 use std::time::{Duration, Instant};
 
+use replisome_tests::proxy::Operation;
 use replisome_tests::{scratch, wait};
 
 use super::applications::Applications;
 use super::choices::{Choice, Choices};
 use super::model::Harm;
+use super::numbers;
 use super::operator::{Operator, Result, TIMEOUT};
 use super::outcome::{Ending, Outcome};
+use super::remedies::{self, Remedy};
 use super::reports::Report;
 use super::schemas::Registries;
 use super::site::{Route, Site};
-use super::steps::Step;
+use super::steps::{Action, Step};
 use super::transcript::Transcript;
+use super::unavoidable;
 use super::verdict::Verdict;
 
 /// How long `status` may take to show a problem, or to drop one whose cause has ended.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(45);
-const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(8);
+const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(4);
 /// After this time, the operator looks whether a topic is held. It doubles, so a slow machine gets fewer commands.
 const FIRST_WAIT: Duration = Duration::from_secs(20);
 
@@ -35,6 +39,8 @@ pub struct Migration<'a> {
     operator: Operator<'a>,
     verdict: Verdict,
     reports: BTreeSet<Report>,
+    /// A problem outlasts its remedy for a while, and must not get it twice.
+    followed: BTreeSet<Report>,
     /// The sites behind a route that holds its topic.
     unfed: BTreeSet<Site>,
     /// Whether the applications have moved since the last check.
@@ -52,6 +58,7 @@ impl<'a> Migration<'a> {
             operator: Operator { choices, controllers, transcript: Transcript::new(choices.seed) },
             verdict,
             reports: BTreeSet::new(),
+            followed: BTreeSet::new(),
             unfed: BTreeSet::new(),
             has_moved: false,
             has_ended: false,
@@ -74,7 +81,7 @@ impl<'a> Migration<'a> {
 
     pub fn into_outcome(self) -> Outcome {
         let harms = self.applications.model.harms();
-        let failures = self.verdict.into_failures(harms);
+        let failures = self.verdict.into_failures(self.choices, harms);
         let ending = if !failures.is_empty() {
             scratch::keep_all_logs();
             Ending::Failed
@@ -85,7 +92,7 @@ impl<'a> Migration<'a> {
         } else {
             Ending::HarmReported
         };
-        Outcome::new(self.choices, ending, self.operator.transcript.lines, failures)
+        Outcome::new(self.choices, ending, harms, self.operator.transcript, failures)
     }
 
     fn skips(&self, step: Step) -> bool {
@@ -93,6 +100,7 @@ impl<'a> Migration<'a> {
             Step::Wait(route) => self.has_moved && !self.unfed.contains(&route.source) || self.unfed.is_empty(),
             Step::CheckMove(_) => self.has_moved,
             Step::CheckSites => true,
+            Step::Kafka(Action::CommitTransaction) => self.applications.has_open_transaction(),
             _ => self.unfed.is_empty(),
         };
         self.has_ended || !is_possible
@@ -107,16 +115,23 @@ impl<'a> Migration<'a> {
             Step::Fleet(fault) => self.comment(&format!("{fault:?}")),
             Step::Add(route) => self.add(route)?,
             Step::Remove(route) => self.operator.change("remove", route)?,
-            Step::Pause(route) => self.operator.change("pause", route)?,
+            Step::Pause(route) => self.operator.pause(route)?,
             Step::Resume(route) => self.operator.change("resume", route)?,
             Step::Wait(route) => self.wait(route)?,
-            Step::Switch { route, now } => self.switch(route, now)?,
-            Step::Recover => {
-                let topic = self.choices.topic(Site::West) + "-recovered";
-                self.operator.recover(Route::MAIN, "{topic}-recovered")?;
-                self.applications.check_recovered(Site::East, &topic);
-                self.verdict.check_harms(self.applications.model.harms(), &[Site::East]);
+            Step::Mend => self.mend()?,
+            Step::AwaitPurge => self.await_purge()?,
+            Step::AwaitLag => self.operator.await_lag(Route::MAIN)?,
+            Step::Rehearse => {
+                let checks = self.operator.rehearse(Route::MAIN)?;
+                self.follow_remedies(&checks, remedies::at_once)?;
             }
+            Step::RehearseTooEarly => {
+                if !self.operator.rehearse(Route::MAIN)?.iter().any(|check| check.text.starts_with("records:")) {
+                    self.verdict.fail("a switch would leave an open transaction behind".to_owned());
+                }
+            }
+            Step::Switch { route, now } => self.switch(route, now)?,
+            Step::Recover => self.recover()?,
             Step::CheckMove(site) => {
                 self.applications.check_log(site);
                 self.applications.check_consumers();
@@ -131,10 +146,14 @@ impl<'a> Migration<'a> {
 
     fn add(&mut self, route: Route) -> Result<()> {
         self.note_route(route);
+        if route.target == Site::East && !self.choices.has(Choice::NewTarget) {
+            let rows = self.operator.plan_new(route)?;
+            self.follow_remedies(&rows, remedies::at_once)?;
+        }
         let (is_added, reports) = self.operator.add(route)?;
         self.on_reports(reports);
         self.has_ended = !is_added;
-        if route == Route::MAIN && self.choices.has(Choice::StartLatest) {
+        if route == Route::MAIN && self.choices.has_any(&[Choice::StartLatest, Choice::ShorterTarget]) {
             for site in route.downstream(&self.verdict.routes) {
                 self.applications.model.on_left_out(route.source, site);
             }
@@ -159,13 +178,102 @@ impl<'a> Migration<'a> {
         Ok(())
     }
 
+    /// `status` has one example of similar problems, so the migrations of a fleet get their remedies in turn.
+    fn mend(&mut self) -> Result<()> {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
+            let mut problems = self.operator.problems(&self.verdict.routes)?;
+            problems.retain(|problem| problem.code == "copying-failed");
+            if self.follow_remedies(&problems, remedies::for_stop)? {
+                return Ok(());
+            }
+            wait::pass(STATUS_POLL_INTERVAL / 2);
+        }
+        Err(format!("status has no remedy: {:?}", self.operator.problems(&self.verdict.routes)?))
+    }
+
+    fn await_purge(&mut self) -> Result<()> {
+        let started = Instant::now();
+        let may_stay = unavoidable::cause(self.choices, Harm::Unpurged).is_some();
+        loop {
+            wait::pass(STATUS_POLL_INTERVAL);
+            self.read_problems()?;
+            let unpurged = self.applications.unpurged();
+            let is_settled =
+                unpurged.iter().all(|(site, _)| may_stay && self.verdict.is_announced(*site, Harm::Unpurged));
+            if is_settled || started.elapsed() > TIMEOUT {
+                for (site, id) in unpurged {
+                    self.applications.model.add(site, Harm::Unpurged, id);
+                }
+                return Ok(());
+            }
+        }
+    }
+
+    /// Follows the remedies that `select` finds for the reports with a cause. Returns whether there was one.
+    fn follow_remedies(&mut self, reports: &[Report], select: remedies::Select) -> Result<bool> {
+        let mut done = Vec::new();
+        for report in reports {
+            if report.meaning(self.choices).is_none() || self.followed.contains(report) {
+                continue;
+            }
+            let Some(remedy) = select(self.choices, report) else { continue };
+            if !done.contains(&remedy) {
+                self.on_reports([report.clone()]);
+                self.follow(report.route, &remedy)?;
+                self.verdict.on_remedy(report);
+                self.followed.insert(report.clone());
+                self.operator.transcript.remedies.insert(report.code.clone());
+                done.push(remedy);
+            }
+        }
+        Ok(!done.is_empty())
+    }
+
+    fn follow(&mut self, route: Route, remedy: &Remedy<'_>) -> Result<()> {
+        self.comment(&format!("follow the remedy: {remedy:?}"));
+        match remedy {
+            Remedy::Configure { site, topic, settings } => {
+                let profile = self.choices.profile(*site);
+                if settings.iter().all(|(key, value)| profile.allows(Operation::Alter, key, value)) {
+                    self.applications.client(*site).configure(topic, settings);
+                } else {
+                    self.comment(&format!("{} refuses that", profile.name));
+                }
+            }
+            Remedy::GrowSource { topic, partitions } => self.applications.client(route.source).grow(topic, *partitions),
+            Remedy::Run(command) => {
+                let notes = self.operator.follow(route, command)?;
+                self.on_reports(notes);
+                if command.ends_with("--from-start") {
+                    self.applications.model.on_copy_from_start(route.target);
+                }
+            }
+            Remedy::CopyAgain(command) => {
+                if self.choices.has(Choice::Unmanaged) {
+                    self.applications.recreate_topic(route.target);
+                } else {
+                    self.applications.client(route.target).delete_topic(&self.choices.topic(route.target));
+                }
+                self.follow(route, &Remedy::Run(command))?;
+                self.wait(route)?;
+            }
+        }
+        Ok(())
+    }
+
     fn switch(&mut self, route: Route, now: bool) -> Result<()> {
         let checks = self.operator.switch(route, now)?;
-        let offsets_differ = checks.iter().any(|check| check.text.starts_with("offsets:"));
-        self.on_reports(checks);
-        self.note_route(route.reverse());
+        let offsets_differ = checks.iter().any(|check| check.code.starts_with("offsets-"));
         if !now {
             self.applications.model.on_copied(route);
+        }
+        self.on_reports(checks.clone());
+        self.note_route(route.reverse());
+        if self.follow_remedies(&checks, remedies::after_switch)? && !now {
+            // The manual says that the old source must then lose its timestamp settings.
+            let rows = self.operator.plan(route.reverse(), &[])?;
+            self.follow_remedies(&rows, remedies::at_once)?;
         }
         let mut offsets = self.applications.external_offsets(route.source).clone();
         if offsets_differ || !self.choices.has(Choice::Identical) {
@@ -176,6 +284,18 @@ impl<'a> Migration<'a> {
         let done = self.applications.move_along(route, offsets);
         self.comment(&done);
         self.has_moved = true;
+        Ok(())
+    }
+
+    /// Behind an open transaction, the command must recover the earlier records, and say that it is not done.
+    fn recover(&mut self) -> Result<()> {
+        let is_complete = self.operator.recover(Route::MAIN, "{topic}-recovered")?;
+        if is_complete == self.applications.has_open_transaction() {
+            self.verdict.fail("the recovery is wrong about open transactions".to_owned());
+        }
+        self.applications.check_log(Site::East);
+        self.applications.check_recovered(Site::East, &(self.choices.topic(Site::West) + "-recovered"));
+        self.verdict.check_harms(self.applications.model.harms(), &[Site::East]);
         Ok(())
     }
 
@@ -190,7 +310,15 @@ impl<'a> Migration<'a> {
         self.on_reports(comparison.deleted.filter(|_| self.choices.has(Choice::Stay)));
         let is_harmed = self.applications.model.harms().keys().any(|(site, harm)| {
             sites.contains(site)
-                && !matches!(harm, Harm::Skipped(_) | Harm::Repeated(_) | Harm::KeyMoved | Harm::OtherClock)
+                && !matches!(
+                    harm,
+                    Harm::Skipped(_)
+                        | Harm::Repeated(_)
+                        | Harm::GotPurged(_)
+                        | Harm::Unpurged
+                        | Harm::KeyMoved
+                        | Harm::OtherClock
+                )
         });
         if let Some(difference) = comparison.differences.first().filter(|_| !is_harmed) {
             let name = self.choices.route_name(route);
@@ -206,12 +334,12 @@ impl<'a> Migration<'a> {
         for site in &sites {
             self.applications.check_log(*site);
         }
+        if self.unfed.is_empty() && !self.choices.has(Choice::NoOtherTopic) {
+            self.applications.check_other_topic();
+        }
         let started = Instant::now();
         loop {
-            let problems = self.operator.problems(&self.verdict.routes)?;
-            let (caused, uncaused): (Vec<_>, Vec<_>) =
-                problems.into_iter().partition(|problem| problem.meaning(self.choices).is_some());
-            self.on_reports(caused);
+            let uncaused = self.read_problems()?;
             self.read_statements()?;
             let is_settled = uncaused.is_empty() && self.verdict.is_all_announced(self.applications.model.harms());
             if is_settled || started.elapsed() > STATUS_TIMEOUT {
@@ -221,6 +349,16 @@ impl<'a> Migration<'a> {
             }
             wait::pass(STATUS_POLL_INTERVAL);
         }
+    }
+
+    /// Takes the problems of `status` that have a cause, and follows their remedies. Returns the others.
+    fn read_problems(&mut self) -> Result<Vec<Report>> {
+        let problems = self.operator.problems(&self.verdict.routes)?;
+        let (caused, uncaused): (Vec<_>, Vec<_>) =
+            problems.into_iter().partition(|problem| problem.meaning(self.choices).is_some());
+        self.on_reports(caused.clone());
+        self.follow_remedies(&caused, remedies::for_settings)?;
+        Ok(uncaused)
     }
 
     /// `status` names only one example of similar problems, and the example can be another migration.
@@ -237,9 +375,19 @@ impl<'a> Migration<'a> {
         for report in reports {
             self.verdict.on_report(self.choices, &report);
             if !self.reports.contains(&report) {
-                self.comment(&format!("> {}", report.text));
+                self.comment(&format!("> {report}"));
+                self.compare_number(&report);
                 self.reports.insert(report);
             }
+        }
+    }
+
+    fn compare_number(&mut self, report: &Report) {
+        let Some(number) = numbers::of(report) else { return };
+        let found = self.applications.count(number.quantity, report.route);
+        self.operator.transcript.numbers += 1;
+        if !number.fits(&found) {
+            self.verdict.fail(format!("wrong number: the applications find {found:?}: {report}"));
         }
     }
 

@@ -1,10 +1,11 @@
 //! Generated migrations on real brokers: each consumer gets the records, and each table the content, that it would have
-//! got without the move, or Replisome has refused or reported exactly that before.
+//! got without the move, or its own choices make the harm unavoidable and Replisome has reported it before.
 //!
 //! ```text
 //!                                            ┌─> applications ─> model ─── harms ───┐
 //! seed ─> choices ─> steps ─> wave ─> migration                                     ├─> verdict ─> outcome
 //!                                            └─> operator ─> commands ─── reports ──┘
+//!                                                   ^─────── remedies ───────┘
 //! ```
 
 mod applications;
@@ -13,14 +14,18 @@ mod client;
 mod filter;
 mod migration;
 mod model;
+mod numbers;
 mod operator;
 mod outcome;
+mod remedies;
 mod reports;
 mod schemas;
+mod sentences;
 mod setup;
 mod site;
 mod steps;
 mod transcript;
+mod unavoidable;
 mod verdict;
 mod wave;
 
@@ -85,8 +90,11 @@ pub fn run(seeds: Range<u64>, fleets: u8) -> Result<Vec<Outcome>, String> {
 }
 
 fn start_cluster(site: Site) -> KafkaCluster {
-    let cluster =
-        KafkaCluster::start(&site.to_string(), Options { properties: BROKER_PROPERTIES, ..Options::default() });
+    let mut properties = BROKER_PROPERTIES.to_vec();
+    if site == Site::East {
+        properties.extend(setup::EAST_DEFAULTS);
+    }
+    let cluster = KafkaCluster::start(&site.to_string(), Options { properties: &properties, ..Options::default() });
     Client::connect(cluster.bootstrap()).start_coordinators();
     cluster
 }

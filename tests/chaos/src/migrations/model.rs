@@ -4,6 +4,7 @@
 //! find at a site, and each difference is a harm. It knows neither the product nor the choices of a migration.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use super::site::{Route, Site};
 
@@ -11,6 +12,8 @@ use super::site::{Route, Site};
 pub type RecordId = u32;
 /// The next offset to read in each partition. A consumer starts any other partition at its first record.
 pub type Offsets = BTreeMap<i32, i64>;
+
+pub type Harms = BTreeMap<(Site, Harm), BTreeSet<RecordId>>;
 
 /// A committed record.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,12 +45,32 @@ pub enum Harm {
     Restamped,
     /// A table has an outdated value for the key of this record.
     StaleKey,
+    /// A table lacks a key, because the copy has left out its last record.
+    MissingKey,
+    /// The site keeps a purged record for ever.
+    Unpurged,
+    /// The site has a topic that belongs to another one, or that it has deleted.
+    ForeignTopic,
     /// The producer has put the key into another partition than it would have.
     KeyMoved,
     /// The record has the producer's time in place of the broker's, or the reverse.
     OtherClock,
     Skipped(Consumer),
     Repeated(Consumer),
+    /// It gets a record that was purged before it had read it.
+    GotPurged(Consumer),
+}
+
+/// What a report can count at the target of a route.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Quantity {
+    /// Records of the source that the route has not passed.
+    Uncopied,
+    /// Copies that are gone.
+    Deleted,
+    /// Absent records that the group has not read.
+    Unread,
+    StaleKeys,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -88,17 +111,21 @@ pub struct Model {
     /// The last record of each key in each partition.
     latest: BTreeMap<(i32, String), RecordId>,
     expired: BTreeSet<RecordId>,
+    /// The expired records that their owner has deleted by hand.
+    purged: BTreeSet<RecordId>,
     arrived: BTreeSet<(Site, RecordId)>,
+    /// What a filter has dropped on the way to a site.
+    dropped: BTreeSet<(Site, RecordId)>,
     /// What the operator has chosen not to copy.
     left_out: BTreeSet<(Site, RecordId)>,
     consumed: BTreeSet<(Consumer, RecordId)>,
     /// What a consumer has missed at an earlier move.
     missed: BTreeSet<(Consumer, RecordId)>,
-    harms: BTreeMap<(Site, Harm), BTreeSet<RecordId>>,
+    harms: Harms,
 }
 
 impl Model {
-    pub fn harms(&self) -> &BTreeMap<(Site, Harm), BTreeSet<RecordId>> {
+    pub fn harms(&self) -> &Harms {
         &self.harms
     }
 
@@ -122,10 +149,22 @@ impl Model {
         self.expired.extend(expired.map(|write| write.record.id));
     }
 
+    /// The owner of a topic deletes all its records, so that no consumer gets them.
+    pub fn on_purge(&mut self, origin: Site) {
+        self.on_expiry(origin, i64::MAX);
+        self.purged.extend(self.journal.values().filter(|write| write.origin == origin).map(|write| write.record.id));
+    }
+
+    pub fn is_purged(&self, id: RecordId) -> bool {
+        self.purged.contains(&id)
+    }
+
     /// A command has said that the target has all records of the source.
     pub fn on_copied(&mut self, route: Route) {
         for id in self.arrived_at(route.source) {
-            if !self.journal[&id].dropped_for.contains(&route.target) {
+            if self.journal[&id].dropped_for.contains(&route.target) {
+                self.dropped.insert((route.target, id));
+            } else {
                 self.arrived.insert((route.target, id));
             }
         }
@@ -136,6 +175,11 @@ impl Model {
         for id in self.arrived_at(source) {
             self.left_out.insert((site, id));
         }
+    }
+
+    /// The operator wants all records at this site after all.
+    pub fn on_copy_from_start(&mut self, site: Site) {
+        self.left_out.retain(|(other, _)| *other != site);
     }
 
     pub fn on_consumed(&mut self, consumer: Consumer, id: RecordId) {
@@ -182,11 +226,17 @@ impl Model {
             table.insert((record.partition, record.key.clone()), &record.value);
         }
         for (&id, write) in &self.journal {
-            if !self.is_for(write, site) || self.left_out.contains(&(site, id)) {
+            if !self.is_for(write, site) {
                 continue;
             }
             let key = (write.record.partition, write.record.key.clone());
             let is_in_table = self.topics[&write.origin].is_compacted && self.latest[&key] == id;
+            if self.left_out.contains(&(site, id)) {
+                if is_in_table && self.is_retained(id) && write.record.value.is_some() && !seen.contains(&id) {
+                    found.push((Harm::MissingKey, id));
+                }
+                continue;
+            }
             let harm = if self.is_retained(id) && !seen.contains(&id) {
                 Harm::Lost
             } else if is_in_table && table.get(&key).is_some_and(|value| **value != write.record.value) {
@@ -217,6 +267,8 @@ impl Model {
             if ahead.contains(&id) {
                 if self.consumed.remove(&(consumer, id)) {
                     self.add(site, Harm::Repeated(consumer), id);
+                } else if self.is_purged(id) {
+                    self.add(site, Harm::GotPurged(consumer), id);
                 }
                 continue;
             }
@@ -247,6 +299,38 @@ impl Model {
         }
     }
 
+    /// The numbers that a report may give, if the target has this log. Brokers may or may not have removed what is not
+    /// retained, and nobody has filtered a record that was never read.
+    pub fn count(&self, quantity: Quantity, route: Route, log: &[Record]) -> RangeInclusive<usize> {
+        let site = route.target;
+        let present = BTreeSet::from_iter(log.iter().map(|record| record.id));
+        let mut absent = self.arrived_at(route.source);
+        absent.retain(|id| !present.contains(id));
+        absent.retain(|&id| match quantity {
+            Quantity::Uncopied => !self.has_arrived(site, id) && !self.dropped.contains(&(site, id)),
+            Quantity::Deleted => self.has_arrived(site, id),
+            Quantity::Unread => !self.consumed.contains(&(Consumer::Group, id)),
+            Quantity::StaleKeys => {
+                let Record { key, value, .. } = &self.journal[&id].record;
+                value.is_none()
+                    && log.iter().rfind(|record| record.key == *key).is_some_and(|last| last.value.is_some())
+            }
+        });
+        let is_certain = |id: RecordId| {
+            let is_counted = match quantity {
+                Quantity::Uncopied => true,
+                Quantity::Deleted => !self.left_out.contains(&(site, id)),
+                Quantity::Unread | Quantity::StaleKeys => self.has_arrived(site, id),
+            };
+            is_counted && self.is_retained(id) && self.is_for(&self.journal[&id], site)
+        };
+        absent.iter().filter(|id| is_certain(**id)).count()..=absent.len()
+    }
+
+    pub fn add(&mut self, site: Site, harm: Harm, id: RecordId) {
+        self.harms.entry((site, harm)).or_default().insert(id);
+    }
+
     fn is_for(&self, write: &Write, site: Site) -> bool {
         self.topics[&write.origin].readers.contains(&site) && !write.dropped_for.contains(&site)
     }
@@ -259,10 +343,6 @@ impl Model {
 
     fn arrived_at(&self, site: Site) -> Vec<RecordId> {
         self.journal.keys().copied().filter(|id| self.has_arrived(site, *id)).collect()
-    }
-
-    fn add(&mut self, site: Site, harm: Harm, id: RecordId) {
-        self.harms.entry((site, harm)).or_default().insert(id);
     }
 }
 

@@ -139,3 +139,28 @@ fn a_producer_keeps_its_partitions_and_its_clock() {
     model.on_write(Write { site: East, has_broker_time: true, record, ..write(4) });
     assert_eq!(harms(&model), [(Harm::KeyMoved, 4), (Harm::OtherClock, 4)]);
 }
+
+#[test]
+fn a_table_needs_its_keys_even_if_the_copy_starts_later() {
+    let mut model = copied(Topic { is_compacted: true, ..Topic::default() });
+    model.on_left_out(West, East);
+    assert_eq!(harms_of_log(model, &[]), [(Harm::MissingKey, 2)]);
+}
+
+#[test]
+fn a_group_must_not_get_purged_records() {
+    let mut model = copied(Topic::default());
+    model.on_purge(West);
+    model.check_consumer(Consumer::Group, &[West], East, &[(0, 3)].into(), &log(&[0, 1, 2, 3]));
+    assert_eq!(harms(&model), [(Harm::GotPurged(Consumer::Group), 3)]);
+}
+
+#[test]
+fn a_count_is_open_only_for_records_that_brokers_may_have_removed() {
+    let mut model = copied(Topic::default());
+    model.on_write(write(4));
+    assert_eq!(model.count(Quantity::Uncopied, Route::MAIN, &log(&[3])), 1..=1);
+    assert_eq!(model.count(Quantity::Deleted, Route::MAIN, &log(&[3])), 3..=3);
+    model.on_expiry(West, 1);
+    assert_eq!(model.count(Quantity::Deleted, Route::MAIN, &log(&[3])), 2..=3);
+}

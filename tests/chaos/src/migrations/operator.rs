@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::choices::Choices;
 use super::model::Offsets;
 use super::reports::Report;
+use super::sentences;
 use super::site::Route;
 use super::transcript::Transcript;
 
@@ -37,18 +38,59 @@ pub struct Comparison {
 }
 
 impl Operator<'_> {
+    /// The conditions in the plan of a route that is about to be added.
+    pub fn plan_new(&mut self, route: Route) -> Result<Vec<Report>> {
+        let mut flags = self.choices.route_flags(route);
+        flags.retain(|flag| !flag.starts_with("--take-over-group"));
+        self.plan(route, &flags)
+    }
+
+    /// Empty if the route would be refused.
+    pub fn plan(&mut self, route: Route, flags: &[String]) -> Result<Vec<Report>> {
+        let command = format!("route plan {} {}", self.choices.route_name(route), flags.join(" "));
+        let output = self.repeat_while(is_slow, command.trim_end(), &[CONFLICT])?;
+        if output.code == CONFLICT {
+            return Ok(Vec::new());
+        }
+        let report = |row: &Value| {
+            let report = Report::new(route, row["code"].as_str()?, text(&row["detail"]));
+            Some(Report { is_unknown: row["action"] == "unknown", ..report })
+        };
+        Ok(items(&output.json()).iter().filter_map(report).collect())
+    }
+
     /// Returns whether the route is added, and the notes or the refusal.
     pub fn add(&mut self, route: Route) -> Result<(bool, Vec<Report>)> {
         let flags = self.choices.route_flags(route).join(" ");
         let command = format!("route add {} {flags}", self.choices.route_name(route));
 
         // A slow broker leaves the outcome open, and the command asks to be repeated.
-        let output = self.repeat_while("some offsets may be taken over", &command, &[CONFLICT])?;
+        let is_open = |output: &Output| output.stderr.contains("some offsets may be taken over");
+        let output = self.repeat_while(is_open, &command, &[CONFLICT])?;
         if output.code == CONFLICT {
-            return Ok((false, vec![Report::new(route, format!("refused: {}", output.stderr.trim()))]));
+            return Ok((false, vec![Report::new(route, "refusal", output.stderr.trim())]));
         }
-        let notes = output.stderr.lines().filter(|line| line.starts_with("note:") || line.starts_with("warning:"));
-        Ok((true, notes.map(|note| Report::new(route, note)).collect()))
+        Ok((true, notes(route, &output)))
+    }
+
+    /// Runs a command of a remedy, and returns its notes.
+    pub fn follow(&mut self, route: Route, command: &str) -> Result<Vec<Report>> {
+        // The leader needs a moment to notice that a target topic is gone.
+        let is_early = |output: &Output| output.stderr.contains("does not wait for a lost target topic");
+        let output = self.repeat_while(is_early, command, &[CONFLICT])?;
+        if output.code == 0 { Ok(notes(route, &output)) } else { Err(output.to_string()) }
+    }
+
+    /// Returns when no worker copies the route any more.
+    pub fn pause(&mut self, route: Route) -> Result<()> {
+        self.change("pause", route)?;
+        let command = format!("assignment list --route {}", self.choices.route_name(route));
+        self.query_until(&command, |rows| items(rows).iter().all(|row| row["worker"].is_null()))
+    }
+
+    pub fn await_lag(&self, route: Route) -> Result<()> {
+        let command = format!("route describe {}", self.choices.route_name(route));
+        self.query_until(&command, |route| route["failover_loss"]["records"].as_u64() > Some(0))
     }
 
     pub fn change(&mut self, verb: &str, route: Route) -> Result<()> {
@@ -64,21 +106,33 @@ impl Operator<'_> {
         if output.code == 0 {
             return Ok(None);
         }
-        let mut reasons = vec![Report::new(route, output.stderr.trim())];
+        let mut reasons = vec![Report::new(route, "wait", output.stderr.trim())];
         for noun in ["topic", "assignment"] {
             let rows = self.query(&format!("{noun} list --route {name}"))?;
             if let Some(failed) = items(&rows).iter().find(|row| row["state"] == "failed") {
                 return Err(format!("a partition of route {name} has failed: {}", failed["reason"]["text"]));
             }
             if items(&rows).iter().any(|row| row["state"] == "paused") {
-                reasons.push(Report::new(route, "held as paused"));
+                reasons.push(Report::new(route, "hold", "paused"));
             }
             for reason in items(&rows).iter().map(|row| &row["reason"]).filter(|reason| reason.is_object()) {
-                reasons
-                    .push(Report::new(route, format!("held as {}: {}", text(&reason["kind"]), text(&reason["text"]))));
+                reasons.push(Report::new(
+                    route,
+                    "hold",
+                    format!("{}: {}", text(&reason["kind"]), text(&reason["text"])),
+                ));
             }
         }
         Ok(Some(reasons))
+    }
+
+    /// The checks of a dry run that are not `ok`.
+    pub fn rehearse(&mut self, route: Route) -> Result<Vec<Report>> {
+        let [name, back] = [route, route.reverse()].map(|route| self.choices.route_name(route));
+        let output =
+            self.repeat_while(is_slow, &format!("route switch {name} --back {back} --dry-run"), &[CONFLICT])?;
+        let result: Value = serde_json::from_str(&output.stdout).map_err(|_| output.to_string())?;
+        Ok(findings(route, items(&result["checks"]), false))
     }
 
     /// Switches, and accepts each risk that a refusal names. Returns the checks that are not `ok`.
@@ -102,11 +156,7 @@ impl Operator<'_> {
         if let Some(refusal) = refusal.filter(|_| !checks.iter().any(|check| check["result"] == "accepted")) {
             return Err(format!("the switch was refused, and then had nothing to accept:\n{refusal}"));
         }
-        let report = |check: &Value| {
-            let text = format!("{}: {} {}", text(&check["check"]), text(&check["detail"]), check["names"]);
-            Report { is_failover: now, ..Report::new(route, text) }
-        };
-        Ok(checks.iter().filter(|check| check["result"] != "ok").map(report).collect())
+        Ok(findings(route, checks, now))
     }
 
     /// Returns the offsets at the target, and the reasons why some are not exact.
@@ -118,14 +168,19 @@ impl Operator<'_> {
         }
         let rows = self.run(&command, &[])?.json();
         let offset = |row: &Value| Some((row["partition"].as_i64()? as i32, row["target_offset"].as_i64()?));
-        let report =
-            |row: &Value| Report { is_failover, ..Report::new(route, format!("not exact: {}", text(&row["reason"]))) };
+        let report = |row: &Value| Report { is_failover, ..Report::new(route, "inexact", text(&row["reason"])) };
         let inexact = items(&rows).iter().filter(|row| row["exact"] != true);
         Ok((items(&rows).iter().filter_map(offset).collect(), inexact.map(report).collect()))
     }
 
-    pub fn recover(&mut self, route: Route, template: &str) -> Result<()> {
-        self.run(&format!("route recover {} --to {template}", self.choices.route_name(route)), &[]).map(drop)
+    /// Returns whether the command says that it has recovered all records.
+    pub fn recover(&mut self, route: Route, template: &str) -> Result<bool> {
+        let output =
+            self.run(&format!("route recover {} --to {template}", self.choices.route_name(route)), &[FAILED])?;
+        if output.code == FAILED && !output.stderr.contains("open transaction") {
+            return Err(output.to_string());
+        }
+        Ok(output.code == 0)
     }
 
     pub fn verify(&mut self, route: Route) -> Result<Comparison> {
@@ -139,21 +194,24 @@ impl Operator<'_> {
         }
         Ok(Comparison {
             differences,
-            deleted: deleted.map(|records| Report::new(route, format!("verify: {records} deleted"))),
+            deleted: deleted
+                .map(|records| Report::new(route, "verify", format!("the target has deleted {records} records"))),
         })
     }
 
     /// The problems of `status` that name a route or a topic of this migration.
     pub fn problems(&self, routes: &[Route]) -> Result<Vec<Report>> {
         let status = self.query("status")?;
-        let problems = items(&status["problems"]).iter().map(|problem| text(&problem["what"]));
-        let report = |what: &str| {
+        let report = |problem: &Value| {
+            let what = text(&problem["what"]);
             let named = routes.iter().filter_map(|route| Some((what.find(&self.choices.route_name(*route))?, *route)));
             let by_target = routes.iter().find(|route| what.contains(&format!("cluster {}", route.target)));
             let route = named.min().map(|(_, route)| route).or(by_target.copied()).unwrap_or(Route::MAIN);
-            Report::new(route, format!("problem: {what}"))
+            let text = format!("problem: {what}; {}", text(&problem["remedy"]));
+            Report { is_unknown: problem["state"] == "unknown", ..condition(route, problem, text) }
         };
-        Ok(problems.filter(|what| what.contains(&self.choices.prefix())).map(report).collect())
+        let is_own = |problem: &&Value| text(&problem["what"]).contains(&self.choices.prefix());
+        Ok(items(&status["problems"]).iter().filter(is_own).map(report).collect())
     }
 
     /// What is said without being a warning: the events of topics, and the guarantees of the routes.
@@ -163,19 +221,19 @@ impl Operator<'_> {
         for &route in routes {
             let name = self.choices.route_name(route);
             let Some(row) = items(&described).iter().find(|row| row["name"] == name) else { continue };
-            statements.push(Report::new(route, format!("delivery: {}", text(&row["delivery"]))));
+            statements.push(Report::new(route, "delivery", text(&row["delivery"])));
             for event in items(&self.query(&format!("event list --route {name}"))?) {
-                statements.push(Report::new(route, format!("event: {}", text(&event["text"]))));
+                statements.push(Report::new(route, "event", text(&event["text"])));
             }
         }
         Ok(statements)
     }
 
-    fn repeat_while(&mut self, error: &str, command: &str, other_codes: &[i32]) -> Result<Output> {
+    fn repeat_while(&mut self, is_open: fn(&Output) -> bool, command: &str, other_codes: &[i32]) -> Result<Output> {
         let started = Instant::now();
         loop {
             let output = self.run(command, other_codes)?;
-            if !output.stderr.contains(error) || started.elapsed() > TIMEOUT {
+            if !is_open(&output) || started.elapsed() > TIMEOUT {
                 return Ok(output);
             }
             wait::pass(REPEAT_INTERVAL);
@@ -189,6 +247,20 @@ impl Operator<'_> {
 
     fn query(&self, command: &str) -> Result<Value> {
         Ok(self.execute(command, &[])?.json())
+    }
+
+    fn query_until(&self, command: &str, is_reached: impl Fn(&Value) -> bool) -> Result<()> {
+        let started = Instant::now();
+        loop {
+            let result = self.query(command)?;
+            if is_reached(&result) {
+                return Ok(());
+            }
+            if started.elapsed() > TIMEOUT {
+                return Err(format!("`{command}` still shows {result}"));
+            }
+            wait::pass(REPEAT_INTERVAL);
+        }
     }
 
     /// Blocks until the command ends. To poll dozens of processes would take much of a core.
@@ -214,6 +286,30 @@ impl Operator<'_> {
         };
         if output.code == 0 || other_codes.contains(&output.code) { Ok(output) } else { Err(output.to_string()) }
     }
+}
+
+/// Whether a slow broker has left a check without its result, and so without its remedy.
+fn is_slow(output: &Output) -> bool {
+    ["no response within", "timeout while checking"].iter().any(|phrase| output.stdout.contains(phrase))
+}
+
+fn notes(route: Route, output: &Output) -> Vec<Report> {
+    let notes = output.stderr.lines().filter(|line| line.starts_with("note:") || line.starts_with("warning:"));
+    notes.map(|note| Report::new(route, sentences::code_of_note(note), note)).collect()
+}
+
+fn findings(route: Route, checks: &[Value], is_failover: bool) -> Vec<Report> {
+    let report = |check: &Value| {
+        let detail = text(&check["detail"]);
+        let text = format!("{}: {detail} {}", text(&check["check"]), check["names"]);
+        Report { is_unknown: detail.starts_with("unknown:"), is_failover, ..condition(route, check, text) }
+    };
+    checks.iter().filter(|check| check["result"] != "ok").map(report).collect()
+}
+
+fn condition(route: Route, row: &Value, text: String) -> Report {
+    let code = row["code"].as_str().unwrap_or_else(|| sentences::code_of_release_0_3(&text));
+    Report::new(route, code, text)
 }
 
 fn items(list: &Value) -> &[Value] {

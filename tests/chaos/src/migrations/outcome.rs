@@ -1,17 +1,26 @@
 //! The results of migrations, as text and as JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
 
 use super::choices::{Choices, feasible_pairs};
+use super::model::Harms;
+use super::transcript::Transcript;
+use super::unavoidable;
 
 #[derive(Serialize)]
 pub struct Outcome {
     pub seed: u64,
     choices: Vec<String>,
     ending: Ending,
+    /// The unavoidable harms, by cause.
+    harms: BTreeMap<&'static str, BTreeSet<String>>,
+    /// The codes of the reports whose remedies the operator has followed.
+    remedies: BTreeSet<String>,
+    /// How many reported numbers were compared.
+    numbers: usize,
     transcript: Vec<String>,
     failures: Vec<String>,
 }
@@ -27,9 +36,22 @@ pub enum Ending {
 }
 
 impl Outcome {
-    pub fn new(choices: &Choices, ending: Ending, transcript: Vec<String>, failures: Vec<String>) -> Self {
+    pub fn new(
+        choices: &Choices,
+        ending: Ending,
+        found: &Harms,
+        transcript: Transcript,
+        failures: Vec<String>,
+    ) -> Self {
         let names = choices.all.iter().map(|choice| format!("{choice:?}")).collect();
-        Self { seed: choices.seed, choices: names, ending, transcript, failures }
+        let mut harms = BTreeMap::<_, BTreeSet<_>>::new();
+        for (_, harm) in found.keys() {
+            if let Some(cause) = unavoidable::cause(choices, *harm) {
+                harms.entry(cause).or_default().insert(format!("{harm:?}"));
+            }
+        }
+        let Transcript { lines, remedies, numbers, .. } = transcript;
+        Self { seed: choices.seed, choices: names, ending, harms, remedies, numbers, transcript: lines, failures }
     }
 
     pub fn has_failed(&self) -> bool {
@@ -58,11 +80,27 @@ pub fn summary(migrations: &[Choices], outcomes: &[Outcome]) -> String {
         [Ending::Unharmed, Ending::HarmReported, Ending::Refused, Ending::Failed]
             .map(|ending| outcomes.iter().filter(|outcome| outcome.ending == ending).count());
     let covered: BTreeSet<_> = migrations.iter().flat_map(Choices::pairs).collect();
-    format!(
-        "{} migrations: {unharmed} without harm, {reported} with reported harm, {refused} rightly refused, \
-         {failed} failed; they cover {} of {} feasible pairs of choices",
+    let mut lines = vec![format!(
+        "{} migrations: {unharmed} without harm, {reported} with unavoidable and reported harm, {refused} rightly \
+         refused, {failed} failed; they cover {} of {} feasible pairs of choices",
         outcomes.len(),
         covered.len(),
         feasible_pairs().len()
-    )
+    )];
+    lines.push("migrations with harm, by cause:".to_owned());
+    for cause in BTreeSet::from_iter(outcomes.iter().flat_map(|outcome| outcome.harms.keys())) {
+        let harmed = outcomes.iter().filter_map(|outcome| outcome.harms.get(cause));
+        lines.push(format!("{:>5}  {cause}: {}", harmed.clone().count(), counted(harmed.flatten())));
+    }
+    lines.push(format!("remedies followed: {}", counted(outcomes.iter().flat_map(|outcome| &outcome.remedies))));
+    lines.push(format!("numbers compared: {}", outcomes.iter().map(|outcome| outcome.numbers).sum::<usize>()));
+    lines.join("\n")
+}
+
+fn counted<'a>(names: impl Iterator<Item = &'a String>) -> String {
+    let mut counts = BTreeMap::<_, usize>::new();
+    for name in names {
+        *counts.entry(name).or_default() += 1;
+    }
+    Vec::from_iter(counts.iter().map(|(name, count)| format!("{name} {count}"))).join(", ")
 }

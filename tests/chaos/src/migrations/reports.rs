@@ -2,26 +2,35 @@
 //!
 //! A report that is not listed here has no cause, so a new warning fails until somebody states when it is true.
 
+use std::fmt;
+
 use super::choices::Choice::*;
-use super::choices::Choices;
+use super::choices::{Choices, FAILOVERS, PURGES, UNCUTTABLE};
 use super::model::Consumer::{External, Group};
 use super::model::Harm::{self, *};
 use super::site::{Route, Site};
 
-/// A refusal, a note, a check that is not `ok`, a problem or an event. Each route has one topic and one group.
+/// A refusal, a note, a row of a plan, a check that is not `ok`, a problem or an event.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Report {
     pub route: Route,
-    /// Begins with its kind, such as the name of the check.
+    /// That of its condition. Other reports have their kind, such as `event`.
+    pub code: String,
+    /// With the remedy.
     pub text: String,
+    pub is_unknown: bool,
     /// Whether it comes from a move away from a lost site.
     pub is_failover: bool,
 }
 
+type HasCause = fn(&Choices, &Report) -> bool;
+
 pub struct Meaning {
-    /// The text contains all of these.
-    phrases: &'static [&'static str],
-    has_cause: fn(&Choices, &Report) -> bool,
+    code: &'static str,
+    is_unknown: bool,
+    /// A part of the text, if the code says too little.
+    phrase: &'static str,
+    has_cause: HasCause,
     /// The harms at the route's target, and at the site that this feeds.
     pub at_target: &'static [Harm],
     pub at_source: &'static [Harm],
@@ -29,93 +38,113 @@ pub struct Meaning {
     pub is_fact: bool,
 }
 
+const ANY_CODE: &str = "";
 const COPIED_TWICE: &[Harm] = &[Duplicated, Repeated(Group), Repeated(External)];
+const GROUP_TOO_EARLY: &[Harm] = &[Repeated(Group), GotPurged(Group)];
+const EXTERNAL_TOO_EARLY: &[Harm] = &[Repeated(External), GotPurged(External)];
 
+/// The first row that fits counts.
 const MEANINGS: &[Meaning] = &[
     // A lost site.
-    says(&["source: unknown"], is_failover).may(&[Uncopied]),
-    says(&["records:", "at the target"], is_failover).may(&[Uncopied]),
-    says(&["groups: unknown"], is_failover).may(&[Repeated(Group)]),
-    says(&["groups: behind"], is_failover).may(&[Repeated(Group)]),
-    says(&["groups: failing"], is_failover).may(&[Repeated(Group)]),
-    says(&["not exact:"], is_failover).may(&[Repeated(External)]),
-    says(&["problem:", "stranded record"], |choices, _| choices.has_any(&[Failover, Failback, ChainTail])),
-    says(&["offsets", "not identical"], follows_failover),
-    says(&["offsets:", "can be beyond the last copy"], is_failover),
+    unknown("source-replaced", is_failover).may(&[Uncopied]),
+    failed("records-behind", is_failover).may(&[Uncopied]),
+    failed("records-in-flight", is_failover).may(&[Uncopied]),
+    unknown("group-sync-failed", is_failover).may(GROUP_TOO_EARLY),
+    failed("group-sync-failed", is_failover).may(GROUP_TOO_EARLY),
+    failed("groups-behind", is_failover).may(GROUP_TOO_EARLY),
+    failed("inexact", is_failover).may(EXTERNAL_TOO_EARLY),
+    failed("stranded-records", strands_records),
+    failed("offsets-differ", |choices, report| strands_records(choices, report) && !report.is_failover),
+    failed("offsets-beyond-copies", is_failover),
     // Options.
-    says(&["note:", "at the offsets of group"], |choices, _| choices.has(TakeOverGroup)),
-    says(&["groups: the route has no --groups"], |choices, _| choices.has(NoGroups))
-        .may(&[Repeated(Group), Skipped(Group)]),
-    says(&["groups:", "unread record", "not at the target"], lacks_first_records).may(&[Skipped(Group)]),
-    says(&["not exact:", "not at the target"], lacks_first_records),
-    says(&["not exact: the source has deleted this offset"], |choices, _| choices.has(ShortenRetention))
+    says("note", "at the offsets of group", |choices, _| choices.has(TakeOverGroup)),
+    failed("groups-left-behind", |choices, _| choices.has(NoGroups)).may(&[
+        Repeated(Group),
+        Skipped(Group),
+        GotPurged(Group),
+    ]),
+    failed("unread-records", lacks_first_records).may(&[Skipped(Group)]),
+    failed("start-cuts-keys", |choices, _| choices.has(StartLatest) && compacts(choices)).may(&[MissingKey]),
+    says("inexact", "not at the target", lacks_first_records),
+    says("inexact", "the source has deleted this offset", |choices, _| choices.has(ShortenRetention))
         .may(&[Repeated(External)]),
-    says(&["uncounted:"], |choices, _| choices.has(EngineRecords)),
-    says(&["delivery: at-least-once"], repeats_records).may(&[Duplicated, Repeated(External)]),
-    says(&["filter:"], |choices, report| !choices.has(NoFilter) && report.route == Route::MAIN),
-    says(&["note: with --drop-tombstones"], |choices, _| choices.has(DropTombstones)),
-    says(&["schemas: unknown: no subject is named after a topic"], |choices, _| choices.has(Schemaless)),
-    // Topics.
-    says(&["event:", "the source has other records than the target"], compacts_during_fault).may(COPIED_TWICE),
-    says(&["event:", "the source lacks records that the target has"], compacts_during_fault).may(COPIED_TWICE),
-    says(&["event:", "the target does not show which records it has"], compacts_during_fault).may(COPIED_TWICE),
+    unknown("stranded-uncounted", |choices, _| choices.has(EngineRecords)),
+    says("delivery", "at-least-once", repeats_records).may(&[Duplicated, Repeated(External)]),
+    failed("records-filtered", |choices, report| !choices.has(NoFilter) && report.route == Route::MAIN),
+    says("note", "with --drop-tombstones", |choices, _| choices.has(DropTombstones)),
+    unknown("subjects-not-found", |choices, _| choices.has(Schemaless)),
+    // The contents of topics.
+    says("event", "the source has other records than the target", compacts_during_fault).may(COPIED_TWICE),
+    says("event", "the source lacks records that the target has", compacts_during_fault).may(COPIED_TWICE),
+    says("event", "the target does not show which records it has", compacts_during_fault).may(COPIED_TWICE),
     // The group of north moves too, and the switch names only the unread records of its own route.
-    says(&["the target has deleted", "that the source still has"], |choices, _| {
-        choices.has(CutTarget) && choices.has(Aggregate)
+    failed("copies-deleted", |choices, _| choices.has(CutTarget) && choices.has(Aggregate))
+        .states(&[Lost, Skipped(Group)]),
+    failed("copies-deleted", |choices, _| choices.has(CutTarget)).states(&[Lost]),
+    failed("copies-expired", |choices, _| choices.has(ShorterTarget)),
+    failed("verify", |choices, _| choices.has_any(&[CutTarget, ShorterTarget])).may(&[Lost]),
+    failed("stale-keys", has_stranded_tombstones).may(&[StaleKey]),
+    failed("stale-keys", misses_tombstones).states(&[StaleKey]),
+    says("event", "that the source has deleted", misses_tombstones).may(&[StaleKey]),
+    failed("tombstones-at-risk", delays_tombstones),
+    says("event", "differ from the source", joins_stale_keys).may(&[Duplicated, Reordered, StaleKey]),
+    failed("offsets-differ", joins_stale_keys),
+    failed("extra-markers", has_gaps),
+    // Their settings.
+    failed("target-keeps-less", may_not_be_widened),
+    failed("target-keeps-less", limits_shared_topic),
+    failed("target-accepts-less", may_not_be_widened),
+    failed("target-not-compacted", may_not_be_compacted),
+    failed("original-keeps-less", keeps_longer_retention),
+    failed("target-restamps", restamps).may(&[Restamped]),
+    failed("settings-relaxed", |choices, _| choices.has(LogAppendTime)).states(&[OtherClock]),
+    failed("target-wider", |choices, _| choices.has(WiderTarget)).may(&[KeyMoved]).may_at_source(&[KeyMoved]),
+    says("hold", "too-few-partitions", leaves_wider_topic).may(&[Uncopied]),
+    says("copying-waits", "too-few-partitions", leaves_wider_topic),
+    says("hold", "retention.bytes", lacks_room_for_markers).may(&[Uncopied]),
+    says("note", "retention.bytes", lacks_room_for_markers),
+    says("copying-waits", "retention.bytes", lacks_room_for_markers),
+    failed("limit-not-followed", lacks_room_for_markers),
+    // Purged and deleted topics.
+    failed("target-grows", |choices, report| is_purged(choices, report) && !choices.has(FollowPurge)).may(&[Unpurged]),
+    failed("purge-blocked", cannot_follow_purge).may(&[Unpurged]),
+    says("copying-failed", "out-of-range", |choices, _| choices.has(PurgeUncopied)),
+    says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
+    says("note", "keep the records that they have", |choices, _| {
+        choices.has(RecreateTarget) && choices.has_any(UNCUTTABLE)
     })
-    .states(&[Lost, Skipped(Group)]),
-    says(&["the target has deleted", "that the source still has"], |choices, _| choices.has(CutTarget)).states(&[Lost]),
-    says(&["verify:", "deleted"], |choices, _| choices.has(CutTarget)).may(&[Lost]),
-    says(&["that the source has deleted"], has_stranded_tombstones).may(&[StaleKey]),
-    says(&["that the source has deleted"], misses_tombstones).states(&[StaleKey]),
-    says(&["event:", "differ from the source"], joins_stale_keys).may(&[Duplicated, Reordered, StaleKey]),
-    says(&["problem:", "offsets", "not identical"], joins_stale_keys),
-    says(&["held as", "retention.bytes"], lacks_room_for_markers).may(&[Uncopied]),
-    says(&["note:", "waits", "retention.bytes"], lacks_room_for_markers),
-    says(&["held as too-few-partitions"], leaves_wider_topic).may(&[Uncopied]),
-    says(&["problem:", "too-few-partitions"], leaves_wider_topic),
-    says(&["the timestamps of the records by the time of the copy"], restamps).may(&[Restamped]),
-    // The producer at north does not move.
-    says(&["partitions:", "send keys"], |choices, report| is_wider(choices, report) && choices.has(ChainTail)),
-    says(&["partitions:", "send keys to other partitions"], is_wider).states(&[KeyMoved]),
-    says(&["settings:", "LogAppendTime"], |choices, _| choices.has(LogAppendTime)).states(&[OtherClock]),
-    says(&["markers that the source lacks"], has_gaps),
-    says(&["markers at the target that the source lacks"], has_gaps),
-    says(&["more than half of delete.retention.ms"], delays_tombstones),
-    says(&["problem:", "retention.bytes"], lacks_room_for_markers),
+    .may(&[Duplicated, Reordered]),
+    failed("topic-deleted", |choices, _| choices.has(DeletedTopic)),
     // Topologies.
-    says(&["readers:", "only while cluster west runs"], |choices, report| choices.has(FanOut) && report.is_failover),
-    says(&["refused:", "needs the topic for itself"], |choices, _| choices.has(Aggregate) && choices.has(Identical)),
-    says(&["the target is shared with"], is_aggregate).may_at_source(&[Foreign]),
-    says(&["held as paused"], |choices, report| choices.has(Aggregate) && report.route.source == Site::East)
+    failed("source-readers", |choices, report| choices.has(FanOut) && report.is_failover),
+    says("refusal", "needs the topic for itself", |choices, _| choices.has(Aggregate) && choices.has(Identical)),
+    failed("shared-target", is_aggregate).may_at_source(&[Foreign]),
+    says("hold", "paused", |choices, report| choices.has(Aggregate) && report.route.source == Site::East)
         .may(&[Uncopied]),
-    says(&["groups:", "can read records again"], is_aggregate).may(&[Repeated(Group)]),
-    says(&["the source is still fed by"], |choices, _| choices.has(ChainTail)).may(&[Uncopied]),
+    failed("groups-repeat", is_aggregate).may(GROUP_TOO_EARLY),
+    failed("fed-source", |choices, _| choices.has(ChainTail)).may(&[Uncopied]),
     // What a lost or slow broker leaves unknown.
-    says(&["settings: unknown"], is_failover).may(&[OtherClock]),
-    says(&["partitions: unknown"], is_failover).may(&[KeyMoved]),
-    says(&["tombstones: unknown"], is_failover).may(&[StaleKey]),
-    says(&["the target may have deleted records"], |choices, report| choices.has(CutTarget) && report.is_failover)
+    unknown("settings-relaxed", is_failover).may(&[OtherClock]),
+    unknown("target-wider", is_failover).may(&[KeyMoved]),
+    unknown("stale-keys", is_failover).may(&[StaleKey]),
+    unknown("tombstones-at-risk", is_failover).may(&[StaleKey]),
+    unknown("copies-deleted", |choices, report| choices.has(CutTarget) && report.is_failover)
         .may(&[Lost, Skipped(Group)]),
-    says(&["the target may have deleted records"], |choices, _| choices.has(CutTarget)).may(&[Lost]),
-    says(&[": unknown:"], is_failover),
-    says(&["no response within"], always),
-    // Release 0.2.0 has this text for the same timeout.
-    says(&["no answer within"], always),
-    says(&["timeout while checking"], always),
-    says(&["could not be read: the check timed out"], always),
+    unknown("copies-deleted", |choices, _| choices.has(CutTarget)).may(&[Lost]),
+    unknown(ANY_CODE, is_failover),
+    says(ANY_CODE, "no response within", always),
+    says(ANY_CODE, "timeout while checking", always),
+    says(ANY_CODE, "could not be read: the check timed out", always),
 ];
 
 impl Report {
-    pub fn new(route: Route, text: impl Into<String>) -> Self {
-        Self { route, text: text.into(), is_failover: false }
+    pub fn new(route: Route, code: &str, text: impl Into<String>) -> Self {
+        Self { route, code: code.to_owned(), text: text.into(), is_unknown: false, is_failover: false }
     }
 
     /// `None` if nothing in this migration is a cause for it.
     pub fn meaning(&self, choices: &Choices) -> Option<&'static Meaning> {
-        MEANINGS.iter().find(|meaning| {
-            meaning.phrases.iter().all(|phrase| self.text.contains(phrase)) && (meaning.has_cause)(choices, self)
-        })
+        MEANINGS.iter().find(|meaning| meaning.fits(self) && (meaning.has_cause)(choices, self))
     }
 
     /// Whether it gives a good reason why records are not copied.
@@ -124,8 +153,23 @@ impl Report {
     }
 }
 
-const fn says(phrases: &'static [&'static str], has_cause: fn(&Choices, &Report) -> bool) -> Meaning {
-    Meaning { phrases, has_cause, at_target: &[], at_source: &[], is_fact: false }
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "[{}{}] {}", self.code, if self.is_unknown { ", unknown" } else { "" }, self.text)
+    }
+}
+
+const fn failed(code: &'static str, has_cause: HasCause) -> Meaning {
+    Meaning { code, is_unknown: false, phrase: "", has_cause, at_target: &[], at_source: &[], is_fact: false }
+}
+
+const fn unknown(code: &'static str, has_cause: HasCause) -> Meaning {
+    Meaning { is_unknown: true, ..failed(code, has_cause) }
+}
+
+/// In any state.
+const fn says(code: &'static str, phrase: &'static str, has_cause: HasCause) -> Meaning {
+    Meaning { phrase, ..failed(code, has_cause) }
 }
 
 impl Meaning {
@@ -140,6 +184,14 @@ impl Meaning {
     const fn states(self, at_target: &'static [Harm]) -> Self {
         Self { at_target, is_fact: true, ..self }
     }
+
+    fn fits(&self, report: &Report) -> bool {
+        let has_code = self.code == ANY_CODE || self.code == report.code;
+        match self.phrase {
+            "" => has_code && self.is_unknown == report.is_unknown,
+            phrase => has_code && report.text.contains(phrase),
+        }
+    }
 }
 
 fn always(_: &Choices, _: &Report) -> bool {
@@ -150,9 +202,13 @@ fn is_failover(_: &Choices, report: &Report) -> bool {
     report.is_failover
 }
 
-/// Stranded records have taken offsets at west.
-fn follows_failover(choices: &Choices, report: &Report) -> bool {
-    choices.has_any(&[Failover, Failback, ChainTail]) && !report.is_failover
+/// They also take offsets at west.
+fn strands_records(choices: &Choices, _: &Report) -> bool {
+    choices.has_any(FAILOVERS) || choices.has(ChainTail)
+}
+
+fn compacts(choices: &Choices) -> bool {
+    choices.is_compacted() || choices.has(EnableCompaction)
 }
 
 fn is_aggregate(choices: &Choices, _: &Report) -> bool {
@@ -161,7 +217,8 @@ fn is_aggregate(choices: &Choices, _: &Report) -> bool {
 
 /// Transaction markers are younger than old records, and keep their segment at the source.
 fn lacks_first_records(choices: &Choices, _: &Report) -> bool {
-    choices.has_any(&[StartLatest, CutTarget]) || choices.has(ShortenRetention) && choices.is_transactional()
+    choices.has_any(&[StartLatest, CutTarget, ShorterTarget])
+        || choices.has(ShortenRetention) && choices.is_transactional()
 }
 
 fn lacks_room_for_markers(choices: &Choices, _: &Report) -> bool {
@@ -174,7 +231,7 @@ fn repeats_records(choices: &Choices, _: &Report) -> bool {
 
 /// The cleaner can remove records that a worker needs to find out how far the target is.
 fn compacts_during_fault(choices: &Choices, _: &Report) -> bool {
-    (choices.is_compacted() || choices.has(EnableCompaction)) && choices.has_any(&[Kill, Outage])
+    compacts(choices) && choices.has_any(&[Kill, Outage])
 }
 
 fn misses_tombstones(choices: &Choices, _: &Report) -> bool {
@@ -202,15 +259,44 @@ fn delays_tombstones(choices: &Choices, report: &Report) -> bool {
 }
 
 fn has_gaps(choices: &Choices, _: &Report) -> bool {
-    choices.has(Identical) && (choices.is_compacted() || choices.is_transactional() || choices.has(EnableCompaction))
+    choices.has(Identical)
+        && (compacts(choices) || choices.is_transactional() || choices.has_any(&[OpenTransaction, PurgeUncopied]))
 }
 
-fn is_wider(choices: &Choices, report: &Report) -> bool {
-    choices.has(WiderTarget) && report.route == Route::MAIN
-}
-
+/// After a switch, the operator gives west as many partitions as east has.
 fn leaves_wider_topic(choices: &Choices, report: &Report) -> bool {
-    choices.has(WiderTarget) && report.route.source == Site::East
+    let is_not_grown = choices.has(Unmanaged) && report.route.target == Site::North;
+    choices.has(WiderTarget) && (report.route.source == Site::East || is_not_grown)
+}
+
+fn may_not_be_widened(choices: &Choices, report: &Report) -> bool {
+    let is_left_alone = choices.has(DefaultTarget) && choices.has_any(&[Unmanaged, NoWidening]);
+    report.route.target == Site::East && (choices.has(NarrowTarget) || is_left_alone)
+}
+
+/// The records of one source can push out those of the other.
+fn limits_shared_topic(choices: &Choices, _: &Report) -> bool {
+    choices.has(Aggregate) && choices.has(SmallRetention) && choices.has_any(&[Unmanaged, FixedSettings])
+}
+
+fn may_not_be_compacted(choices: &Choices, _: &Report) -> bool {
+    let is_not_followed = choices.has(EnableCompaction) && choices.has_any(&[Unmanaged, FixedSettings, MskServerless]);
+    is_not_followed || choices.is_compacted() && choices.has(DefaultTarget) && choices.has(MskServerless)
+}
+
+/// East has not followed west to a lower limit.
+fn keeps_longer_retention(choices: &Choices, _: &Report) -> bool {
+    let is_not_followed = choices.has(ShortenRetention) && choices.has_any(&[Unmanaged, FixedSettings, Aggregate]);
+    is_not_followed || choices.has(SmallRetention) && choices.has(Aggregate)
+}
+
+/// For the routes from east, records that somebody deletes there are a purge.
+fn is_purged(choices: &Choices, report: &Report) -> bool {
+    choices.has_any(PURGES) || choices.has(CutTarget) && report.route.source == Site::East
+}
+
+fn cannot_follow_purge(choices: &Choices, report: &Report) -> bool {
+    (is_purged(choices, report) || choices.has(ShortenRetention)) && choices.has_any(&[Aggregate, MskServerless])
 }
 
 /// Only a topic that has had producers needs the broker's time.

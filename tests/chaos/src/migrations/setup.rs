@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use replisome_tests::proxy::Profile;
+
 use super::choices::Choice::*;
 use super::choices::{BLOCK, Choices};
 use super::filter;
@@ -18,6 +20,13 @@ pub const OLD_RECORD_AGE_MS: i64 = 2_400_000;
 /// Each write closes a segment, which is then cleaned.
 pub const COMPACTION: [Setting; 3] =
     [("cleanup.policy", "compact"), ("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0.0001")];
+/// East keeps no old record and accepts no large one, unless a topic says so. The other brokers have no retention.
+pub const EAST_DEFAULTS: [Setting; 3] =
+    [("log.retention.ms", "1800000"), ("log.roll.ms", "600000"), ("message.max.bytes", SMALL_SIZE.1)];
+const SMALL_SIZE: Setting = ("max.message.bytes", "65536");
+pub const LARGE_RECORD_BYTES: usize = 70_000;
+/// What a topic at east needs to be like one at the other sites.
+const WEST_DEFAULTS: [Setting; 2] = [("retention.ms", "-1"), ("max.message.bytes", "1048588")];
 pub const POOL: &str = "migrations";
 
 impl Choices {
@@ -28,6 +37,11 @@ impl Choices {
 
     pub fn topic(&self, site: Site) -> String {
         self.prefix() + if site == East && self.has(Renamed) { "new-orders" } else { "orders" }
+    }
+
+    /// The topic of `OwnTopic` and `DeletedTopic`. Only the patterns of the main route match it.
+    pub fn other_topic(&self, site: Site) -> String {
+        self.topic(site).replace("orders", "audit")
     }
 
     pub fn value_subject(&self, site: Site) -> String {
@@ -83,14 +97,54 @@ impl Choices {
         if self.has(BothDirections) { self.origins() } else { &self.origins()[..1] }
     }
 
+    /// The limits that the fleet and the operator meet at a site.
+    pub fn profile(&self, site: Site) -> Profile {
+        let profiles = [
+            (Redpanda, Profile::REDPANDA),
+            (MskServerless, Profile::MSK_SERVERLESS),
+            (ConfluentCloud, Profile::CONFLUENT_CLOUD),
+            (EventHubs, Profile::EVENT_HUBS),
+        ];
+        let chosen = profiles.into_iter().find(|(service, _)| site == East && self.has(*service));
+        chosen.map_or(Profile::KAFKA, |(_, profile)| profile)
+    }
+
+    /// Those of a topic that exists before the routes. Of two values of a key, the later one counts.
+    pub fn first_settings(&self, site: Site) -> Vec<Setting> {
+        let mut settings = self.topic_settings(site);
+        for choice in &self.all {
+            match (site, choice) {
+                (East, DefaultTarget) => settings.clear(),
+                (East, NarrowTarget) => settings.extend([SHORT_RETENTION, SMALL_SIZE]),
+                (East, ShorterTarget) => settings.push(SHORT_RETENTION),
+                _ => {}
+            }
+        }
+        settings
+    }
+
+    /// With these, topics have the same limits at all sites.
+    pub fn common_settings(&self, site: Site) -> Vec<Setting> {
+        let mut settings = if site == East { WEST_DEFAULTS.to_vec() } else { Vec::new() };
+        if self.has(EventHubs) {
+            // It refuses an unlimited retention.
+            settings.push(("retention.ms", "86400000"));
+        }
+        settings
+    }
+
+    /// Those that the applications need.
     pub fn topic_settings(&self, site: Site) -> Vec<Setting> {
+        let mut settings = self.common_settings(site);
         // Old and new records get different segments.
-        let mut settings = if self.is_compacted() { COMPACTION.to_vec() } else { vec![("segment.ms", "600000")] };
+        settings.push(("segment.ms", "600000"));
+        if self.is_compacted() {
+            settings.extend(COMPACTION);
+        }
         for choice in &self.all {
             match choice {
                 ShortTombstones => settings.push(("delete.retention.ms", "1000")),
                 SmallRetention => {
-                    settings.retain(|(key, _)| *key != "cleanup.policy");
                     settings.extend([("cleanup.policy", "compact,delete"), ("retention.bytes", "32768")]);
                 }
                 ShortRetention => settings.push(SHORT_RETENTION),
@@ -111,6 +165,9 @@ impl Choices {
             format!("--source {source} --target {target} --pool {POOL}"),
             format!("--include '{prefix}(?:new-)?(.+)' --exclude .+-recovered"),
         ];
+        if route != Route::MAIN {
+            flags.push(format!("--exclude {}", self.other_topic(source)));
+        }
         if self.topic(source) != self.topic(target) {
             flags.push(format!("--rename {}", self.topic(target).replace("orders", "{1}")));
         }
@@ -130,6 +187,11 @@ impl Choices {
                 FixedSettings => "--follow-settings off",
                 KeepOnDelete => "--on-delete keep --on-delete-after 1s",
                 DeleteOnDelete => "--on-delete delete --on-delete-after 1s",
+                ShorterTarget if route == Route::MAIN => &format!("--shorter-retention {}", self.topic(source)),
+                FollowPurge => "--on-purge delete",
+                KeepOnPurge => "--on-purge keep",
+                NoWidening => "--widen-topics off",
+                SourceReplicas => "--replication-factor source",
                 ExactlyOnce => "--delivery exactly-once",
                 Acls => "--acls on",
                 RateLimit => "--rate-limit 64KiB",

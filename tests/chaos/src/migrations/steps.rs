@@ -1,13 +1,13 @@
 //! Turns the choices of a migration into its steps. Pure.
 //!
 //! ```text
-//! fill topics ─> add routes ─> pause, change and kill in any order ─> switch or fail over ─> check ─> back ─> check
+//! fill topics ─> add routes ─> pause, change and kill in any order ─> rehearse ─> move ─> check ─> back ─> check
 //! ```
 
 use replisome_tests::random::Random;
 
 use super::choices::Choice::*;
-use super::choices::{Choices, WAVE};
+use super::choices::{Choices, FAILOVERS, WAVE};
 use super::setup::PARTITIONS;
 use super::site::Site::{East, North, West};
 use super::site::{Route, Site};
@@ -16,11 +16,22 @@ use super::site::{Route, Site};
 pub enum Step {
     Kafka(Action),
     Fleet(Fault),
+    /// Follows the remedies of the plan, and adds the route.
     Add(Route),
     Remove(Route),
     Pause(Route),
     Resume(Route),
     Wait(Route),
+    /// The main route stops. Follows the remedy of `status`.
+    Mend,
+    /// Waits until the purged records are gone at all sites, or a report says why they stay.
+    AwaitPurge,
+    /// Waits until the fleet knows that the main route has a lag.
+    AwaitLag,
+    /// Follows the remedies of a dry run of the main route.
+    Rehearse,
+    /// A dry run of the main route must wait for the open transaction.
+    RehearseTooEarly,
     /// Switches the route, accepts the risks that it names, and moves the applications.
     Switch {
         route: Route,
@@ -42,10 +53,16 @@ pub enum Action {
         site: Site,
         partitions: i32,
     },
+    CreateOtherTopic(Site),
+    DeleteOtherTopic,
     /// Each producer writes some new and some known keys, and deletes some keys of a compacted topic.
     Produce {
         is_old: bool,
     },
+    ProduceLarge,
+    /// The producer at west writes records, and leaves its transaction open.
+    BeginTransaction,
+    CommitTransaction,
     /// Each producer registers a new schema at its site, and uses it from then on.
     EvolveSchema,
     /// Each producer writes one key very often.
@@ -61,7 +78,10 @@ pub enum Action {
     AwaitRetention,
     /// The producers delete all their records.
     CutSources,
+    /// West deletes all its records. The group reads nothing until it has moved.
+    Purge,
     CutTarget,
+    RecreateTarget,
     ShortenRetention,
     EnableCompaction,
     AddPartition,
@@ -85,8 +105,12 @@ impl Step {
 
 pub fn of(choices: &Choices) -> Vec<Step> {
     let mut random = Random::new(!choices.seed);
-    let mut script =
-        Script { choices, steps: Vec::new(), running: choices.routes(), is_old: choices.has(ShortenRetention) };
+    let mut script = Script {
+        choices,
+        steps: Vec::new(),
+        running: choices.routes(),
+        is_old: choices.has_any(&[ShortenRetention, OldRecords]),
+    };
     script.fill_topics();
     script.add_routes(random.one_in(2));
     let mut episodes = [Script::pause, Script::change, Script::kill];
@@ -122,6 +146,12 @@ impl Script<'_> {
                 self.act(Action::CreateTopic { site, partitions });
             }
         }
+        if choices.has(DeletedTopic) {
+            self.act(Action::CreateOtherTopic(West));
+        }
+        if choices.has(OwnTopic) || choices.has(DeletedTopic) && choices.has(Unmanaged) {
+            self.act(Action::CreateOtherTopic(East));
+        }
         self.evolve_schema();
         self.act(Action::Produce { is_old: self.is_old || choices.has(ShortRetention) });
         for choice in &choices.all {
@@ -129,18 +159,22 @@ impl Script<'_> {
                 Cut => self.act(Action::CutSources),
                 ShortRetention => self.act(Action::AwaitRetention),
                 SmallRetention => self.act(Action::Overwrite),
+                LargeRecord => self.act(Action::ProduceLarge),
                 _ => {}
             }
         }
         self.produce();
+        self.is_old = choices.has(ShortenRetention);
         self.await_cleaner();
     }
 
     fn add_routes(&mut self, is_reversed: bool) {
         // Such a start depends on what west has at that moment.
         let needs_source = self.choices.has(ChainTail) && !self.choices.has(StartEarliest);
+        // Only the main route makes east fit for other routes.
+        let is_east_unfit = self.choices.has_any(&[DefaultTarget, NarrowTarget]);
         let mut routes = self.running.clone();
-        if is_reversed && !needs_source {
+        if is_reversed && !needs_source && !is_east_unfit {
             routes.reverse();
         }
         for route in routes {
@@ -151,8 +185,14 @@ impl Script<'_> {
                 self.act(Action::CommitMirrorGroup);
             }
             self.steps.push(Step::Add(route));
+            if route == Route::MAIN && is_east_unfit {
+                self.steps.push(Step::Wait(route));
+            }
         }
         self.wait();
+        if self.choices.has(DeletedTopic) {
+            self.act(Action::DeleteOtherTopic);
+        }
         if self.choices.has(StartLatest) || self.choices.registers_schemas() {
             self.evolve_schema();
             self.produce();
@@ -172,18 +212,37 @@ impl Script<'_> {
     }
 
     fn change(&mut self) {
-        for choice in &self.choices.all {
-            self.act(match choice {
-                ShortenRetention => Action::ShortenRetention,
-                EnableCompaction => Action::EnableCompaction,
-                AddPartitions => Action::AddPartition,
-                CutTarget => Action::CutTarget,
+        let choices = self.choices;
+        for choice in &choices.all {
+            match choice {
+                ShortenRetention => self.act(Action::ShortenRetention),
+                EnableCompaction => self.act(Action::EnableCompaction),
+                AddPartitions => self.act(Action::AddPartition),
+                CutTarget => self.act(Action::CutTarget),
+                RecreateTarget => self.act(Action::RecreateTarget),
+                Purge => self.act(Action::Purge),
+                PurgeUncopied => self.purge_uncopied(),
                 _ => continue,
-            });
+            }
             self.is_old = false;
             self.produce();
+            if matches!(choice, RecreateTarget | PurgeUncopied) {
+                self.steps.push(Step::Mend);
+            }
             self.wait();
+            let has_retention = choices.has_any(&[ShortRetention, ShorterTarget, EventHubs]);
+            if matches!(choice, Purge | PurgeUncopied) && (choices.has(FollowPurge) || !has_retention) {
+                self.steps.push(Step::AwaitPurge);
+            }
         }
+    }
+
+    fn purge_uncopied(&mut self) {
+        self.steps.push(Step::Pause(Route::MAIN));
+        self.produce();
+        self.wait_for(|route| route != Route::MAIN);
+        self.act(Action::Purge);
+        self.steps.push(Step::Resume(Route::MAIN));
     }
 
     fn kill(&mut self) {
@@ -205,22 +264,38 @@ impl Script<'_> {
 
     fn end(&mut self) {
         let choices = self.choices;
-        let is_lost = choices.has_any(&[Failover, Failback]);
+        let is_lost = choices.has_any(FAILOVERS);
         if choices.has(Outage) && !is_lost {
             self.inject(&[Fault::LoseWest, Fault::RestoreWest]);
+        }
+        if !choices.has(Provenance) {
+            self.steps.push(Step::Rehearse);
         }
         if choices.has(Stay) {
             self.check();
             return;
         }
         self.steps.push(Step::Verify(Route::MAIN));
+        if choices.has(OpenTransaction) && !is_lost {
+            self.act(Action::BeginTransaction);
+            self.steps.extend([Step::AwaitLag, Step::RehearseTooEarly]);
+            self.act(Action::CommitTransaction);
+        }
         let paused = self.running.iter().copied().find(|route| *route != Route::MAIN && choices.has(PauseOther));
 
         self.steps.extend(paused.map(Step::Pause));
-        self.steps.extend(is_lost.then_some(Step::Fleet(Fault::LoseWest)));
-        self.switch(Route::MAIN, is_lost);
-        self.steps.extend(is_lost.then_some(Step::Fleet(Fault::RestoreWest)));
+        if is_lost {
+            self.fail_over();
+        } else {
+            self.switch(Route::MAIN);
+        }
         self.steps.extend(paused.map(Step::Resume));
+        if choices.has(OpenTransaction) && is_lost {
+            // West cannot be read to its end.
+            self.wait_for(|route| route.source != West);
+            self.steps.push(Step::Recover);
+            self.act(Action::CommitTransaction);
+        }
         if choices.has(SwitchAndReplaceRoute) {
             self.steps.extend([Step::Remove(West.to(North)), Step::Add(East.to(North))]);
             self.running = vec![East.to(West), East.to(North)];
@@ -234,14 +309,35 @@ impl Script<'_> {
             self.act(Action::Consume { to_end: true });
         }
         if choices.has_any(&[SwitchBack, Failback]) {
-            self.switch(Route::MAIN.reverse(), false);
+            self.switch(Route::MAIN.reverse());
             self.check_move(West);
         }
     }
 
-    fn switch(&mut self, route: Route, now: bool) {
+    fn fail_over(&mut self) {
+        if self.choices.has(Backlog) {
+            self.steps.push(Step::Pause(Route::MAIN));
+            self.produce();
+            self.steps.extend([Step::AwaitLag, Step::Fleet(Fault::LoseWest)]);
+        } else {
+            self.steps.push(Step::Fleet(Fault::LoseWest));
+            self.produce();
+        }
+        self.act(Action::Consume { to_end: false });
+        if self.choices.has(OpenTransaction) {
+            self.act(Action::BeginTransaction);
+        }
+        self.move_along(Route::MAIN, true);
+        self.steps.push(Step::Fleet(Fault::RestoreWest));
+    }
+
+    fn switch(&mut self, route: Route) {
         self.produce();
         self.act(Action::Consume { to_end: false });
+        self.move_along(route, false);
+    }
+
+    fn move_along(&mut self, route: Route, now: bool) {
         self.steps.push(Step::Switch { route, now });
         self.running.retain(|other| *other != route);
         let feeders = self.running.iter().filter(|other| other.target == route.target).count();
@@ -262,7 +358,11 @@ impl Script<'_> {
     }
 
     fn wait(&mut self) {
-        self.steps.extend(self.running.iter().copied().map(Step::Wait));
+        self.wait_for(|_| true);
+    }
+
+    fn wait_for(&mut self, is_selected: fn(Route) -> bool) {
+        self.steps.extend(self.running.iter().copied().filter(|route| is_selected(*route)).map(Step::Wait));
     }
 
     fn await_cleaner(&mut self) {

@@ -1,6 +1,7 @@
 //! The commands of a migration, and what happens between them. A log has the same lines with their times, to compare
 //! them with the logs of the fleet.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::UNIX_EPOCH;
 
@@ -8,12 +9,21 @@ use replisome_tests::scratch::Scratch;
 
 pub struct Transcript {
     pub lines: Vec<String>,
+    /// The codes of the reports whose remedies were followed.
+    pub remedies: BTreeSet<String>,
+    /// How many reported numbers were compared.
+    pub numbers: usize,
     scratch: Scratch,
 }
 
 impl Transcript {
     pub fn new(seed: u64) -> Self {
-        Self { lines: Vec::new(), scratch: Scratch::new(&format!("migration-{seed}")) }
+        Self {
+            lines: Vec::new(),
+            remedies: BTreeSet::new(),
+            numbers: 0,
+            scratch: Scratch::new(&format!("migration-{seed}")),
+        }
     }
 
     pub fn push(&mut self, line: String) {

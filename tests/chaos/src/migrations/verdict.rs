@@ -1,13 +1,12 @@
-//! Compares the harms of a migration with the reports of Replisome, in both directions. Pure.
+//! Compares the harms of a migration with its choices, and in both directions with the reports of Replisome. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::choices::Choices;
-use super::model::{Harm, RecordId};
+use super::model::{Harm, Harms, RecordId};
 use super::reports::{Meaning, Report};
 use super::site::{Route, Site};
-
-type Harms = BTreeMap<(Site, Harm), BTreeSet<RecordId>>;
+use super::unavoidable;
 
 /// How many records a failure names.
 const NAMED_MAX: usize = 8;
@@ -26,7 +25,7 @@ impl Verdict {
     /// A report without a cause fails the migration, and excuses nothing.
     pub fn on_report(&mut self, choices: &Choices, report: &Report) {
         let Some(Meaning { at_target, at_source, is_fact, .. }) = report.meaning(choices) else {
-            self.fail(format!("report without a cause: {}", report.text));
+            self.fail(format!("report without a cause: {report}"));
             return;
         };
         let mut harms = Vec::from_iter(at_source.iter().map(|harm| (report.route.source, *harm)));
@@ -39,6 +38,15 @@ impl Verdict {
         }
     }
 
+    /// The harm that a report has stated is undone.
+    pub fn on_remedy(&mut self, report: &Report) {
+        self.claims.remove(&report.text);
+    }
+
+    pub fn is_announced(&self, site: Site, harm: Harm) -> bool {
+        self.announced.contains(&(site, harm))
+    }
+
     pub fn is_all_announced(&self, harms: &Harms) -> bool {
         harms.keys().all(|harm| self.announced.contains(harm))
     }
@@ -47,8 +55,7 @@ impl Verdict {
     pub fn check_harms(&mut self, harms: &Harms, sites: &[Site]) {
         for (&(site, harm), ids) in harms.iter().filter(|((site, _), _)| sites.contains(site)) {
             if self.announced.insert((site, harm)) {
-                let named = Vec::from_iter(ids.iter().take(NAMED_MAX));
-                self.fail(format!("unreported harm at {site}: {harm:?}, {} records, such as {named:?}", ids.len()));
+                self.fail(format!("unreported {}", describe(site, harm, ids)));
             }
         }
     }
@@ -59,7 +66,12 @@ impl Verdict {
         }
     }
 
-    pub fn into_failures(mut self, harms: &Harms) -> Vec<String> {
+    pub fn into_failures(mut self, choices: &Choices, harms: &Harms) -> Vec<String> {
+        for (&(site, harm), ids) in harms {
+            if unavoidable::cause(choices, harm).is_none() {
+                self.fail(format!("avoidable {}", describe(site, harm, ids)));
+            }
+        }
         for (text, claimed) in self.claims {
             if !claimed.iter().any(|harm| harms.contains_key(harm)) {
                 self.failures.push(format!("report of a harm that no application has found: {text}"));
@@ -69,46 +81,55 @@ impl Verdict {
     }
 }
 
+fn describe(site: Site, harm: Harm, ids: &BTreeSet<RecordId>) -> String {
+    let named = Vec::from_iter(ids.iter().take(NAMED_MAX));
+    format!("harm at {site}: {harm:?}, {} records, such as {named:?}", ids.len())
+}
+
 #[cfg(test)]
 mod tests {
-    use super::super::choices::Choice::{self, CutTarget, NoChange};
+    use super::super::choices::Choice::{self, ChainHead, CutTarget, NoGroups};
+    use super::super::model::Consumer::Group;
     use super::Site::{East, West};
     use super::*;
 
-    const DELETED: &str = "records: the target has deleted 9 records that the source still has";
+    const DELETED: &str = "copies-deleted";
+    const LOST: (Site, Harm) = (East, Harm::Lost);
+    const BEYOND_REPAIR: &[Choice] = &[ChainHead, CutTarget, NoGroups];
 
-    /// The kinds of failures.
-    fn judge(choice: Choice, before: &[&str], harms: &[(Site, Harm)], after: &[&str]) -> Vec<String> {
-        let choices = Choices { seed: 0, all: vec![choice] };
+    /// The kinds of failures, for reports with these codes before and after the move.
+    fn judge(all: &[Choice], before: &[&str], harms: &[(Site, Harm)], after: &[&str]) -> Vec<String> {
+        let choices = Choices { seed: 0, all: all.to_vec() };
         let harms: Harms = harms.iter().map(|harm| (*harm, [1].into())).collect();
         let mut verdict = Verdict::default();
-        for texts in [before, after] {
-            for text in texts {
-                verdict.on_report(&choices, &Report::new(Route::MAIN, *text));
+        for codes in [before, after] {
+            for code in codes {
+                verdict.on_report(&choices, &Report::new(Route::MAIN, code, ""));
             }
             verdict.check_harms(&harms, &Site::ALL);
         }
-        verdict.into_failures(&harms).iter().map(|failure| failure.split(':').next().unwrap().to_owned()).collect()
+        let failures = verdict.into_failures(&choices, &harms);
+        failures.iter().map(|failure| failure.split(':').next().unwrap().to_owned()).collect()
     }
 
     #[test]
     fn only_an_earlier_report_of_that_harm_at_that_site_excuses_it() {
-        let lost = (East, Harm::Lost);
-        assert!(judge(CutTarget, &[DELETED], &[lost], &[]).is_empty());
-        assert_eq!(judge(CutTarget, &[], &[lost], &[DELETED]), ["unreported harm at east"]);
-        assert_eq!(judge(CutTarget, &[DELETED], &[lost, (East, Harm::Duplicated)], &[]), ["unreported harm at east"]);
-        assert_eq!(judge(CutTarget, &[DELETED], &[lost, (West, Harm::Lost)], &[]), ["unreported harm at west"]);
+        let beside = |harm| judge(BEYOND_REPAIR, &[DELETED], &[LOST, harm], &[]);
+        assert!(judge(BEYOND_REPAIR, &[DELETED], &[LOST], &[]).is_empty());
+        assert_eq!(judge(BEYOND_REPAIR, &[], &[LOST], &[DELETED]), ["unreported harm at east"]);
+        assert_eq!(beside((East, Harm::Repeated(Group))), ["unreported harm at east"]);
+        assert_eq!(beside((West, Harm::Lost)), ["unreported harm at west"]);
+    }
+
+    #[test]
+    fn a_true_report_does_not_excuse_a_harm_that_has_a_remedy() {
+        assert_eq!(judge(&[CutTarget], &[DELETED], &[LOST], &[]), ["avoidable harm at east"]);
     }
 
     #[test]
     fn a_warning_about_a_healthy_migration_fails() {
-        assert_eq!(judge(NoChange, &["something may be wrong"], &[], &[]), ["report without a cause"]);
-        assert_eq!(judge(CutTarget, &[DELETED], &[], &[]), ["report of a harm that no application has found"]);
-    }
-
-    #[test]
-    fn a_report_does_not_excuse_a_loss_that_nobody_else_has_caused() {
-        let failures = judge(NoChange, &[DELETED], &[(East, Harm::Lost)], &[]);
-        assert_eq!(failures, ["report without a cause", "unreported harm at east"]);
+        assert_eq!(judge(&[], &["new-code"], &[], &[]), ["report without a cause"]);
+        assert_eq!(judge(&[], &[DELETED], &[], &[]), ["report without a cause"]);
+        assert_eq!(judge(BEYOND_REPAIR, &[DELETED], &[], &[]), ["report of a harm that no application has found"]);
     }
 }

@@ -22,6 +22,10 @@ pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
     if faults.contains(&Fault::LoseWest) {
         addresses[Site::West as usize] = west.bootstrap();
     }
+    let east = Proxy::with_profile(brokers[Site::East as usize], wave[0].profile(Site::East));
+    if !wave[0].has(Choice::ApacheKafka) {
+        addresses[Site::East as usize] = east.bootstrap();
+    }
     let registries = schemas::start_registries();
     let has_schemas = wave.iter().any(|choices| !choices.has(Choice::NoSchemas));
     let mut fleet = start_fleet(addresses, has_schemas.then_some(&registries));

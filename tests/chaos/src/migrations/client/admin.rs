@@ -1,5 +1,7 @@
 //! Requests about topics and groups.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -28,16 +30,23 @@ impl Client {
         }
     }
 
+    /// Of two values of a key, the later one counts.
     pub fn create_topic(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
-        let config = |&(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)));
+        let config = |(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)));
         let creatable = CreatableTopic::default()
             .with_name(text(topic))
             .with_num_partitions(partitions)
             .with_replication_factor(1)
-            .with_configs(settings.iter().map(config).collect());
+            .with_configs(BTreeMap::from_iter(settings.iter().copied()).into_iter().map(config).collect());
         let request = CreateTopicsRequest::default().with_topics(vec![creatable]).with_timeout_ms(TIMEOUT_MS);
         self.call(4, &request, |response| response.topics[0].error_code);
         self.await_partitions(topic, partitions);
+    }
+
+    pub fn delete_topic(&self, topic: &str) {
+        let request = DeleteTopicsRequest::default().with_topic_names(vec![text(topic)]).with_timeout_ms(TIMEOUT_MS);
+        self.call(3, &request, |response| response.responses[0].error_code);
+        wait::until_true("the broker no longer shows the topic", TIMEOUT, || self.partitions(topic) == 0);
     }
 
     /// Does nothing if the topic has that many partitions or more.

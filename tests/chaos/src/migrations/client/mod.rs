@@ -16,7 +16,7 @@ use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use replisome_tests::wait;
 
-pub use produce::Transaction;
+pub use produce::{Producer, Transaction};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const TIMEOUT_MS: i32 = TIMEOUT.as_millis() as i32;

@@ -14,6 +14,12 @@ use super::{Client, ID_HEADER, TIMEOUT_MS, text};
 use crate::migrations::filter::{self, REGION_HEADER};
 use crate::migrations::model::Record;
 
+/// Kafka's default limit. An open transaction must outlast the outage of its wave.
+const TRANSACTION_TIMEOUT_MS: i32 = 900_000;
+
+/// The producer of an open transaction.
+pub type Producer = InitProducerIdResponse;
+
 /// Returns the bytes of the key and of the value.
 type Serializer<'a> = dyn Fn(&Record) -> (Vec<u8>, Option<Vec<u8>>) + 'a;
 
@@ -22,27 +28,27 @@ pub enum Transaction {
     None,
     Commit,
     Abort,
+    LeaveOpen,
 }
 
 impl Client {
     /// Writes one batch to each partition, and sets the offsets and timestamps that the records get. Returns whether
-    /// the timestamps are the broker's. The topic's name is the transactional id.
+    /// the timestamps are the broker's.
     pub fn produce(
         &self,
         topic: &str,
         records: &mut [Record],
         serialize: &Serializer<'_>,
-        transaction: Transaction,
+        producer: Option<&Producer>,
     ) -> bool {
         let partitions: BTreeSet<i32> = records.iter().map(|record| record.partition).collect();
-        let producer = (transaction != Transaction::None).then(|| self.begin(topic, &partitions));
         let mut has_broker_time = false;
         for partition in partitions {
             let batch = Vec::from_iter(records.iter_mut().filter(|record| record.partition == partition));
-            let bytes = encode(&batch, serialize, producer.as_ref()).freeze();
+            let bytes = encode(&batch, serialize, producer).freeze();
             let data = PartitionProduceData::default().with_index(partition).with_records(Some(bytes));
             let request = ProduceRequest::default()
-                .with_transactional_id(producer.as_ref().map(|_| text(topic)))
+                .with_transactional_id(producer.map(|_| text(topic)))
                 .with_acks(-1)
                 .with_timeout_ms(TIMEOUT_MS)
                 .with_topic_data(vec![
@@ -58,25 +64,26 @@ impl Client {
                 }
             }
         }
-        if let Some(producer) = producer {
-            let request = EndTxnRequest::default()
-                .with_transactional_id(text(topic))
-                .with_producer_id(producer.producer_id)
-                .with_producer_epoch(producer.producer_epoch)
-                .with_committed(transaction == Transaction::Commit);
-            self.call(2, &request, |response| response.error_code);
-            self.await_markers(topic);
-        }
         has_broker_time
     }
 
-    /// Each transaction has a new epoch, so its sequences start at 0.
-    fn begin(&self, topic: &str, partitions: &BTreeSet<i32>) -> InitProducerIdResponse {
+    pub fn end(&self, topic: &str, producer: &Producer, transaction: Transaction) {
+        let request = EndTxnRequest::default()
+            .with_transactional_id(text(topic))
+            .with_producer_id(producer.producer_id)
+            .with_producer_epoch(producer.producer_epoch)
+            .with_committed(transaction == Transaction::Commit);
+        self.call(2, &request, |response| response.error_code);
+        self.await_markers(topic);
+    }
+
+    /// The topic's name is the transactional id. Each transaction has a new epoch, so its sequences start at 0.
+    pub fn begin(&self, topic: &str, records: &[Record]) -> Producer {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(text(topic)))
-            .with_transaction_timeout_ms(TIMEOUT_MS);
+            .with_transaction_timeout_ms(TRANSACTION_TIMEOUT_MS);
         let producer = self.call(1, &request, |response| response.error_code);
-        let partitions = partitions.iter().copied().collect();
+        let partitions = Vec::from_iter(BTreeSet::from_iter(records.iter().map(|record| record.partition)));
         let added = AddPartitionsToTxnTopic::default().with_name(text(topic)).with_partitions(partitions);
         let request = AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(text(topic))
@@ -90,7 +97,7 @@ impl Client {
     }
 }
 
-fn encode(batch: &[&mut Record], serialize: &Serializer<'_>, producer: Option<&InitProducerIdResponse>) -> BytesMut {
+fn encode(batch: &[&mut Record], serialize: &Serializer<'_>, producer: Option<&Producer>) -> BytesMut {
     let base_sequence = if producer.is_some() { 0 } else { records::NO_SEQUENCE };
     let records = batch.iter().zip(0..).map(|(record, index)| {
         let (key, value) = serialize(record);

@@ -1,0 +1,72 @@
+//! The harms that the choices of a migration make unavoidable. Pure.
+//!
+//! Any other harm fails the migration, whatever was reported. A row is for what the operator has chosen, or what Kafka
+//! makes impossible. A harm that a default or a printed remedy can prevent does not belong here.
+
+use super::choices::Choice::{self, *};
+use super::choices::{COMPACTED, Choices, FAILOVERS, PURGES, UNCUTTABLE};
+use super::model::Consumer::{External, Group};
+use super::model::Harm::{self, *};
+use super::remedies::{EAST_IN_USE, EAST_MIXED, KEEPING_PURGED};
+
+/// The cause, the choices and their harms. The migration has one choice of each list.
+type Row = (&'static str, &'static [&'static [Choice]], &'static [Harm]);
+
+const COMPACTING: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallRetention, EnableCompaction];
+const INTERRUPTIONS: &[Choice] = &[Kill, Outage];
+
+/// A harm counts for the first row that fits.
+const UNAVOIDABLE: &[Row] = &[
+    // The operator's options.
+    ("the route has no --groups", &[&[NoGroups]], &[Repeated(Group), Skipped(Group), GotPurged(Group)]),
+    ("--start latest leaves out records", &[&[StartLatest]], &[Skipped(Group), MissingKey]),
+    ("the target is meant to keep less", &[&[ShorterTarget]], &[Skipped(Group)]),
+    ("the route does not follow purges", &[PURGES, KEEPING_PURGED], &[Unpurged]),
+    ("the engine records is interrupted", &[&[EngineRecords], INTERRUPTIONS], &[Duplicated, Repeated(External)]),
+    ("the markers of identical offsets exceed retention.bytes", &[&[Identical], &[SmallRetention]], &[Uncopied]),
+    // A lost site.
+    (
+        "a failover lacks the last records and offsets",
+        &[FAILOVERS],
+        &[Uncopied, Repeated(Group), Repeated(External), GotPurged(Group), GotPurged(External)],
+    ),
+    ("a failover strands tombstones", &[&[Failback], COMPACTED], &[StaleKey]),
+    (
+        "nobody can read or change the timestamp type of a lost site",
+        &[FAILOVERS, &[LogAppendTime]],
+        &[Restamped, OtherClock],
+    ),
+    // Topologies.
+    ("the switch leaves a route that feeds the source", &[&[ChainTail]], &[Uncopied]),
+    (
+        "two sources share the offsets of one topic",
+        &[&[Aggregate]],
+        &[Foreign, Repeated(Group), GotPurged(Group), Unpurged],
+    ),
+    ("copies and originals share one timestamp type", &[&[LogAppendTime], EAST_MIXED], &[Restamped, OtherClock]),
+    // What others do to the topics.
+    ("the target has more partitions", &[&[WiderTarget]], &[KeyMoved, Uncopied]),
+    ("somebody deletes records of a target in use", &[&[CutTarget], EAST_IN_USE], &[Lost, Skipped(Group)]),
+    ("somebody deletes records of a target in use", &[&[CutTarget], &[Provenance]], &[Lost]),
+    (
+        "a re-created target cannot delete the copies that were in flight",
+        &[&[RecreateTarget], UNCUTTABLE],
+        &[Duplicated, Reordered],
+    ),
+    ("the service deletes no records", &[PURGES, &[MskServerless]], &[Unpurged]),
+    // What the source removes too early.
+    ("tombstones last one second", &[&[ShortTombstones]], &[StaleKey]),
+    ("tombstones last one second", &[&[ShortTombstones], &[SwitchAndReplaceRoute]], &[Duplicated, Reordered]),
+    ("retention overtakes an offset outside Kafka", &[&[ShortenRetention]], &[Repeated(External)]),
+    (
+        "the cleaner removes records that an interrupted worker must compare",
+        &[COMPACTING, INTERRUPTIONS],
+        &[Duplicated, Repeated(Group), Repeated(External)],
+    ),
+];
+
+/// `None` if this migration need not have the harm.
+pub fn cause(choices: &Choices, harm: Harm) -> Option<&'static str> {
+    let fits = |(_, lists, harms): &&Row| harms.contains(&harm) && lists.iter().all(|list| choices.has_any(list));
+    UNAVOIDABLE.iter().find(fits).map(|(cause, ..)| *cause)
+}
