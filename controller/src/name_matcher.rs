@@ -175,8 +175,9 @@ impl Pattern {
             Self::Literal(text) | Self::Backtracking(_, text) => text,
             Self::Linear(regex) => regex.as_str(),
         };
-        let mut alternatives = text.split(['|', '(', ')', ':', '^', '$']);
-        self.matches(name) == Ok(true) && alternatives.any(|alternative| alternative.replace('\\', "") == name)
+        let has_wildcard = text.contains(['*', '+', '{']);
+        let is_alternative = text.split(['|', '(', ')', ':', '^', '$']).any(|part| part.replace('\\', "") == name);
+        self.matches(name) == Ok(true) && (!has_wildcard || is_alternative)
     }
 
     fn capture_count(&self) -> usize {
@@ -243,6 +244,17 @@ mod tests {
             assert_eq!(filter(&["fine"], &[bad]).unwrap_err().pattern, bad);
         }
         assert!(!filter(&[], &[]).unwrap().matches(&TopicName::new("a").unwrap()), "nothing is included by default");
+    }
+
+    #[test]
+    fn a_wildcard_does_not_name_the_topic_of_a_tool() {
+        let topic = TopicName::new("connect-offsets").unwrap();
+        for (pattern, is_named) in
+            [("connect-(offsets|status)", true), ("connect-offsets|logs.*", true), ("connect-.*", false)]
+        {
+            let matcher = NameMatcher::new(&NameFilter { include: vec![pattern.into()], exclude: Vec::new() }).unwrap();
+            assert_eq!(matcher.always_matches(&topic), is_named, "{pattern}");
+        }
     }
 
     #[test]

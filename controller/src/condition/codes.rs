@@ -241,8 +241,8 @@ codes! {
 
     // Schemas and filters
 
-    /// A pattern matches a topic with the state of a tool, such as `_schemas`, and the target has its own. Only in plans.
-    StateTopicLeftOut = "state-topic-left-out" => Rule::new(Topics, Info).action("skip"),
+    /// A pattern matches a topic with the state of a tool, such as `_schemas`, and the target has its own.
+    StateTopicLeftOut = "state-topic-left-out" => Rule::at_switch(Topics).warns("state-topics").action("skip"),
     /// A schema is in conflict with the target's registry.
     SchemaConflict = "schema-conflict" =>
         Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs"),

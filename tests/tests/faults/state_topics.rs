@@ -31,7 +31,8 @@ fn a_route_and_its_reverse_leave_the_state_of_both_clusters_alone_until_it_is_na
     assert!(plan.contains(&format!("topic {registry} is left out")), "{plan}");
     assert_eq!(fleet.json(&["status"])["problems"], serde_json::json!([]));
 
-    fleet.ok(&["route", "switch", "tools"]);
+    let switch = fleet.ok(&["route", "switch", "tools"]).to_string();
+    assert!(switch.contains("state-topics"), "{switch}");
     for topic in [registry, connect, moved] {
         fill(east.bootstrap(), topic, 1, 1, 0);
     }

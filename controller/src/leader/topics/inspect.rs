@@ -122,6 +122,7 @@ impl Inspector {
         let mut observed = self.observer.observe(view, clusters, &mut inspection)?;
         let left_out = tool_state::remove_observed(view, &mut observed, &self.creator.created);
         inspection.warnings.extend(self.advisor.left_out(view, &left_out));
+        inspection.notes.conditions.extend(left_out.iter().map(|topic| topic.condition(view, self.may_have_rival)));
 
         let (first, created) = (self.observer.first.as_ref(), &self.creator.created);
         let planner = Planner { view, observed: &observed, first, created, may_have_rival: self.may_have_rival };
