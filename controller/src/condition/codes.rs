@@ -260,7 +260,7 @@ codes! {
     /// Copies from before `--schemas translate` have the ids of the source.
     SchemaIds = "schema-ids" => Rule::at_switch(Routes).warns("schema-ids"),
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.
-    SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Warning).warns("schema-ids"),
+    SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Info).warns("schema-ids"),
     /// Subjects are still in IMPORT mode, so the target may refuse new schemas.
     ImportMode = "import-mode" => Rule::new(Routes, Critical),
     /// The target lacks the records that a filter has dropped.

@@ -134,14 +134,16 @@ impl<'a> Pass<'a> {
     fn ambiguous_topics(&self, list: &SubjectList) -> Vec<TopicName> {
         let Registries { patterns, options, .. } = self.registries;
         let fits_any_topic = |subject: &String| !is_key_or_value(subject) || patterns.matches(subject);
-        if !list.names.iter().any(fits_any_topic) {
+        if !options.translate_keys && !list.names.iter().any(fits_any_topic) {
             return Vec::new();
         }
         let schemaless = NamePatterns::new(&options.schemaless_topics);
         let of_values = list.names.iter().filter(|subject| !subject.ends_with("-key"));
         let with_subject = BTreeSet::from_iter(of_values.filter_map(|subject| topic_of(subject)));
-        let is_clear =
-            |topic: &str| with_subject.contains(topic) || schemaless.as_ref().is_ok_and(|all| all.matches(topic));
+        let has_subjects = |topic: &str| {
+            with_subject.contains(topic) && (!options.translate_keys || list.names.contains(&format!("{topic}-key")))
+        };
+        let is_clear = |topic: &str| has_subjects(topic) || schemaless.as_ref().is_ok_and(|all| all.matches(topic));
         self.scope.topics.iter().map(|pair| &pair.source).filter(|topic| !is_clear(topic.as_str())).cloned().collect()
     }
 

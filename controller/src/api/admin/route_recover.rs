@@ -81,7 +81,8 @@ pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v
 pub fn check_not_recovery(state: &State, route: &RouteName) -> Result<(), ApiError> {
     let Some(recovers) = state.routes().get(route).and_then(|route| route.recovers.as_ref()) else { return Ok(()) };
     Err(ApiError::Conflict(format!(
-        "route {route} recovers the stranded records of route {}, and ends by itself; to cancel it: {}",
+        "route {route} recovers the stranded records of route {}, and ends by itself; for other options, cancel it, \
+         update that route, and recover again; to cancel it: {}",
         recovers.route,
         command!("replisome route remove {}", route)
     )))
