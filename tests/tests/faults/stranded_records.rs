@@ -279,7 +279,7 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
 
     let named = ["open transaction at offset 15 of producer", "2 hours old", "kafka-transactions"];
     wait::until_true("status tells", TIMEOUT, || sites.problems().contains("18 stranded records: 8 in topic"));
-    assert!(named.iter().all(|text| sites.problems().contains(text)), "{}", sites.problems());
+    wait::until_true("status names it", TIMEOUT, || named.iter().all(|text| sites.problems().contains(text)));
     let partial = fleet.cli(RECOVER);
     eprintln!("{partial}\n{}", fleet.cli(&["status"]));
     partial.expect(1, &["18 stranded records of route r recovered", "repeat the command"]);

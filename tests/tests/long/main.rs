@@ -31,4 +31,5 @@ mod schema_evolution;
 mod stalls;
 mod three_brokers;
 mod tiered_storage;
+mod upgraded_switch;
 mod upgraded_targets;
