@@ -69,9 +69,11 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
         let reads_purged =
             position.purged_from.is_some_and(|from| (from + 1..next_offset.0).contains(&current.next_offset.0))
                 && last_committed.is_none_or(|last| last.next_offset != current.next_offset);
-        if !target.may_rewind && current.next_offset > next_offset {
+        // A source also returns no offset while its share coordinator is unavailable.
+        let may_rewind = target.may_rewind && !position.is_assumed;
+        if !may_rewind && current.next_offset > next_offset {
             is_ahead = true;
-        } else if !target.may_rewind && (was_reset || was_metadata_replaced || reads_purged) {
+        } else if !may_rewind && (was_reset || was_metadata_replaced || reads_purged) {
             is_in_use = true;
         } else {
             commits.push((position.target.clone(), new_offset));
@@ -115,6 +117,7 @@ mod tests {
             source: partition.clone(),
             target: partition.clone(),
             next_at_source: 70,
+            is_assumed: false,
             metadata: "new".to_owned(),
             next_at_target: Some(50),
             is_copied: true,

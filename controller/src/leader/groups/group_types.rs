@@ -15,10 +15,13 @@ use super::status::GroupStatus;
 use crate::leader::clusters::Cluster;
 
 /// The offsets of a group in one cluster.
+#[derive(Default)]
 pub(super) struct CommittedOffsets {
     pub offsets: Arc<GroupOffsets>,
     /// The partitions in which a share group may have processed records after its start offset.
     pub inexact: BTreeSet<TopicPartition>,
+    /// The partitions whose offset is assumed to be 0, because a share group has none.
+    pub assumed: BTreeSet<TopicPartition>,
 }
 
 /// Reads the offsets of groups with distinct names. Returns one result for each group, in the same order.
@@ -33,7 +36,7 @@ pub(super) fn read(
     let mut results = BTreeMap::new();
     let consumer_groups = names_of(GroupType::Consumer);
     for (name, offsets) in consumer_groups.iter().zip(cluster.offsets_of_groups(&consumer_groups)?) {
-        results.insert(name, offsets.map(|offsets| CommittedOffsets { offsets, inexact: BTreeSet::new() }));
+        results.insert(name, offsets.map(|offsets| CommittedOffsets { offsets, ..CommittedOffsets::default() }));
     }
     let share_groups = names_of(GroupType::Share);
     for (name, offsets) in share_groups.iter().zip(cluster.admin().start_offsets(&share_groups)?) {
@@ -72,16 +75,20 @@ pub(super) fn commit(
 fn share_group_offsets(starts: StartOffsets, side: Side) -> CommittedOffsets {
     let mut offsets = GroupOffsets::new();
     let mut inexact = BTreeSet::new();
+    let mut assumed = BTreeSet::new();
     for (partition, start) in starts {
         // Until the first acknowledgement, only the partition leader knows where the group has started. The source
         // offset then counts as 0, because a group without an offset would start at the end of the target.
         let Some(next_offset) = start.offset.or((side == Side::Source).then_some(NextOffset::ZERO)) else { continue };
+        if start.offset.is_none() {
+            assumed.insert(partition.clone());
+        }
         if !start.is_exact {
             inexact.insert(partition.clone());
         }
         offsets.push((partition, GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }));
     }
-    CommittedOffsets { offsets: Arc::new(offsets), inexact }
+    CommittedOffsets { offsets: Arc::new(offsets), inexact, assumed }
 }
 
 fn unknown_type_error(group_type: &GroupType) -> Error {

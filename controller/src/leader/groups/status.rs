@@ -57,6 +57,8 @@ pub struct Position {
     pub target: TopicPartition,
     /// The group's committed offset at the source.
     pub next_at_source: i64,
+    /// Whether that offset is only assumed, because the source returns none for a share group.
+    pub is_assumed: bool,
     /// The metadata of that commit.
     pub metadata: String,
     /// The log start offset of the target partition.

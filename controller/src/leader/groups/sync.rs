@@ -469,6 +469,7 @@ fn status_of(
     let position = |(source, offset): (TopicPartition, GroupOffset)| Position {
         target: view.at_target(&source),
         reread_reason: is_inexact(&source).then_some(RereadReason::StartOffset),
+        is_assumed: committed.as_ref().is_ok_and(|found| found.assumed.contains(&source)),
         source,
         next_at_source: offset.next_offset.0,
         metadata: offset.metadata,

@@ -23,6 +23,7 @@ mod producer_expiry;
 mod producers;
 mod responses;
 mod share_groups;
+mod started_partitions;
 mod topic_defaults;
 mod topics;
 

@@ -24,6 +24,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::started_partitions::StartedPartitions;
 use crate::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind, KDC_REMEDY};
 use crate::wire::link::{self, Link, unreachable};
 use crate::wire::listener_errors;
@@ -55,6 +56,7 @@ pub(super) struct Pool {
     pub coordinators: Cache<String, Broker>,
     /// The share groups whose state this client is not authorized to read. Brokers log each denied request.
     pub denied_share_states: Cache<String, ()>,
+    pub started_share_partitions: Mutex<StartedPartitions>,
     /// For each topic, the broker id of each partition's leader.
     pub leaders: Cache<String, Arc<[i32]>>,
     /// This is `None` only during `drop`.
@@ -98,6 +100,7 @@ impl Pool {
             brokers: Mutex::default(),
             coordinators: Cache::default(),
             denied_share_states: Cache::default(),
+            started_share_partitions: Mutex::default(),
             leaders: Cache::default(),
             runtime: Some(link::runtime()?),
         })

@@ -4,7 +4,7 @@
 //! offset that DescribeShareGroupOffsets returns is too low, even after the last member has left. ReadShareGroupState
 //! adds the acknowledged ranges, but needs the `ClusterAction` ACL.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use common::ids::{TopicId, TopicPartition};
@@ -22,6 +22,7 @@ use kafka_protocol::messages::{
     DescribeShareGroupOffsetsResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
 };
 use openssl::base64::encode_block;
+use tokio::time::Instant;
 
 use super::coordinators::{self, Query};
 use super::pool::Pool;
@@ -36,6 +37,9 @@ use crate::wire::messages::{Versioned, by_topic, topic_partition, wire_name};
 /// The delivery states `Acknowledged` and `Archived`. Such a record is never delivered again.
 const FINAL_DELIVERY_STATES: [i8; 2] = [2, 4];
 const SHARE_COORDINATOR_KEY_TYPE: i8 = 2;
+
+/// The responses of the share coordinators, by group and partition.
+type States<'a> = BTreeMap<(&'a str, &'a TopicPartition), Result<StartOffset, Error>>;
 
 impl Versioned for DescribeShareGroupOffsetsRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
@@ -53,34 +57,50 @@ pub(super) fn read(pool: &Pool, groups: &[String]) -> Vec<Result<StartOffsets, E
     let mut queries = Vec::new();
     for (group, partitions) in groups.iter().zip(&described) {
         if !pool.denied_share_states.lock().contains_key(group) {
-            let started = partitions.iter().flatten().filter(|partition| partition.start_offset.is_some());
-            queries.extend(started.map(|partition| ReadState::new(group, partition)));
+            // A partition without an offset is read too, because its share coordinator may have failed.
+            queries.extend(partitions.iter().flatten().map(|partition| ReadState::new(group, partition)));
         }
     }
     let keys = queries.iter().map(|query| (query.group, &query.described.partition));
-    let states: BTreeMap<_, _> =
-        keys.zip(coordinators::query_all(pool, &queries, deadline_after(READ_TIMEOUT))).collect();
-    let mut results = Vec::with_capacity(groups.len());
-    for (group, partitions) in groups.iter().zip(&described) {
-        let offsets = partitions.as_ref().map_err(Error::clone).and_then(|partitions| {
-            let mut offsets = StartOffsets::new();
-            for SharePartition { partition, start_offset, .. } in partitions {
-                let mut start = StartOffset { offset: *start_offset, is_exact: false };
-                match states.get(&(group.as_str(), partition)) {
-                    Some(Ok(exact)) => start = *exact,
-                    Some(Err(error)) if error.kind == ErrorKind::Unreachable => return Err(error.clone()),
-                    Some(Err(error)) if error.kind == ErrorKind::ClusterDenied => {
-                        pool.denied_share_states.lock().insert(group.clone(), ());
-                    }
-                    Some(Err(_)) | None => {}
-                }
-                offsets.push((partition.clone(), start));
+    let states: States<'_> = keys.zip(coordinators::query_all(pool, &queries, deadline_after(READ_TIMEOUT))).collect();
+    pool.started_share_partitions.lock().expire(Instant::now());
+    let groups = groups.iter().zip(&described);
+    groups.map(|(group, found)| start_offsets(pool, group, found.as_ref().map_err(Error::clone)?, &states)).collect()
+}
+
+/// Combines both responses for the partitions of a group. The state takes precedence.
+fn start_offsets(
+    pool: &Pool,
+    group: &str,
+    described: &[SharePartition],
+    states: &States<'_>,
+) -> Result<StartOffsets, Error> {
+    let mut offsets = StartOffsets::new();
+    let mut started = BTreeSet::new();
+    for SharePartition { partition, topic_id, start_offset, .. } in described {
+        let id = (*topic_id, partition.partition);
+        let state = states.get(&(group, partition));
+        if matches!(state, Some(Err(error)) if error.kind == ErrorKind::ClusterDenied) {
+            pool.denied_share_states.lock().insert(group.to_owned(), ());
+        }
+        let start = match state {
+            Some(Ok(start)) => *start,
+            Some(Err(error)) if error.kind == ErrorKind::Unreachable => return Err(error.clone()),
+            _ if start_offset.is_none() && pool.started_share_partitions.lock().contains(group, id) => {
+                return Err(unreachable(format_args!(
+                    "share group {group} had a start offset in {partition}, and the broker now returns none, as it \
+                     does while a share coordinator is unavailable"
+                )));
             }
-            Ok(offsets)
-        });
-        results.push(offsets);
+            _ => StartOffset { offset: *start_offset, is_exact: false },
+        };
+        if start.offset.is_some() {
+            started.insert(id);
+        }
+        offsets.push((partition.clone(), start));
     }
-    results
+    pool.started_share_partitions.lock().replace(group, started, Instant::now());
+    Ok(offsets)
 }
 
 /// Sets start offsets, and reads them back: the share coordinators store them, not the broker that responds.
@@ -203,7 +223,7 @@ impl Query for ReadState<'_> {
 fn effective_start_offset(mut offset: i64, mut batches: Vec<StateBatch>) -> StartOffset {
     batches.retain(|batch| FINAL_DELIVERY_STATES.contains(&batch.delivery_state));
     batches.sort_by_key(|batch| batch.first_offset);
-    let mut is_exact = true;
+    let mut is_exact = offset >= 0;
     for batch in batches {
         if batch.first_offset > offset {
             is_exact = false;
