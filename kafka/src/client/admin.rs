@@ -57,8 +57,17 @@ pub trait ClusterAdmin: Send + Sync {
     /// Returns each topic that the client may describe, with its partition count.
     fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error>;
 
-    /// Describes topics. A missing or unauthorized topic fails only its own entry.
-    fn describe_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error>;
+    /// Describes topics without their authorized operations. A missing or unauthorized topic fails only its own entry.
+    fn describe_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
+        self.describe_topics_with(topics, AuthorizedOperations::Omit)
+    }
+
+    /// Like `describe_topics`, and can also request what the client may do with each topic.
+    fn describe_topics_with(
+        &self,
+        topics: &[TopicName],
+        operations: AuthorizedOperations,
+    ) -> Result<Vec<Result<TopicDescription, Error>>, Error>;
 
     /// Returns the configs of topics. A missing or unauthorized topic fails only its own entry.
     fn topic_configs(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error>;
@@ -191,6 +200,14 @@ fn no_share_groups() -> Error {
 
 fn no_acls() -> Error {
     Error::new(ErrorKind::Unsupported, "the cluster has no ACLs")
+}
+
+/// Whether a description includes the permissions of the client (KIP-430).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AuthorizedOperations {
+    Omit,
+    /// Not for periodic requests: with IAM, Amazon MSK writes an audit event for each operation that the user lacks.
+    Include,
 }
 
 /// A topic as its cluster describes it.

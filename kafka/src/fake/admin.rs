@@ -8,8 +8,8 @@ use common::offsets::NextOffset;
 
 use crate::client::acl::Acl;
 use crate::client::admin::{
-    ClusterAdmin, GroupMember, GroupOffsets, GroupType, ListedGroup, NewTopic, OffsetQuery, TopicConfig, TopicConfigs,
-    TopicDescription,
+    AuthorizedOperations, ClusterAdmin, GroupMember, GroupOffsets, GroupType, ListedGroup, NewTopic, OffsetQuery,
+    TopicConfig, TopicConfigs, TopicDescription,
 };
 use crate::client::offsets::{GroupOffset, GroupStore, OffsetStore};
 use crate::error::{Error, ErrorKind};
@@ -49,18 +49,23 @@ impl ClusterAdmin for FakeAdmin {
         Ok(visible.map(|(name, topic)| (name.clone(), partitions(topic))).collect())
     }
 
-    fn describe_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
+    fn describe_topics_with(
+        &self,
+        topics: &[TopicName],
+        operations: AuthorizedOperations,
+    ) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
         let state = self.0.state();
         check(&state, "describe topics")?;
+        let is_omitted = operations == AuthorizedOperations::Omit;
         let describe = |name: &TopicName| {
             let topic = find(&state, "describe", name)?;
             Ok(TopicDescription {
                 id: topic.id,
                 partitions: partitions(topic),
                 replication_factor: Some(1),
-                may_read: !state.read_denied.contains(name),
-                may_write: !state.write_denied.contains(name),
-                reports_authorized_operations: true,
+                may_read: is_omitted || !state.read_denied.contains(name),
+                may_write: is_omitted || !state.write_denied.contains(name),
+                reports_authorized_operations: !is_omitted,
             })
         };
         Ok(topics.iter().map(describe).collect())

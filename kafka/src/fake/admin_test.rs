@@ -5,7 +5,7 @@ use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset};
 
 use crate::client::Clients;
-use crate::client::admin::{ClusterAdmin, GroupMember, NewTopic, OffsetQuery};
+use crate::client::admin::{AuthorizedOperations, ClusterAdmin, GroupMember, NewTopic, OffsetQuery};
 use crate::client::offsets::{GroupOffset, GroupStore};
 use crate::error::ErrorKind;
 use crate::fake::{CommitFault, FakeAdmin, FakeClients, FakeCluster, FakeOffsets};
@@ -61,7 +61,7 @@ fn denied_topics_tell_so_and_are_hidden_when_nothing_is_allowed() {
     cluster.set_denied("a", true, false);
     cluster.set_denied("b", true, true);
     let admin = FakeAdmin::new(cluster);
-    let described = admin.describe_topics(&[topic("a"), topic("b")]).unwrap();
+    let described = admin.describe_topics_with(&[topic("a"), topic("b")], AuthorizedOperations::Include).unwrap();
     let a = described[0].as_ref().unwrap();
     assert!(!a.may_read && a.may_write);
     assert_eq!(described[1].as_ref().unwrap_err().kind, ErrorKind::TopicDenied);

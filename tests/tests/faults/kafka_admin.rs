@@ -8,7 +8,7 @@ use common::config::ClusterConfig;
 use common::ids::{ClusterName, Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::Clients;
-use kafka::client::admin::{ClusterAdmin, NewTopic, OffsetQuery, TopicDescription};
+use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, NewTopic, OffsetQuery, TopicDescription};
 use kafka::client::offsets::GroupOffset;
 use kafka::clients::KafkaClients;
 use kafka::error::ErrorKind;
@@ -48,7 +48,8 @@ fn topic(name: &str) -> TopicName {
 }
 
 fn describe(admin: &dyn ClusterAdmin, name: &str) -> Result<TopicDescription, ErrorKind> {
-    let described = admin.describe_topics(&[topic(name)]).expect("describe").remove(0);
+    let described =
+        admin.describe_topics_with(&[topic(name)], AuthorizedOperations::Include).expect("describe").remove(0);
     described.map_err(|error| error.kind)
 }
 

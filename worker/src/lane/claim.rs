@@ -385,6 +385,7 @@ impl Claim {
             rules: self.rules.clone(),
             refresh,
             is_stalled: self.report.is_stalled(copy_state, now),
+            is_denied: matches!(self.state, State::Held(Hold { reason: Reason::Denied { .. }, .. })),
             history: self.history,
         })
     }

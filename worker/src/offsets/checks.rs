@@ -12,7 +12,7 @@ use common::identity::{CommittedOffset, Identity, Owner};
 use common::ids::{SessionId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
+use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, OffsetQuery, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
@@ -76,6 +76,15 @@ impl Job {
         &self.request.assignment.route.group
     }
 
+    /// While a partition is copied, Fetch and Produce report a withdrawn permission.
+    fn authorized_operations(&self) -> AuthorizedOperations {
+        if self.is_claim() || self.request.is_denied {
+            AuthorizedOperations::Include
+        } else {
+            AuthorizedOperations::Omit
+        }
+    }
+
     fn topic(&self, side: Side) -> &TopicName {
         match side {
             Side::Source => &self.source.topic,
@@ -91,7 +100,12 @@ pub(super) fn pending(jobs: &mut [Job]) -> impl Iterator<Item = &mut Job> {
 /// Blocks each job whose topic is missing, is denied, has too few partitions, or has another topic id than its
 /// assignment. If the cluster cannot describe topics, all are assumed to exist.
 pub(super) fn check_topics(admin: &dyn ClusterAdmin, side: Side, jobs: &mut [Job]) {
-    let found = by_topic(pending(jobs).map(|job| job.topic(side).clone()), |topics| admin.describe_topics(topics));
+    let mut found = BTreeMap::new();
+    for operations in [AuthorizedOperations::Omit, AuthorizedOperations::Include] {
+        let jobs = pending(jobs).filter(|job| job.authorized_operations() == operations);
+        let topics = jobs.map(|job| job.topic(side).clone());
+        found.extend(by_topic(topics, |topics| admin.describe_topics_with(topics, operations)));
+    }
     for job in pending(jobs) {
         job.outcome = match &found[job.topic(side)] {
             Ok(topic) => topic_problem(side, topic, job).map(Outcome::Blocked),

@@ -65,6 +65,7 @@ impl Rig {
             rules: Default::default(),
             refresh: false,
             is_stalled: false,
+            is_denied: false,
             history: History::default(),
         }
     }

@@ -42,6 +42,8 @@ pub struct Request {
     pub refresh: bool,
     /// Whether the target has not acknowledged records for some time. The committer then looks for the cause.
     pub is_stalled: bool,
+    /// Whether the partition is held for a missing permission. The committer then checks whether it was granted.
+    pub is_denied: bool,
     pub history: History,
 }
 

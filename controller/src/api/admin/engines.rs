@@ -8,7 +8,7 @@ use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
-use kafka::client::admin::ClusterAdmin;
+use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
 use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
@@ -230,7 +230,7 @@ pub async fn older_workers(
 async fn unreadable(api: &Api, cluster: &ClusterConfig, written: TargetTopics) -> Result<Option<TopicName>, Error> {
     let question = move |admin: &dyn ClusterAdmin| {
         let topics: Vec<TopicName> = admin.topics()?.into_keys().filter(|topic| written.has(topic)).collect();
-        for (topic, found) in topics.iter().zip(admin.describe_topics(&topics)?) {
+        for (topic, found) in topics.iter().zip(admin.describe_topics_with(&topics, AuthorizedOperations::Include)?) {
             match found {
                 Ok(found) if !found.may_read => return Ok(Some(topic.clone())),
                 Ok(found) if !found.reports_authorized_operations => {

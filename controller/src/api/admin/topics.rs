@@ -4,7 +4,7 @@ use common::ids::{Partition, RouteName, TopicName};
 use common::plural::and_more;
 use common::reason::Reason;
 use common::states;
-use kafka::client::admin::ClusterAdmin;
+use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
 use kafka::error::ErrorKind;
 use proto::v1;
 
@@ -70,7 +70,10 @@ async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<Strin
         lookup::cluster(&state, &settings.source).ok()?
     };
     let asked = topic.clone();
-    let question = move |admin: &dyn ClusterAdmin| match admin.describe_topics(std::slice::from_ref(&asked))?.pop() {
+    let question = move |admin: &dyn ClusterAdmin| match admin
+        .describe_topics_with(std::slice::from_ref(&asked), AuthorizedOperations::Include)?
+        .pop()
+    {
         Some(Err(error)) if error.kind == ErrorKind::UnknownTopic => {
             let similar = admin.topics().map(|topics| notes::similar(&asked, topics.keys())).unwrap_or_default();
             Ok((Some(Err(error)), similar))

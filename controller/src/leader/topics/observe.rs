@@ -14,7 +14,7 @@ use super::announcement::is_provisional;
 use super::decide::is_first_start;
 use super::offsets::parse;
 use super::outcome::Inspection;
-use super::selection::{Described, Selected, describe_shared};
+use super::selection::{Described, Selected, describe_shared, describe_with_permissions};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::leader::observed::first_offsets::TopicOffsets;
@@ -87,8 +87,13 @@ impl Observer {
     ) -> Result<Observed, Error> {
         let [source, target] = clusters;
         let selected = Selected::of(view, source.topics()?)?;
-        let at_source = describe_shared(source, selected.topics.keys())?;
-        let at_target = describe_shared(target, selected.topics.values())?;
+        let mut at_source = describe_shared(source, selected.topics.keys())?;
+        let mut at_target = describe_shared(target, selected.topics.values())?;
+        // While a topic is copied, its workers report a withdrawn permission.
+        let is_copied = |topic| view.topics.get(topic).is_some_and(|row| row.facts.is_some() && row.waiting.is_none());
+        let starting = BTreeMap::from_iter(selected.topics.iter().filter(|(topic, _)| !is_copied(*topic)));
+        add_permissions(source, starting.keys().copied(), &mut at_source.0)?;
+        add_permissions(target, starting.values().copied(), &mut at_target.0)?;
         for (side, lacks_ids) in [("source", at_source.1), ("target", at_target.1)] {
             if lacks_ids && self.without_ids.insert(side) {
                 let text = format!(
@@ -145,6 +150,18 @@ impl Observer {
         let read = if partitions.is_empty() { Vec::new() } else { read(&mut group, partitions)? };
         Ok(parsed(read))
     }
+}
+
+/// Describes those of the topics that exist again, with the permissions of the client.
+fn add_permissions<'a>(
+    cluster: &Cluster,
+    topics: impl Iterator<Item = &'a TopicName>,
+    described: &mut BTreeMap<TopicName, Described>,
+) -> Result<(), Error> {
+    let existing = topics.filter(|topic| matches!(described[*topic], Ok(Some(_))));
+    let with_permissions = describe_with_permissions(cluster.admin(), existing)?;
+    described.extend(with_permissions);
+    Ok(())
 }
 
 /// The ends of partitions for readers of committed records, without those that are unknown now.

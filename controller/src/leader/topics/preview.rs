@@ -13,7 +13,7 @@ use super::deletions::{Action, actions};
 use super::fill_cost;
 use super::forecast::{Candidate, Forecast};
 use super::gap_report::Reporter;
-use super::selection::{Selected, describe};
+use super::selection::{Selected, describe_with_permissions};
 use super::shared_target::peers_of;
 use super::tool_state;
 use super::view::RouteView;
@@ -67,7 +67,8 @@ impl Preview {
     pub fn changes(&self, source: &dyn ClusterAdmin, target: &dyn ClusterAdmin) -> Result<Planned, Error> {
         let view = &self.view;
         let Selected { mut topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
-        let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
+        let at_source = describe_with_permissions(source, topics.keys())?;
+        let at_target = describe_with_permissions(target, topics.values())?;
         let left_out = tool_state::remove(view, &mut topics, |_, target| matches!(at_target[target], Ok(Some(_))));
         let actions = actions(view, (&at_source, &at_target));
         let wait = |reason: &Reason| Some(("wait", reason.to_string()));

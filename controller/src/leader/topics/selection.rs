@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use common::command;
 use common::ids::{TopicId, TopicName};
 use common::reason::Reason;
-use kafka::client::admin::{ClusterAdmin, TopicDescription};
+use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 
 use super::view::RouteView;
@@ -88,6 +88,15 @@ pub(crate) fn describe<'a>(
     names: impl Iterator<Item = &'a TopicName>,
 ) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
     describe_with(names.cloned().collect(), |names| admin.describe_topics(names), || admin.topics())
+}
+
+/// Like `describe`, with the permissions of the client.
+pub(super) fn describe_with_permissions<'a>(
+    admin: &dyn ClusterAdmin,
+    names: impl Iterator<Item = &'a TopicName>,
+) -> Result<BTreeMap<TopicName, Described>, Error> {
+    let describe = |names: &[TopicName]| admin.describe_topics_with(names, AuthorizedOperations::Include);
+    Ok(describe_with(names.cloned().collect(), describe, || admin.topics())?.0)
 }
 
 /// Like `describe`, with the answers of a round.

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::pool::{Broker, Pool};
 use super::responses::omitted_error;
 use super::topics;
+use crate::client::admin::AuthorizedOperations;
 use crate::code::Code;
 use crate::error::Error;
 
@@ -40,7 +41,7 @@ impl<'a> Leaders<'a> {
         }
         drop(cache);
         for chunk in uncached.chunks(topics::TOPICS_MAX) {
-            let described = topics::describe(pool, chunk, deadline)?.into_iter();
+            let described = topics::describe(pool, chunk, AuthorizedOperations::Omit, deadline)?.into_iter();
             by_topic.extend(chunk.iter().copied().zip(described.map(|topic| Ok(topic?.leaders))));
         }
         Ok(Self { by_topic, brokers: pool.brokers() })

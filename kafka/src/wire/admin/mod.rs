@@ -38,8 +38,8 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest
 
 use crate::client::acl::{Acl, ScramUser};
 use crate::client::admin::{
-    ActiveProducer, ClusterAdmin, ConfigChange, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery,
-    ReplicaDefaults, StartOffsets, TopicConfigs, TopicDescription,
+    ActiveProducer, AuthorizedOperations, ClusterAdmin, ConfigChange, GroupMember, GroupOffsets, ListedGroup, NewTopic,
+    OffsetQuery, ReplicaDefaults, StartOffsets, TopicConfigs, TopicDescription,
 };
 use crate::error::Error;
 use crate::settings::Settings;
@@ -89,9 +89,14 @@ impl ClusterAdmin for WireAdmin {
         topics::list(&self.0)
     }
 
-    fn describe_topics(&self, names: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
+    fn describe_topics_with(
+        &self,
+        names: &[TopicName],
+        operations: AuthorizedOperations,
+    ) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
         query_topics_in_chunks(names, "describing", "Describe", |chunk| {
-            let descriptions = topics::describe(&self.0, &Vec::from_iter(chunk), deadline_after(READ_TIMEOUT))?;
+            let descriptions =
+                topics::describe(&self.0, &Vec::from_iter(chunk), operations, deadline_after(READ_TIMEOUT))?;
             Ok(descriptions.into_iter().map(|topic| Ok(topic?.description)).collect())
         })
     }

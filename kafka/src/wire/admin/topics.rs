@@ -24,7 +24,9 @@ use super::responses::{
     CHANGE_TIMEOUT, READ_TIMEOUT, check_code, check_code_and_message, deadline_after, in_order, omitted_error,
     str_bytes,
 };
-use crate::client::admin::{ConfigChange, NewTopic, ReplicaDefaults, TopicConfig, TopicConfigs, TopicDescription};
+use crate::client::admin::{
+    AuthorizedOperations, ConfigChange, NewTopic, ReplicaDefaults, TopicConfig, TopicConfigs, TopicDescription,
+};
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{self, Versioned, wire_name};
 
@@ -84,10 +86,11 @@ pub(super) fn list(pool: &Pool) -> Result<BTreeMap<TopicName, u32>, Error> {
 pub(super) fn describe(
     pool: &Pool,
     topics: &[&TopicName],
+    operations: AuthorizedOperations,
     deadline: Instant,
 ) -> Result<Vec<Result<Topic, Error>>, Error> {
-    let metadata = pool.metadata(metadata_request(topics), deadline)?;
-    let mut found = topics_in(topics, &metadata);
+    let metadata = pool.metadata(metadata_request(topics, operations), deadline)?;
+    let mut found = topics_in(topics, &metadata, operations);
     // A broker that is cut off from its cluster does not know new topics. So the controller must confirm that one is
     // missing.
     let is_missing =
@@ -97,8 +100,8 @@ pub(super) fn describe(
     let brokers = pool.brokers();
     if let Some(controller) = brokers.get(&metadata.controller_id.0).filter(|_| !names.is_empty() && brokers.len() > 1)
     {
-        let confirmed = match pool.request(Some(controller), metadata_request(&names), deadline) {
-            Ok(metadata) => topics_in(&names, &metadata),
+        let confirmed = match pool.request(Some(controller), metadata_request(&names, operations), deadline) {
+            Ok(metadata) => topics_in(&names, &metadata, operations),
             Err(error) => vec![Err(error); names.len()],
         };
         for (topic, confirmed) in missing.into_iter().zip(confirmed) {
@@ -115,19 +118,30 @@ pub(super) fn describe(
     Ok(found)
 }
 
-fn metadata_request(topics: &[&TopicName]) -> impl Fn(i16) -> MetadataRequest + use<> {
+fn metadata_request(
+    topics: &[&TopicName],
+    operations: AuthorizedOperations,
+) -> impl Fn(i16) -> MetadataRequest + use<> {
     let request = messages::metadata(BTreeSet::from_iter(topics.iter().copied()));
     move |version| {
-        request.clone().with_include_topic_authorized_operations(version >= METADATA_WITH_AUTHORIZED_OPERATIONS)
+        let includes = operations == AuthorizedOperations::Include && version >= METADATA_WITH_AUTHORIZED_OPERATIONS;
+        request.clone().with_include_topic_authorized_operations(includes)
     }
 }
 
-fn topics_in(topics: &[&TopicName], metadata: &MetadataResponse) -> Vec<Result<Topic, Error>> {
-    let found = metadata.topics.iter().filter_map(|found| Some((found.name.as_ref()?.as_str(), parse_topic(found))));
+fn topics_in(
+    topics: &[&TopicName],
+    metadata: &MetadataResponse,
+    operations: AuthorizedOperations,
+) -> Vec<Result<Topic, Error>> {
+    let found = metadata
+        .topics
+        .iter()
+        .filter_map(|found| Some((found.name.as_ref()?.as_str(), parse_topic(found, operations))));
     in_order(topics.iter().map(|topic| topic.as_str()), found)
 }
 
-fn parse_topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
+fn parse_topic(found: &MetadataResponseTopic, requested: AuthorizedOperations) -> Result<Topic, Error> {
     check_code(found.error_code)?;
     let mut leaders = vec![-1; found.partitions.len()];
     for partition in &found.partitions {
@@ -135,7 +149,9 @@ fn parse_topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
             *leader = partition.leader_id.0;
         }
     }
-    let operations = Some(found.topic_authorized_operations).filter(|operations| *operations != i32::MIN);
+    // Other implementations may leave the field at 0 unless it is requested, which would deny everything.
+    let has_operations = requested == AuthorizedOperations::Include && found.topic_authorized_operations != i32::MIN;
+    let operations = has_operations.then_some(found.topic_authorized_operations);
     let is_authorized = |operation: i32| operations.is_none_or(|operations| operations & (1 << operation) != 0);
     let replicas = found.partitions.iter().map(|partition| partition.replica_nodes.len() as u16);
     let description = TopicDescription {

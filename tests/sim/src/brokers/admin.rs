@@ -6,7 +6,8 @@ use std::sync::Arc;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::admin::{
-    ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, TopicConfigs, TopicDescription,
+    AuthorizedOperations, ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, TopicConfigs,
+    TopicDescription,
 };
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
@@ -36,8 +37,12 @@ impl ClusterAdmin for ViewedAdmin {
         self.reached()?.topics()
     }
 
-    fn describe_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
-        self.reached()?.describe_topics(topics)
+    fn describe_topics_with(
+        &self,
+        topics: &[TopicName],
+        operations: AuthorizedOperations,
+    ) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
+        self.reached()?.describe_topics_with(topics, operations)
     }
 
     fn topic_configs(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
