@@ -168,6 +168,11 @@ impl Code {
             _ => ErrorKind::Other,
         }
     }
+
+    /// What the code means in a response to Produce.
+    pub fn produce_kind(self) -> ErrorKind {
+        if self == Self::POLICY_VIOLATION { ErrorKind::PolicyViolation } else { self.kind() }
+    }
 }
 
 impl fmt::Display for Code {

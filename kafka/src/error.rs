@@ -49,8 +49,10 @@ pub enum ErrorKind {
     InvalidTimestamp,
     /// The batch that holds the offset is damaged: its checksum or its compression is wrong.
     Corrupt,
-    /// The broker rejects the record for another reason, such as a policy or a missing key in a compacted topic.
+    /// The broker rejects the record for another reason, such as a missing key in a compacted topic.
     InvalidRecord,
+    /// Produce has failed with `POLICY_VIOLATION`. The cause is a record, or an exceeded quota of Azure Event Hubs.
+    PolicyViolation,
     /// The offset to read does not exist (any more).
     OffsetOutOfRange,
     /// The source's log was truncated below what was read, and holds other records there now.
@@ -101,7 +103,7 @@ impl Error {
     /// Whether a retry may succeed without an operator's intervention.
     pub fn is_retryable(&self) -> bool {
         match self.kind {
-            ErrorKind::Unreachable | ErrorKind::QueueFull | ErrorKind::Other => true,
+            ErrorKind::Unreachable | ErrorKind::QueueFull | ErrorKind::PolicyViolation | ErrorKind::Other => true,
             ErrorKind::Authentication
             | ErrorKind::Protocol
             | ErrorKind::TopicDenied

@@ -116,7 +116,7 @@ fn a_record_that_fails_for_good_ends_the_sink_with_its_own_kind() {
         (RDKafkaRespErr::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE, ErrorKind::RecordTooLarge),
         (RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP, ErrorKind::InvalidTimestamp),
         (RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_RECORD, ErrorKind::InvalidRecord),
-        (RDKafkaRespErr::RD_KAFKA_RESP_ERR_POLICY_VIOLATION, ErrorKind::InvalidRecord),
+        (RDKafkaRespErr::RD_KAFKA_RESP_ERR_POLICY_VIOLATION, ErrorKind::PolicyViolation),
         (RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED, ErrorKind::TopicDenied),
     ] {
         let mut sink = sink(&brokers.bootstrap_servers());

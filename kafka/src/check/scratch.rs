@@ -42,7 +42,9 @@ impl<'a> Scratch<'a> {
         loop {
             self.check_deadline()?;
             let result = request(self);
-            let is_transient = |error: &Error| matches!(error.kind, ErrorKind::Unreachable | ErrorKind::UnknownTopic);
+            let is_transient = |error: &Error| {
+                matches!(error.kind, ErrorKind::Unreachable | ErrorKind::UnknownTopic | ErrorKind::PolicyViolation)
+            };
             if !result.as_ref().is_err_and(is_transient) || Instant::now() >= deadline {
                 return result;
             }

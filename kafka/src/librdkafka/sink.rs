@@ -79,7 +79,7 @@ impl LibrdkafkaSink {
     fn on_reports(&mut self, reports: &[Report], deliveries: &mut Vec<Delivery>) {
         let mut has_offsets = true;
         for Report { opaque, code, offset, payload_bytes } in reports {
-            let outcome = if *code == Code::NONE { Ok(()) } else { Err(code.kind()) };
+            let outcome = if *code == Code::NONE { Ok(()) } else { Err(code.produce_kind()) };
             if outcome.is_ok() {
                 self.last_error = None;
                 self.outage.end();

@@ -74,7 +74,7 @@ use super::transformer::Transformer;
 use super::writer::{Failure, Writer};
 use crate::clock::Now;
 use crate::crash_point;
-use crate::lane::claim::{CheckCause, Claim, ClaimEvent, refusal};
+use crate::lane::claim::{CheckCause, Claim, ClaimEvent};
 use crate::lane::report::{CopyState, Stall};
 use crate::offsets::limits::RecordShape;
 use crate::schemas::LookupResponse;
@@ -775,7 +775,7 @@ impl Partition {
 
     fn on_write_failed(&mut self, failure: Failure, cx: &mut Context<'_>) {
         self.stop(cx);
-        if !failure.is_record_error() {
+        if !failure.is_record_error() || failure.kind == ErrorKind::PolicyViolation {
             self.outage.failures += 1;
         }
         if failure.kind == ErrorKind::ProducerFatal {
@@ -787,12 +787,12 @@ impl Partition {
         if failure.may_be_accepted_twice(self.writer.producer_expiry, cx.now) {
             self.recovery.await_replicas();
         }
-        if failure.is_permanent() {
+        if failure.is_permanent()
+            && let Some(refusal) = self.claim.on_write_refused(failure.kind, failure.last_offset)
+        {
             let record = failure.record_with_refused_timestamp();
             let violated_limit = record.and_then(|record| self.claim.limits().refusal(&record, cx.now.wall_ms));
-            let reason = violated_limit
-                .unwrap_or_else(|| refusal(failure.kind, failure.last_offset, "refused when it was written"));
-            self.claim.hold(reason, record, self.state(), cx.now);
+            self.claim.hold(violated_limit.unwrap_or(refusal), record, self.state(), cx.now);
         }
     }
 

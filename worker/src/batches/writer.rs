@@ -173,8 +173,8 @@ pub(super) struct Failure {
 
 impl Failure {
     pub(super) fn is_record_error(self) -> bool {
-        use ErrorKind::{Corrupt, InvalidRecord, InvalidTimestamp, RecordTooLarge};
-        matches!(self.kind, RecordTooLarge | InvalidTimestamp | InvalidRecord | Corrupt)
+        use ErrorKind::{Corrupt, InvalidRecord, InvalidTimestamp, PolicyViolation, RecordTooLarge};
+        matches!(self.kind, RecordTooLarge | InvalidTimestamp | InvalidRecord | PolicyViolation | Corrupt)
     }
 
     /// The offset and timestamp of the record, if the target has rejected it for its timestamp.
@@ -193,7 +193,7 @@ impl Failure {
         self.kind == ErrorKind::Unreachable && !is_producer_state_retained(self.timestamp_ms, producer_expiry, now)
     }
 
-    /// Whether another attempt would fail in the same way.
+    /// Whether another attempt would probably fail in the same way.
     pub(super) fn is_permanent(self) -> bool {
         matches!(self.kind, ErrorKind::TopicDenied | ErrorKind::UnknownTopic)
             || self.is_record_error() && self.records == 1

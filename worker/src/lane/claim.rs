@@ -53,6 +53,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives
 /// even later.
 const FINAL_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a write that violates a policy is repeated before the partition is held. With the backoff of the engines,
+/// that takes some seconds.
+const POLICY_RETRIES_MAX: u32 = 7;
 const REPEATED_SUSPENSIONS: &str =
     "its process is stopped again and again, for longer than it may copy without a check; give it more CPU time";
 
@@ -87,6 +90,8 @@ pub struct Claim {
     /// How often the partition was held since the last acknowledgement, and the last reason.
     hold_count: u32,
     last_hold_reason: Option<Reason>,
+    /// How many writes in a row have failed with `ErrorKind::PolicyViolation`.
+    policy_violations: u32,
 }
 
 #[derive(Debug)]
@@ -158,6 +163,7 @@ impl Claim {
             offset_syncs_changed_at: None,
             hold_count: 0,
             last_hold_reason: None,
+            policy_violations: 0,
         }
     }
 
@@ -214,7 +220,16 @@ impl Claim {
     pub fn acknowledged(&mut self, records: u32, bytes: usize, now: Now) {
         self.hold_count = 0;
         self.last_hold_reason = None;
+        self.policy_violations = 0;
         self.report.acknowledged(records, bytes, now);
+    }
+
+    /// Called when the target has refused a record. Returns why the partition must be held, or `None` if the write is
+    /// repeated first, because the cause may be a quota.
+    pub fn on_write_refused(&mut self, kind: ErrorKind, offset: i64) -> Option<Reason> {
+        self.policy_violations = if kind == ErrorKind::PolicyViolation { self.policy_violations + 1 } else { 0 };
+        let is_repeated = (1..=POLICY_RETRIES_MAX).contains(&self.policy_violations);
+        (!is_repeated).then(|| refusal(kind, offset, "refused when it was written"))
     }
 
     /// Makes a release wait until the current offset syncs are committed, even if the acked offset is committed
@@ -291,6 +306,7 @@ impl Claim {
             record,
             limits,
             attempts: self.hold_count,
+            may_be_throttled: self.policy_violations > 0,
             is_committed,
         }));
         self.hold_count += 1;
@@ -568,6 +584,11 @@ pub fn refusal(kind: ErrorKind, offset: i64, text: &str) -> Reason {
         ErrorKind::RecordTooLarge => format!("larger than max.message.bytes of the target topic, {text}"),
         ErrorKind::InvalidTimestamp => format!("its timestamp, {text}"),
         ErrorKind::InvalidRecord => format!("an invalid record, {text}"),
+        ErrorKind::PolicyViolation => {
+            format!(
+                "a policy violation, {text}; check the target's quota or throughput units, and its rules for records"
+            )
+        }
         _ => format!("{kind:?}, {text}"),
     };
     Reason::RecordRefused { offset, error }

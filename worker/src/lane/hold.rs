@@ -28,6 +28,8 @@ pub(super) struct Hold {
     pub limits: Limits,
     /// How often the partition was held before, since the last acknowledgement.
     pub attempts: u32,
+    /// Whether a quota can explain the refusal. It ends without notice, so the long backoff does not apply.
+    pub may_be_throttled: bool,
     /// Whether the offset after the last acknowledged record is committed. If the committed offset changes afterwards,
     /// an operator may have set it.
     pub is_committed: bool,
@@ -44,7 +46,7 @@ impl Hold {
             Reason::RecordTooLarge { .. } | Reason::TimestampRefused { .. } | Reason::KeyMissing { .. } => {
                 self.record.is_none_or(|record| limits.refusal(&record, now_ms).is_none())
             }
-            Reason::RecordRefused { .. } => {
+            Reason::RecordRefused { .. } if !self.may_be_throttled => {
                 limits.has_changed_since(&self.limits) || held_for >= UNEXPLAINED_REFUSAL_BACKOFF.delay(self.attempts)
             }
             reason => reason.heals(),
@@ -81,7 +83,15 @@ mod tests {
     use super::*;
 
     fn hold(reason: Reason, record: Option<RecordShape>, limits: Limits) -> Hold {
-        Hold { reason, since: Instant::now(), record, limits, attempts: 0, is_committed: false }
+        Hold {
+            reason,
+            since: Instant::now(),
+            record,
+            limits,
+            attempts: 0,
+            may_be_throttled: false,
+            is_committed: false,
+        }
     }
 
     #[test]

@@ -116,7 +116,7 @@ impl<C: Clients> RecordLane<C> {
         if self.producer.sink.outstanding() == 0 || !self.deliveries.is_empty() {
             self.delivered_at = now.instant;
         }
-        let mut refusals: Vec<(PartitionIndex, Reason)> = Vec::new();
+        let mut refusals: Vec<(PartitionIndex, Option<Reason>)> = Vec::new();
         for Delivery { slot: index, offset, target_offset, outcome } in self.deliveries.drain(..) {
             let partition = &mut self.partitions[index];
             let bytes_before = partition.in_flight.bytes();
@@ -130,7 +130,7 @@ impl<C: Clients> RecordLane<C> {
                     self.producer.fail(now);
                     let is_root_cause = !matches!(kind, ErrorKind::ProducerFatal | ErrorKind::Purged);
                     if is_root_cause && refusals.iter().all(|(other, _)| *other != index) {
-                        refusals.push((index, refusal(kind, offset, "refused when it was written")));
+                        refusals.push((index, partition.claim.on_write_refused(kind, offset)));
                     }
                 }
             }
@@ -147,7 +147,9 @@ impl<C: Clients> RecordLane<C> {
         }
         self.producer.store_last_error();
         for (index, reason) in refusals {
-            self.hold_after_refusal(index, &reason, now);
+            if let Some(reason) = reason {
+                self.hold_after_refusal(index, &reason, now);
+            }
         }
     }
 

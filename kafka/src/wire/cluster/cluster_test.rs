@@ -156,6 +156,7 @@ fn no_error_code_of_a_write_counts_as_written() {
             10 | 18 => ErrorKind::RecordTooLarge,
             29 => ErrorKind::TopicDenied,
             32 => ErrorKind::InvalidTimestamp,
+            44 => ErrorKind::PolicyViolation,
             45..=47 | 59 => ErrorKind::ProducerFatal,
             87 => ErrorKind::InvalidRecord,
             _ => continue,

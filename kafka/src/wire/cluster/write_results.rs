@@ -161,9 +161,11 @@ pub(super) fn produce_outcome(
     let code = Code(data.error_code.into());
     if code != Code::NONE {
         let mut error = write_error(code, partition);
-        if [Code::UNSUPPORTED_COMPRESSION_TYPE, Code::UNSUPPORTED_FOR_MESSAGE_FORMAT].contains(&code) {
-            error.kind = ErrorKind::UnsupportedCodec;
-        }
+        error.kind = match code {
+            Code::UNSUPPORTED_COMPRESSION_TYPE | Code::UNSUPPORTED_FOR_MESSAGE_FORMAT => ErrorKind::UnsupportedCodec,
+            Code::POLICY_VIOLATION => code.produce_kind(),
+            _ => error.kind,
+        };
         if let Some(message) = &data.error_message {
             error.text = format!("{}: {message}", error.text);
         }
