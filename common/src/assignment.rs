@@ -281,6 +281,8 @@ pub struct Abilities {
     pub batch_filters: bool,
     /// Whether it supports record filters and schemas.
     pub record_rules: bool,
+    /// Whether its engine `batches` applies `compression.type` of the target.
+    pub recompression: bool,
 }
 
 impl Abilities {
@@ -292,6 +294,7 @@ impl Abilities {
         rate_limits: true,
         batch_filters: true,
         record_rules: true,
+        recompression: true,
     };
 
     /// Returns the flag of a route option that a worker with these abilities would ignore.

@@ -11,15 +11,8 @@ use crate::properties;
 /// Client properties that the engine `batches` ignores, each group with a note on what applies instead.
 const NOT_FOR_BATCHES: [(&[&str], &str); 3] = [
     (
-        &[
-            "compression.codec",
-            "compression.gzip.level",
-            "compression.level",
-            "compression.lz4.level",
-            "compression.type",
-            "compression.zstd.level",
-        ],
-        "whole batches keep the codec of their producers; for another one, set compression.type on the target topics",
+        &["compression.gzip.level", "compression.level", "compression.lz4.level", "compression.zstd.level"],
+        "whole batches are compressed at the default level of their codec",
     ),
     (
         &["batch.num.messages", "batch.size", "linger.ms", "queue.buffering.max.ms"],
@@ -126,17 +119,11 @@ pub fn cluster_obstacle(cluster: &str, check: Result<(), Error>) -> Result<Optio
     }
 }
 
-/// Why whole batches cannot be copied to a cluster with these properties.
-pub fn obstacle(target: &ClientProperties) -> Option<String> {
-    let codec = |key: &str| Some((key.to_owned(), properties::value(target, key).ok()??));
-    let (key, codec) = ["compression.type", "compression.codec"].into_iter().find_map(codec)?;
-    let is_none = ["none", "0", "uncompressed"].contains(&codec.to_lowercase().as_str());
-    (!is_none).then(|| {
-        format!(
-            "{key}={codec} of the target compresses each record anew (to copy whole batches, remove it, and set \
-             compression.type on the target topics instead)"
-        )
-    })
+/// Whether the properties of a target ask for compression.
+pub fn sets_codec(target: &ClientProperties) -> bool {
+    let codec =
+        ["compression.type", "compression.codec"].into_iter().find_map(|key| properties::value(target, key).ok()?);
+    codec.is_some_and(|codec| !["none", "0", "uncompressed"].contains(&codec.to_lowercase().as_str()))
 }
 
 /// Returns the greatest record age at which a target with this `producer.id.expiration.ms` certainly still has the
@@ -202,19 +189,19 @@ mod tests {
     fn properties_without_an_effect_on_whole_batches_are_named() {
         let notes = |set: &str| notes_on_unused(|key| key == set).concat();
         assert!(notes("linger.ms").starts_with("only --engine records copies with linger.ms: "));
-        assert!(notes("compression.type").ends_with("set compression.type on the target topics"));
-        assert_eq!([notes("fetch.max.bytes"), notes("client.rack")], ["", ""]);
+        assert!(notes("compression.level").ends_with("the default level of their codec"));
+        assert_eq!([notes("fetch.max.bytes"), notes("compression.type")], ["", ""]);
     }
 
     #[test]
-    fn a_codec_of_the_target_is_in_the_way_and_none_is_no_codec() {
-        for (key, value, is_obstacle) in [
+    fn none_is_no_codec() {
+        for (key, value, is_set) in [
             ("compression.type", "zstd", true),
             ("compression.codec", "2", true),
             ("compression.type", "none", false),
             ("linger.ms", "5", false),
         ] {
-            assert_eq!(obstacle(&[(key, value)].into_iter().collect()).is_some(), is_obstacle, "{key}={value}");
+            assert_eq!(sets_codec(&[(key, value)].into_iter().collect()), is_set, "{key}={value}");
         }
     }
 }

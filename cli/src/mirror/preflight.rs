@@ -125,8 +125,8 @@ async fn choose_engine(
     peers: [&Cluster; 2],
 ) -> Result<EngineDecision, Failure> {
     let wanted = Wanted::from(args.engine);
-    let mut obstacles: Vec<String> = engines::obstacle(&config.target.properties).into_iter().collect();
-    if wanted != Wanted::Only(Engine::Records) && obstacles.is_empty() {
+    let mut obstacles = Vec::new();
+    if wanted != Wanted::Only(Engine::Records) {
         for cluster in peers {
             let check = cluster.check_batches().await;
             let obstacle = engines::cluster_obstacle(&format!("{} cluster", cluster.side), check)

@@ -18,7 +18,7 @@ fn check(cluster: &FakeCluster, topic: &str, is_interrupted: bool) -> Result<Fin
     let admin = clients.admin(&config)?;
     let mut client = clients.batch_client(&config, &config, SourceBounds { queued_bytes: 1 << 20 })?;
     let topic = TopicName::new(topic).unwrap();
-    super::run(&*admin, &mut client, &config.properties, &topic, &AtomicBool::new(is_interrupted))
+    super::run(&*admin, &mut client, &topic, &AtomicBool::new(is_interrupted))
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::slice;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use common::config::ClientProperties;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offset_syncs::computed_producer_id;
 use common::offsets::NextOffset;
@@ -16,7 +15,6 @@ use super::scratch::Scratch;
 use crate::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord, body};
 use crate::client::admin::{ClusterAdmin, NewTopic};
 use crate::client::batches::{BatchClient, LogOperation};
-use crate::engines;
 use crate::error::{Error, ErrorKind};
 use crate::record::{Header, Record};
 
@@ -34,7 +32,6 @@ const RETENTION: (&str, &str) = ("retention.ms", "86400000");
 pub fn run(
     admin: &dyn ClusterAdmin,
     client: &mut dyn BatchClient,
-    properties: &ClientProperties,
     topic: &TopicName,
     is_interrupted: &AtomicBool,
 ) -> Result<Findings, Error> {
@@ -45,7 +42,7 @@ pub fn run(
     let scratch = Scratch::new(client, partition, is_interrupted);
     let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
     let mut check = Check { admin, scratch, partition, now_ms, findings: Findings::default() };
-    check.brokers(properties)?;
+    check.brokers()?;
     let is_created = check.create_topic();
     if is_created {
         check.records();
@@ -67,7 +64,7 @@ struct Check<'a> {
 
 /// The probes that use the admin client.
 impl Check<'_> {
-    fn brokers(&mut self, properties: &ClientProperties) -> Result<(), Error> {
+    fn brokers(&mut self) -> Result<(), Error> {
         let unreachable = self.admin.check_brokers()?;
         self.findings.note(Probe::Brokers, unreachable.map_or(Ok(()), Err));
         let mut fastest = Duration::MAX;
@@ -78,9 +75,6 @@ impl Check<'_> {
         }
         self.findings.round_trip = Some(fastest);
         self.findings.note(Probe::Batches, self.admin.check_batches(Side::Target));
-        if let Some(obstacle) = engines::obstacle(properties) {
-            self.findings.set(Probe::Batches, Finding::no(obstacle));
-        }
         let expiry = self.scratch.retry(|_| self.admin.producer_expiry());
         let finding = match &expiry {
             Ok(Some(_)) => Finding::yes(),

@@ -8,7 +8,7 @@ use common::ids::TopicPartition;
 use common::offsets::LeaderEpoch;
 use common::reason::Side;
 
-use crate::batch::{Aborted, SequencedBatch};
+use crate::batch::{Aborted, Codec, SequencedBatch};
 use crate::error::Error;
 
 /// Identifies one fetch, write or log operation of one partition; it is not a Kafka correlation id. The caller chooses
@@ -63,6 +63,11 @@ pub trait BatchClient: Send {
     /// Returns a recent time at which the offset of a pending fetch was the end of the source partition, with no open
     /// transaction. Returns `None` if no such time is known.
     fn at_end_as_of(&self, _request_id: RequestId, _now: Instant) -> Option<Instant> {
+        None
+    }
+
+    /// The codec in `compression.type` of the target's properties, unless that is `none`. The caller applies it.
+    fn target_codec(&self) -> Option<Codec> {
         None
     }
 

@@ -18,7 +18,7 @@ use super::link::runtime;
 use super::messages::IsolationLevel;
 use super::reads::Read;
 use super::settings::Settings;
-use crate::batch::SequencedBatch;
+use crate::batch::{Codec, SequencedBatch};
 use crate::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId};
 use crate::error::Error;
 use crate::settings::Settings as ClientSettings;
@@ -33,6 +33,7 @@ const RUN_INTERVAL_MIN: Duration = Duration::from_micros(500);
 pub struct WireBatchClient {
     pub(super) source: Cluster,
     pub(super) target: Cluster,
+    target_codec: Option<Codec>,
     connection_events: Receiver<TaggedEvent>,
     events: VecDeque<Event>,
     /// When the connection tasks last ran.
@@ -62,11 +63,14 @@ impl WireBatchClient {
         };
         // Only committed records are replicated.
         let source = cluster(Side::Source, IsolationLevel::ReadCommitted, source.into())?;
+        let target: ClientSettings = target.into();
+        let target_codec = target.codec();
         // The target is read to find out what was written. Another producer's open transaction must not hide that.
-        let target = cluster(Side::Target, IsolationLevel::ReadUncommitted, target.into())?;
+        let target = cluster(Side::Target, IsolationLevel::ReadUncommitted, target)?;
         Ok(Self {
             source,
             target,
+            target_codec,
             connection_events,
             events: VecDeque::new(),
             last_run_at: Instant::now(),
@@ -203,6 +207,10 @@ impl BatchClient for WireBatchClient {
 
     fn at_end_as_of(&self, request_id: RequestId, now: Instant) -> Option<Instant> {
         self.source.at_end_as_of(request_id, now)
+    }
+
+    fn target_codec(&self) -> Option<Codec> {
+        self.target_codec
     }
 
     fn has_high_target_latency(&self) -> bool {

@@ -37,6 +37,7 @@ impl From<Up> for v1::WorkerMessage {
                 keeps_offsets: hello.abilities.identical_offsets,
                 limits_rates: hello.abilities.rate_limits,
                 filters_batches: hello.abilities.batch_filters,
+                recompresses_batches: hello.abilities.recompression,
                 applies_record_rules: hello.abilities.record_rules,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
@@ -84,6 +85,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                     identical_offsets: hello.keeps_offsets,
                     rate_limits: hello.limits_rates,
                     batch_filters: hello.filters_batches,
+                    recompression: hello.recompresses_batches,
                     record_rules: hello.applies_record_rules,
                 },
             }),

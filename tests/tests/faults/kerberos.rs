@@ -15,6 +15,7 @@ use replisome_tests::kdc::{Kdc, cache_login, keytab_login, krb5_conf};
 use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::network::shell;
+use replisome_tests::proxy::{ApiKey, Proxy};
 use replisome_tests::scratch::Scratch;
 use replisome_tests::{contents, wait};
 
@@ -166,13 +167,15 @@ fn a_fleet_never_uses_the_engine_records_with_kerberos() {
     let file = WEST.write("engines.properties", &WEST.lines("", &[]));
     fleet.ok(&["cluster", "add", "west", "--properties", &file]);
     fleet.ok(&["cluster", "add", "plain", "--bootstrap", WEST.kafka.bootstrap()]);
-    fleet.ok(&["cluster", "add", "zstd", "--bootstrap", shared().1.bootstrap(), "--property", "compression.type=zstd"]);
+    let old = Proxy::to(shared().1.bootstrap());
+    old.limit_versions(&[(ApiKey::Produce, 6)]);
+    fleet.ok(&["cluster", "add", "old", "--bootstrap", old.bootstrap()]);
     let add = |source, engine| {
-        let route = ["route", "add", "r", "--target", "zstd", "--include", "none"];
+        let route = ["route", "add", "r", "--target", "old", "--include", "none"];
         fleet.cli(&[&route[..], &["--source", source, "--engine", engine]].concat())
     };
     add("west", "records").expect(4, &["cluster west: the engine records does not support Kerberos"]);
-    add("west", "auto").expect(4, &["GSSAPI needs whole batches", "compression.type=zstd"]);
+    add("west", "auto").expect(4, &["GSSAPI needs whole batches", "the request Produce is needed"]);
     add("plain", "records").expect(0, &[]);
     fleet.cli(&["cluster", "update", "plain", "--properties", &file]).expect(4, &["--engine batches for route r"]);
 }

@@ -62,11 +62,8 @@ fn a_fleet_copies_moves_groups_and_verifies_with_older_versions_behind_a_silent_
     wait::until_true("the group is at the target", TIMEOUT, || moved() == Some(40));
     fleet.ok(&["verify", "--route", "r"]);
 
-    let way_out = "set compression.type on the target topics";
-    let updated = fleet.cli(&["cluster", "update", "east", "--property", "compression.type=zstd"]);
-    updated.expect(0, &["no effect on these routes: r;", way_out]);
-    let route = ["route", "add", "s", "--source", "west", "--target", "east", "--include", "none", "--groups", "g"];
-    fleet.cli(&route).expect(4, &["--groups needs whole batches", way_out]);
+    let updated = fleet.cli(&["cluster", "update", "east", "--property", "linger.ms=5"]);
+    updated.expect(0, &["no effect on these routes: r;", "whole batches are sent at once"]);
 }
 
 #[test]

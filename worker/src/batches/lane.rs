@@ -94,6 +94,7 @@ impl<C: BatchClient> BatchLane<C> {
             now,
             budget,
             has_high_target_latency,
+            target_codec: self.client.target_codec(),
             permit,
             requests: &mut self.requests,
             topics_with_sequences: &mut self.topics_with_sequences,

@@ -185,6 +185,8 @@ pub(super) struct Context<'a> {
     pub budget: MemoryBudget,
     /// Whether the round-trip time to the target is high.
     pub has_high_target_latency: bool,
+    /// See `BatchLimits::codec`.
+    pub target_codec: Option<Codec>,
     pub permit: Permit,
     pub requests: &'a mut Requests,
     /// The target topics that are known to return sequences. Their other partitions skip the `SequenceCheck`.
@@ -604,6 +606,7 @@ impl Partition {
                 return;
             }
         }
+        self.writer.limits.codec = cx.target_codec;
         let read = reader.read(fetched, self.writer.limits, &mut self.transformer, cx.budget.detaches_batches);
         cx.fetched_bytes = Some(read.bytes);
         let is_source_behind = next_offset >= last_stable_offset && reader.is_skipping();

@@ -1,7 +1,7 @@
 //! Rebuilds the batches of the source that cannot be forwarded unchanged. It does no I/O.
 //!
 //! A batch is rebuilt if copying resumes within it, if compaction has left gaps, if the source uses `LogAppendTime`, if
-//! the target rejects its size or its codec, or if the transform step changes or drops one of its records.
+//! the target needs another size or codec, or if the transform step changes or drops one of its records.
 
 use kafka::batch::{Builder, Damaged, Header, RawRecord};
 
@@ -35,7 +35,7 @@ impl<'a> Splitter<'a> {
             limits,
             pending_batches,
             rebuilt_bytes,
-            builder: limits.builder_with_codec_of(&source_header),
+            builder: limits.builder_for(&source_header),
             last_offset: 0,
             has_key: true,
         }
@@ -65,7 +65,7 @@ impl<'a> Splitter<'a> {
     pub(super) fn finish(&mut self) -> Result<(), Damaged> {
         if self.builder.count() > 0 {
             let Header { base_offset, leader_epoch, .. } = self.source_header;
-            let builder = std::mem::replace(&mut self.builder, self.limits.builder_with_codec_of(&self.source_header));
+            let builder = std::mem::replace(&mut self.builder, self.limits.builder_for(&self.source_header));
             let batch = builder.finish(base_offset, leader_epoch).map_err(|error| Damaged::new(base_offset, error))?;
             *self.rebuilt_bytes += batch.size();
             self.pending_batches.push(PendingBatch { batch, last_offset: self.last_offset, has_key: self.has_key });

@@ -106,12 +106,20 @@ pub(super) struct BatchLimits {
     pub bytes: usize,
     /// Whether a batch must end at each gap of the source's offsets.
     pub splits_at_gaps: bool,
+    /// The codec that the properties of the target ask for. Without one, batches keep theirs.
+    pub codec: Option<Codec>,
     pub refused_codecs: RefusedCodecs,
 }
 
 impl Default for BatchLimits {
     fn default() -> Self {
-        Self { records: u32::MAX, bytes: usize::MAX, splits_at_gaps: false, refused_codecs: RefusedCodecs::default() }
+        Self {
+            records: u32::MAX,
+            bytes: usize::MAX,
+            splits_at_gaps: false,
+            codec: None,
+            refused_codecs: RefusedCodecs::default(),
+        }
     }
 }
 
@@ -119,12 +127,17 @@ impl BatchLimits {
     pub(super) fn allows(self, batch: &Batch) -> bool {
         batch.header.records.unsigned_abs() <= self.records
             && batch.size() <= self.bytes
-            && !self.refused_codecs.contains(codec_of(&batch.header))
+            && self.codec_for(&batch.header) == codec_of(&batch.header)
     }
 
-    /// A builder with the codec of this batch, or with a substitute if the target rejects that codec.
-    pub(super) fn builder_with_codec_of(self, header: &Header) -> Builder {
-        Builder::new(self.refused_codecs.choose(codec_of(header)))
+    /// A builder for the records of this batch.
+    pub(super) fn builder_for(self, header: &Header) -> Builder {
+        Builder::new(self.codec_for(header))
+    }
+
+    /// The configured codec or that of the batch, or a substitute if the target rejects it.
+    fn codec_for(self, header: &Header) -> Codec {
+        self.refused_codecs.choose(self.codec.unwrap_or_else(|| codec_of(header)))
     }
 }
 
@@ -411,7 +424,7 @@ fn is_producer_state_retained(timestamp_ms: i64, producer_expiry: Option<Duratio
 /// two fit.
 pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimits) -> Option<MergedBatch> {
     let first = &pending_batches.front()?.batch.header;
-    let mut builder = limits.builder_with_codec_of(first);
+    let mut builder = limits.builder_for(first);
     let mut count = 0;
     let mut bytes = 0;
     for pending in pending_batches {

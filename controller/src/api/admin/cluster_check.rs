@@ -54,7 +54,7 @@ pub fn check_cluster(
     is_interrupted: &AtomicBool,
 ) -> Result<v1::CheckClusterReply, Error> {
     let mut client = access.batch_client(cluster, cluster)?;
-    let findings = kafka::check::run(admin, &mut *client, &cluster.properties, topic, is_interrupted)?;
+    let findings = kafka::check::run(admin, &mut *client, topic, is_interrupted)?;
     Ok(v1::CheckClusterReply {
         error: String::new(),
         delivery: delivery(&findings).unwrap_or_default().to_owned(),

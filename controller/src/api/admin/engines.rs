@@ -9,7 +9,7 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
 use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
-use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches, obstacle};
+use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches, sets_codec};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
@@ -185,7 +185,11 @@ async fn obstacles(
     timeout: Duration,
 ) -> Result<Obstacles, ApiError> {
     let mut obstacles = support(api, source, target, timeout).await;
-    obstacles.known.extend(obstacle(&target.properties));
+    if sets_codec(&target.properties)
+        && let Some(older) = older_workers(api, |worker| worker.recompression).await?
+    {
+        obstacles.known.push(format!("compression.type of cluster {}: {older}", target.name));
+    }
     obstacles.known.extend(older_workers(api, |worker| worker.copies_batches).await?);
     let behind = api.controllers_before(MESSAGES).await;
     if !behind.is_empty() {

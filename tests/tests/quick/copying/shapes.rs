@@ -82,7 +82,10 @@ fn records_stay_equal_when_the_producer_uses_another_codec() {
             records.push(vec![NewRecord::new(1, "large", "packs well ".repeat(300_000))]);
         }
         fill(&topic, at_source, &records);
-        mirror(&topic, &topic).producer("compression.type", at_target).run_until_end(COPY_DEADLINE);
+        mirror(&topic, &topic)
+            .producer("compression.type", at_target)
+            .flags(["--engine", "records"])
+            .run_until_end(COPY_DEADLINE);
         assert_copied(&topic, &topic);
     }
 }

@@ -24,7 +24,7 @@ fn a_record_keeps_any_timestamp_even_a_missing_one() {
     let (source, target) = shared();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970").as_millis() as i64;
     let timestamps = [NO_TIMESTAMP, 0, 1, YEAR_2001, now, now + 1_800_000];
-    for (topic, codec) in [("ages", "none"), ("ages-packed", "zstd")] {
+    for (topic, codec, engine) in [("ages", "none", "batches"), ("ages-packed", "zstd", "records")] {
         Admin::new(source.bootstrap()).create_topic(topic, 2, &[]);
         for (number, timestamp) in timestamps.into_iter().enumerate() {
             raw_produce::send(source.bootstrap(), topic, 0, &[raw(number, timestamp)]);
@@ -36,7 +36,10 @@ fn a_record_keeps_any_timestamp_even_a_missing_one() {
         let by_client = NewRecord { timestamp: Some(YEAR_2001), ..NewRecord::new(1, "k", "by a client") };
         Producer::new(source.bootstrap()).send_all(topic, &[by_client]);
 
-        mirror(topic, topic).producer("compression.type", codec).run_until_end(COPY_DEADLINE);
+        mirror(topic, topic)
+            .producer("compression.type", codec)
+            .flags(["--engine", engine])
+            .run_until_end(COPY_DEADLINE);
         assert_copied(topic, topic);
         let found = contents::read(target.bootstrap(), topic).into_iter().map(|record| record.timestamp);
         let expected: Vec<_> = timestamps.iter().map(|stamp| (*stamp != NO_TIMESTAMP).then_some(*stamp)).collect();
