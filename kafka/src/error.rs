@@ -2,24 +2,30 @@
 
 use std::fmt;
 
-/// The advice that is appended to the error for an unreachable advertised address.
-pub const ADVERTISED_REMEDY: &str =
-    "; check that the broker runs; if this host cannot reach that address, change advertised.listeners on the broker";
-
-/// The advice that is appended to the error if no broker of a cluster can be reached.
-pub const BOOTSTRAP_REMEDY: &str = "; check that the brokers run, and bootstrap.servers";
-
-/// The advice that is appended to the error if the KDC of Kerberos cannot be reached.
-pub const KDC_REMEDY: &str = "; check that the KDC runs, and its address in krb5.conf";
-
-/// A failed request.
+/// A failed request. It is displayed with the advice for its suspect.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{text}")]
 pub struct Error {
     /// What kind of failure it is.
     pub kind: ErrorKind,
     /// The operation and the client's error message. It contains no secrets.
     pub text: String,
+    pub suspect: Option<Suspect>,
+}
+
+/// What may have prevented a connection, apart from a failure of the broker or the network. The most specific one sorts
+/// last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Suspect {
+    BootstrapServers,
+    AdvertisedListener,
+    /// Some listeners with TLS close a plaintext connection without an alert.
+    MissingTls {
+        has_sasl: bool,
+    },
+    /// The broker limits the rate of new connections.
+    ConnectionRate,
+    /// The KDC of Kerberos cannot be reached. A ticket is requested only after a broker has responded.
+    Kdc,
 }
 
 /// The class of an error. Errors of one class have the same remedy.
@@ -80,12 +86,28 @@ pub enum ErrorKind {
 impl Error {
     /// An error of `kind` with a text.
     pub fn new(kind: ErrorKind, text: impl fmt::Display) -> Self {
-        Self { kind, text: text.to_string() }
+        Self { kind, text: text.to_string(), suspect: None }
+    }
+
+    #[must_use]
+    pub fn with_suspect(self, suspect: Suspect) -> Self {
+        Self { suspect: Some(suspect), ..self }
+    }
+
+    /// The error for a cluster whose settings are known to have worked.
+    #[must_use]
+    pub fn without_advice_on_settings(&self) -> Self {
+        Self { suspect: self.suspect.filter(|suspect| !suspect.is_setting()), ..self.clone() }
+    }
+
+    /// Whether the brokers themselves may be down.
+    pub fn is_outage(&self) -> bool {
+        self.kind == ErrorKind::Unreachable && self.suspect.is_none_or(Suspect::is_setting)
     }
 
     /// Prefixes the text with the operation or the cluster.
     pub fn context(self, context: impl fmt::Display) -> Self {
-        Self::new(self.kind, format_args!("{context}: {}", self.text))
+        Self { text: format!("{context}: {}", self.text), ..self }
     }
 
     /// Adds the missing ACL operation, by its name in `kafka-acls`, to an authorization error.
@@ -125,6 +147,43 @@ impl Error {
             | ErrorKind::UnsupportedCodec
             | ErrorKind::Config
             | ErrorKind::InvalidConfig => false,
+        }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.suspect {
+            Some(suspect) => write!(f, "{}; {}", self.text, suspect.advice()),
+            None => f.write_str(&self.text),
+        }
+    }
+}
+
+impl Suspect {
+    pub fn advice(self) -> &'static str {
+        match self {
+            Self::BootstrapServers => "check that the brokers run, and bootstrap.servers",
+            Self::AdvertisedListener => {
+                "check that the broker runs; if this host cannot reach that address, change advertised.listeners on \
+                 the broker"
+            }
+            Self::MissingTls { has_sasl: false } => {
+                "check that the broker runs, and bootstrap.servers; if it requires TLS, set security.protocol=SSL"
+            }
+            Self::MissingTls { has_sasl: true } => {
+                "check that the broker runs, and bootstrap.servers; if it requires TLS, set security.protocol=SASL_SSL"
+            }
+            Self::ConnectionRate => "if this lasts, start fewer clients at once, or use larger brokers",
+            Self::Kdc => "check that the KDC runs, and its address in krb5.conf",
+        }
+    }
+
+    /// Whether it is a guess about a setting. The others are known after a broker has responded.
+    fn is_setting(self) -> bool {
+        match self {
+            Self::BootstrapServers | Self::AdvertisedListener | Self::MissingTls { .. } => true,
+            Self::ConnectionRate | Self::Kdc => false,
         }
     }
 }

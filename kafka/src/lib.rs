@@ -40,6 +40,8 @@ mod keepalive;
 pub mod librdkafka;
 mod percent;
 pub mod properties;
+#[cfg(feature = "librdkafka")]
+mod reached;
 pub mod record;
 pub mod registry;
 pub mod same_cluster;

@@ -6,7 +6,8 @@ use common::ids::TopicPartition;
 
 use super::ffi::Failure;
 use crate::code::Code;
-use crate::error::{ADVERTISED_REMEDY, Error, ErrorKind};
+use crate::error::{Error, ErrorKind, Suspect};
+use crate::reached::Listener;
 
 /// An error that names the operation and the failure.
 pub(super) fn error(operation: impl fmt::Display, failure: &Failure) -> Error {
@@ -25,13 +26,21 @@ pub(super) fn text(failure: &Failure) -> String {
     }
 }
 
-/// Adds advice to a connection error if a broker has advertised the address. librdkafka writes such an error as
-/// `HOST:PORT/ID: CAUSE`, where the id is `bootstrap` for an address from `bootstrap.servers`.
+/// Adds advice to a connection error if a broker has advertised an address that has never worked. librdkafka writes
+/// such an error as `[PROTOCOL://]HOST:PORT/ID: CAUSE`, where the id is `bootstrap` for one of `bootstrap.servers`.
 fn explain_connection_error(text: &str) -> String {
     let with_advice = || {
         let (name, cause) = text.split_once(": ")?;
         let (address, id) = name.rsplit_once('/')?;
-        Some(format!("broker {} advertises {address}: {cause}{ADVERTISED_REMEDY}", id.parse::<i32>().ok()?))
+        let (protocol, host_and_port) = address.split_once("://").unwrap_or(("", address));
+        let listener = Listener { address: host_and_port.to_owned(), has_tls: protocol.ends_with("ssl") };
+        if listener.has_responded() {
+            // After this word, librdkafka guesses at `security.protocol`.
+            let cause = if cause.starts_with("Disconnected") { "Disconnected" } else { cause };
+            return Some(format!("{name}: {cause}"));
+        }
+        let advice = Suspect::AdvertisedListener.advice();
+        Some(format!("broker {} advertises {address}: {cause}; {advice}", id.parse::<i32>().ok()?))
     };
     with_advice().unwrap_or_else(|| text.to_owned())
 }

@@ -278,7 +278,7 @@ async fn run(
     let versions = link.versions.clone();
     let round_trip = link.round_trip;
     sender.send(ConnectionEvent::Opened { address: address.clone(), versions, round_trip }).await;
-    let with_address = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));
+    let with_address = |error: Error| error.context(&address);
     let mut unsent = None;
     loop {
         unsent = exchange(&mut *link.stream, link.reauthenticate_at, unsent, &mut requests, in_flight, sender)

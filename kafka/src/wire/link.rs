@@ -10,22 +10,25 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use common::backoff::Backoff;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kafka_protocol::ResponseError::IllegalSaslState;
-use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
+use kafka_protocol::ResponseError::{IllegalSaslState, UnsupportedVersion};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+};
 use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::runtime::Runtime;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::connection::read_response;
 use super::connection_selector::FAR_ROUND_TRIP;
 use super::listener_errors;
 use super::messages::{self, Versioned, Versions};
 use super::settings::{Address, Settings};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, Suspect};
 use crate::keepalive;
 
 /// The timeout of the TCP handshake. It is short, because other brokers may already lead the partitions of a host that
@@ -33,6 +36,8 @@ use crate::keepalive;
 const TCP_CONNECT_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// How long an address is tried alone before the next one is tried too (RFC 8305).
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+/// The backoff if a broker limits the rate of new connections. Amazon MSK counts them by the second.
+const CONNECTION_RATE_BACKOFF: Backoff = Backoff::from_millis(1_300, 3_000);
 /// The first two bytes of a TLS alert (RFC 8446, 5.1), which is the response to an unencrypted request.
 const TLS_ALERT: [u8; 2] = [21, 3];
 /// The response to ApiVersions takes less than 1 KiB.
@@ -59,8 +64,26 @@ pub(super) struct Link {
 }
 
 impl Link {
+    /// Tries again until the deadline if the broker limits the rate of new connections.
     pub(super) async fn open(address: &Address, deadline: Instant, settings: &Settings) -> Result<Self, Error> {
         let deadline = deadline.min(Instant::now() + settings.connect_timeout);
+        let mut retries = 0;
+        loop {
+            let error = match Self::open_once(address, deadline, settings).await {
+                Err(error) if error.suspect == Some(Suspect::ConnectionRate) => error,
+                result => return result,
+            };
+            // The time is the seed, so that connections that were refused together do not return together.
+            let now = Instant::now();
+            sleep_until(deadline.min(now + CONNECTION_RATE_BACKOFF.jittered(retries, now))).await;
+            if Instant::now() >= deadline {
+                return Err(error);
+            }
+            retries += 1;
+        }
+    }
+
+    async fn open_once(address: &Address, deadline: Instant, settings: &Settings) -> Result<Self, Error> {
         let timed_out = |_| unreachable("the broker does not respond");
         let opening = async {
             let (socket, round_trip) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
@@ -70,6 +93,7 @@ impl Link {
             let negotiation = negotiate(socket, address, deadline, settings);
             let negotiation = timeout_at(deadline.min(Instant::now() + settings.negotiation_timeout), negotiation);
             let (stream, versions) = negotiation.await.map_err(timed_out)??;
+            settings.listener(address).on_response();
             let mut link = Self { stream, address: address.clone(), versions, round_trip, reauthenticate_at: None };
             timeout_at(deadline, link.authenticate(settings)).await.map_err(timed_out)??;
             Ok(link)
@@ -286,8 +310,31 @@ async fn negotiate(
     Ok((stream, versions))
 }
 
-/// Sends ApiVersions. The first bytes of the response show whether the peer is a Kafka broker.
+/// Sends version 0 of ApiVersions, which old brokers know too. A broker that refuses it lists the versions that it
+/// accepts (KIP-511).
 async fn request_api_versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versions, Error> {
+    let versions_in = |response: &ApiVersionsResponse| {
+        Versions(response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version)).collect())
+    };
+    let mut response = first_request(stream, settings).await?;
+    if response.error_code == UnsupportedVersion.code() {
+        let newest = *ApiVersionsRequest::SUPPORTED_VERSIONS.end();
+        let version = versions_in(&response).of::<ApiVersionsRequest>().unwrap_or(newest);
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name(StrBytes::from_static_str("replisome"))
+            .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
+        response = request_one(stream, request, version, settings).await?;
+    }
+    if response.error_code != 0 {
+        return Err(unreachable(format_args!("the broker does not name its versions: error {}", response.error_code)));
+    }
+    let versions = versions_in(&response);
+    // A KRaft controller does not support Metadata requests.
+    if versions.0.contains_key(&MetadataRequest::KEY) { Ok(versions) } else { Err(listener_errors::not_a_broker()) }
+}
+
+/// Sends the first request of a connection. The first bytes of the response show whether the peer is a Kafka broker.
+async fn first_request(stream: &mut dyn Stream, settings: &Settings) -> Result<ApiVersionsResponse, Error> {
     let request = messages::request(&ApiVersionsRequest::default(), 0, 0, &settings.client_id)?.parts.concat();
     // A listener that refuses the client may have closed the connection. Its TLS alert can still be read.
     let _ = stream.write_all(&request).await;
@@ -305,15 +352,7 @@ async fn request_api_versions(stream: &mut dyn Stream, settings: &Settings) -> R
     }
     let (_, response) =
         read_response(stream, &mut BytesMut::from(&length[..]), &mut || ()).await.map_err(unreachable)?;
-    let response =
-        messages::decode_response::<ApiVersionsRequest>(response, 0).map_err(|_| listener_errors::not_a_broker())?;
-    if response.error_code != 0 {
-        return Err(unreachable(format_args!("the broker does not name its versions: error {}", response.error_code)));
-    }
-    let versions =
-        Versions(response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version)).collect());
-    // A KRaft controller does not support Metadata requests.
-    if versions.0.contains_key(&MetadataRequest::KEY) { Ok(versions) } else { Err(listener_errors::not_a_broker()) }
+    messages::decode_response::<ApiVersionsRequest>(response, 0).map_err(|_| listener_errors::not_a_broker())
 }
 
 async fn request_one<R: Versioned>(

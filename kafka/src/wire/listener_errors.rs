@@ -3,7 +3,7 @@
 use common::plural::and_more;
 
 use super::settings::Settings;
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, Suspect};
 
 /// How many addresses an error message lists. The others are only counted.
 const LISTED_ADDRESSES_MAX: usize = 3;
@@ -23,13 +23,12 @@ pub(super) fn has_no_tls(settings: &Settings) -> Error {
     ))
 }
 
-/// Some listeners with TLS close a plaintext connection without an alert.
 pub(super) fn closed(settings: &Settings) -> Error {
-    let mut text = "the connection is closed before any response".to_owned();
-    if settings.tls.is_none() {
-        text += &format!("; if it requires TLS, set security.protocol={}SSL", sasl_prefix(settings));
+    let error = Error::new(ErrorKind::Unreachable, "the connection is closed before any response");
+    if settings.tls.is_some() || settings.have_worked() {
+        return error;
     }
-    Error::new(ErrorKind::Unreachable, text)
+    error.with_suspect(Suspect::MissingTls { has_sasl: settings.sasl.is_some() })
 }
 
 pub(super) fn needs_sasl(mechanisms: &[String], settings: &Settings) -> Error {
@@ -59,9 +58,11 @@ pub(super) fn lacks_mechanism(mechanisms: &[String]) -> Error {
 /// determines the `ErrorKind`.
 pub(super) fn combine(mut errors: Vec<Error>) -> Option<Error> {
     errors.sort_by_cached_key(|error| (error.kind == ErrorKind::Unreachable, error.text.clone()));
-    let mut texts: Vec<String> = errors.iter().take(LISTED_ADDRESSES_MAX).map(Error::to_string).collect();
+    let mut texts: Vec<String> = errors.iter().take(LISTED_ADDRESSES_MAX).map(|error| error.text.clone()).collect();
     texts.extend(and_more(errors.len().saturating_sub(LISTED_ADDRESSES_MAX)));
-    Some(Error::new(errors.first()?.kind, texts.join("; ")))
+    let kind = errors.first()?.kind;
+    let suspect = errors.iter().filter(|error| error.kind == kind).filter_map(|error| error.suspect).max();
+    Some(Error { kind, text: texts.join("; "), suspect })
 }
 
 fn mismatch(text: impl std::fmt::Display) -> Error {

@@ -61,7 +61,7 @@ impl Versioned for WriteTxnMarkersRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=1;
 }
 impl Versioned for ApiVersionsRequest {
-    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=0;
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=3;
 }
 impl Versioned for SaslHandshakeRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 1..=1;
@@ -183,8 +183,9 @@ fn encoding_error(reason: impl std::fmt::Display) -> Error {
 
 /// Decodes the response to a request of type `R`. The bytes start after the correlation id.
 pub(super) fn decode_response<R: Versioned>(mut bytes: Bytes, version: i16) -> Result<R::Response, String> {
-    let is_flexible = R::Response::header_version(version) >= 1;
-    if is_flexible {
+    // The request's header decides, because that of an ApiVersions response is never flexible (KIP-511).
+    let is_flexible = R::header_version(version) >= 2;
+    if R::Response::header_version(version) >= 1 {
         // Tagged fields follow the correlation id. None is in use.
         let tag_count = bytes.try_get_u8().ok();
         if tag_count != Some(0) {
@@ -379,7 +380,7 @@ mod tests {
     fn the_highest_common_version_is_used_and_a_missing_one_is_named() {
         let of = |offered| Versions([(ProduceRequest::KEY, offered)].into()).of::<ProduceRequest>();
         assert_eq!([of(0..=7), of(3..=13)], [Ok(7), Ok(9)]);
-        let Error { kind, text } = of(0..=5).unwrap_err();
+        let Error { kind, text, .. } = of(0..=5).unwrap_err();
         assert_eq!(kind, ErrorKind::Unsupported);
         assert_eq!(text, "the request Produce is needed in a version from 7 to 9, and the broker has 0 to 5");
     }

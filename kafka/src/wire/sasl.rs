@@ -14,13 +14,16 @@ use openssl::sign::Signer;
 
 use crate::auth::kerberos;
 use crate::auth::oauth::Provider;
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, Suspect};
 
 /// The maximum SCRAM iteration count. With more, each authentication would take seconds.
 const ITERATIONS_MAX: usize = 1_000_000;
 /// Kafka's minimum SCRAM iteration count.
 const ITERATIONS_MIN: usize = 4_096;
 const NONCE_BYTES: usize = 24;
+/// Amazon MSK reports its limit on new connections as a failed authentication. Only its message shows the difference
+/// (aws/aws-msk-iam-auth#45).
+const TOO_MANY_CONNECTS: &str = "Too many connects";
 
 /// A user name and a password, a provider of tokens, or a Kerberos login. `Debug` shows no secret.
 pub(super) struct SaslCredentials {
@@ -102,6 +105,10 @@ impl SaslCredentials {
         let refusal =
             (response.error_code != 0).then(|| response.error_message.as_deref().unwrap_or("it gives no reason"));
         match (exchange, refusal) {
+            (_, Some(reason)) if reason.contains(TOO_MANY_CONNECTS) => {
+                let text = format_args!("the broker limits the rate of new connections: {TOO_MANY_CONNECTS}");
+                Err(Error::new(ErrorKind::Unreachable, text).with_suspect(Suspect::ConnectionRate))
+            }
             (Exchange::Gssapi(exchange), None) => exchange.respond(response.auth_bytes.to_vec()).await,
             (Exchange::Gssapi(exchange), Some(reason)) => {
                 let remedy = exchange.on_refused();

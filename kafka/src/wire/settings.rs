@@ -12,6 +12,7 @@ use super::sasl::SaslCredentials;
 use crate::auth::tls::Connector;
 use crate::budget::FetchSize;
 use crate::error::Error;
+use crate::reached::Listener;
 
 /// The default timeout for setting up a connection, including TLS and SASL.
 const DEFAULT_CONNECT_TIMEOUT_MS: u64 = 30_000;
@@ -104,6 +105,15 @@ impl Settings {
                 partition_bytes_max: size("max.partition.fetch.bytes", 1 << 20),
             },
         })
+    }
+
+    pub(super) fn listener(&self, address: &Address) -> Listener {
+        Listener { address: address.to_string(), has_tls: self.tls.is_some() }
+    }
+
+    /// Whether this process has reached a bootstrap server with this protocol.
+    pub(super) fn have_worked(&self) -> bool {
+        self.bootstrap.iter().any(|address| self.listener(address).has_responded())
     }
 }
 

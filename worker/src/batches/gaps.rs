@@ -424,7 +424,7 @@ impl Gaps {
             (Step::Markers(offsets), kind) => self.marker_producer.on_failed(offsets.start, kind),
             _ => {}
         }
-        Outcome::Failed(error.text.clone())
+        Outcome::Failed(error.to_string())
     }
 
     fn give_up(&mut self, text: String) -> Outcome {

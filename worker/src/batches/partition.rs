@@ -476,7 +476,7 @@ impl Partition {
             Err(error) if error.kind == ErrorKind::TopicDenied => self.on_search_denied(now),
             // The thread that commits offsets also checks the topic, and holds the partition if it is missing.
             Err(error) => {
-                self.outage.record_wait(Some(error.text), now);
+                self.outage.record_wait(Some(error.to_string()), now);
                 self.retry_at = Some(now.instant + BACKOFF.max);
             }
         }
@@ -730,7 +730,7 @@ impl Partition {
             Ok(written) => Ok(written),
             Err(error) => {
                 self.claim.report.log(Level::DEBUG, format!("a batch was not written: {error}"), None);
-                self.outage.record_wait(Some(error.text), cx.now);
+                self.outage.record_wait(Some(error.to_string()), cx.now);
                 Err(error.kind)
             }
         };
@@ -743,7 +743,7 @@ impl Partition {
         let fetched = match outcome {
             Ok(fetched) => fetched,
             Err(error) => {
-                self.outage.record_wait(Some(error.text), cx.now);
+                self.outage.record_wait(Some(error.to_string()), cx.now);
                 // With an empty log, the batches count as failed, and a search follows.
                 Fetched::default()
             }

@@ -279,7 +279,7 @@ impl Claim {
             ErrorKind::UnknownTopic => Reason::TopicMissing { side: Side::Source },
             ErrorKind::TopicDenied => Reason::Denied { side: Side::Source },
             ErrorKind::Corrupt => Reason::Waiting { text: corrupt_batch_message(&error.text) },
-            _ => Reason::Unreachable { side: Side::Source, error: error.text.clone() },
+            _ => Reason::Unreachable { side: Side::Source, error: error.to_string() },
         };
         self.hold(reason, None, copy_state, now);
     }

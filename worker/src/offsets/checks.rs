@@ -249,7 +249,7 @@ pub(super) fn topic_error_outcome(side: Side, error: &Error) -> Outcome {
 }
 
 pub(super) fn unreachable(side: Side, error: &Error) -> Outcome {
-    Outcome::Unknown(Reason::Unreachable { side, error: error.text.clone() })
+    Outcome::Unknown(Reason::Unreachable { side, error: error.to_string() })
 }
 
 fn range_queries(job: &Job) -> [(TopicPartition, OffsetQuery); 2] {

@@ -98,8 +98,8 @@ impl Committer {
         checks::read_source_ranges(&*source, &mut jobs);
         let is_stalled = jobs.iter().any(|job| job.request.is_stalled);
         let target_error = if is_stalled { target.check_brokers().unwrap_or_else(Some) } else { None };
-        let target_error = target_error.as_ref().map(|error| error.text.as_str());
-        jobs.into_iter().map(|job| self.respond(job, target_error, now)).collect()
+        let target_error = target_error.map(|error| error.to_string());
+        jobs.into_iter().map(|job| self.respond(job, target_error.as_deref(), now)).collect()
     }
 
     /// Reads the committed offsets. A job whose offset cannot be read gets its outcome, and is left out.

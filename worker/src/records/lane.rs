@@ -529,5 +529,5 @@ fn produce(
 }
 
 fn hold_as_unreachable(side: Side, error: &Error) -> Interruption {
-    Interruption::Hold(Reason::Unreachable { side, error: error.text.clone() }, None)
+    Interruption::Hold(Reason::Unreachable { side, error: error.to_string() }, None)
 }

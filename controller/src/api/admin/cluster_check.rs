@@ -39,7 +39,7 @@ pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::Ch
         }
         Ok(reply)
     });
-    Ok(checking.await.unwrap_or_else(|error| v1::CheckClusterReply { error: error.text, ..Default::default() }))
+    Ok(checking.await.unwrap_or_else(|error| v1::CheckClusterReply { error: error.to_string(), ..Default::default() }))
 }
 
 /// Checks a cluster from this process. Blocks.

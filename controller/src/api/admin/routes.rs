@@ -20,7 +20,6 @@ use super::{failover_loss, groups, path_change, record_options, route_recover, r
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
 use crate::api::base::{Api, lookup, parse};
-use crate::api::checks::outages::without_address_advice;
 use crate::api::checks::task_errors::RouteErrors;
 use crate::api::checks::{admission, identical, marker_check, schemas, standing, stranded};
 use crate::condition::add_outlook;
@@ -419,8 +418,7 @@ pub fn all(
 
 /// The addresses of a route with partitions have worked, so advice to correct them would mislead in an outage.
 fn trouble_text(route: &Route, error: &Error) -> String {
-    let text = error.to_string();
-    if route.slots == 0 { text } else { without_address_advice(&text) }
+    if route.slots == 0 { error.to_string() } else { error.without_advice_on_settings().to_string() }
 }
 
 fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&Error>) -> v1::Route {

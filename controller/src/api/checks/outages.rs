@@ -16,7 +16,7 @@ use common::ids::{ClusterName, RouteName};
 use common::lag::{Basis, Lag};
 use common::plural::listed_up_to;
 use common::reason::{Reason, Side};
-use kafka::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind, KDC_REMEDY};
+use kafka::error::Error;
 use proto::v1::Route;
 
 use super::stalls::Stall;
@@ -69,7 +69,7 @@ impl<'a> Outages<'a> {
     ) -> Self {
         let mut outages = BTreeMap::new();
         for (cluster, reachability) in clusters {
-            let Some(error) = reachability.error().filter(|error| is_outage(error)) else {
+            let Some(error) = reachability.error().filter(|error| error.is_outage()) else {
                 continue;
             };
             let cluster = cluster.as_str();
@@ -192,8 +192,8 @@ impl Outage<'_> {
         )
     }
 
-    fn cause(&self) -> String {
-        without_address_advice(&self.error.text)
+    fn cause(&self) -> Error {
+        self.error.without_advice_on_settings()
     }
 
     /// `None` if the route does not use the cluster.
@@ -201,11 +201,6 @@ impl Outage<'_> {
         let route = self.routes.iter().find(|known| known.name == route.as_str())?;
         Some(if route.source == self.cluster { Side::Source } else { Side::Target })
     }
-}
-
-/// A ticket is requested only after a broker has responded, so a KDC that is down is no reason for a failover.
-fn is_outage(error: &Error) -> bool {
-    error.kind == ErrorKind::Unreachable && !error.text.contains(KDC_REMEDY)
 }
 
 /// `route a`, or `routes a, b`.
@@ -217,8 +212,3 @@ fn named(routes: &[&Route]) -> String {
 #[cfg(test)]
 #[path = "outages_test.rs"]
 mod tests;
-
-/// An error without the client's advice on addresses, for a cluster whose addresses have worked before.
-pub fn without_address_advice(error: &str) -> String {
-    error.replace(BOOTSTRAP_REMEDY, "").replace(ADVERTISED_REMEDY, "")
-}

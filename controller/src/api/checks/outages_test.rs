@@ -1,3 +1,5 @@
+use kafka::error::{ErrorKind, Suspect};
+
 use super::*;
 
 fn route(name: &str, source: &str, target: &str) -> Route {
@@ -15,7 +17,7 @@ fn route(name: &str, source: &str, target: &str) -> Route {
 }
 
 fn error(kind: ErrorKind) -> Error {
-    Error::new(kind, format!("host:1: Connection refused{BOOTSTRAP_REMEDY}"))
+    Error::new(kind, "host:1: Connection refused").with_suspect(Suspect::BootstrapServers)
 }
 
 fn unreachable(clusters: &[&str]) -> BTreeMap<ClusterName, Reachability> {
@@ -88,7 +90,7 @@ fn a_refused_login_one_lost_broker_and_an_unused_cluster_are_no_outage() {
 
 #[test]
 fn a_kdc_that_is_down_is_no_reason_for_a_failover() {
-    let error = Error::new(ErrorKind::Unreachable, format_args!("no KDC responds{KDC_REMEDY}"));
+    let error = Error::new(ErrorKind::Unreachable, "no KDC responds").with_suspect(Suspect::Kdc);
     let clusters = [("west".parse().unwrap(), Reachability::NoBroker(error))].into();
     assert_eq!(Outages::new(&clusters, &[route("a", "west", "east")], &copying(&[])).conditions(), []);
 }

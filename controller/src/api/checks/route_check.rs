@@ -130,7 +130,10 @@ async fn identity(
     let found = api.probes.ask(cluster, TIMEOUT, question).await.and_then(|(found, _)| replaced(&known, found));
     let findings = match found {
         Ok(findings) => findings,
-        Err(error) => return Condition::unknown(code, format_args!("cluster {name} cannot be checked: {error}")),
+        Err(error) => {
+            let error = if known.is_empty() { error } else { error.without_advice_on_settings() };
+            return Condition::unknown(code, format_args!("cluster {name} cannot be checked: {error}"));
+        }
     };
     let summary = match findings.len() {
         0 if known.values().any(|id| *id == TopicId::NONE) => {

@@ -11,7 +11,6 @@ use proto::v1::{self, ListStrandedReply, StrandedTopic};
 use tokio::time::{Instant, timeout};
 
 use super::open_transactions;
-use super::outages::without_address_advice;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
@@ -88,7 +87,7 @@ pub fn account(state: &State, name: &RouteName, route: &Route, report: Option<Re
     notes.extend(open.first().map(|open| open.remedy(&route.settings.source)));
     let failure = obstacles.iter().find(|obstacle| matches!(obstacle, Obstacle::Failed(_)));
     let unknown = match failure.or(obstacles.first()) {
-        Some(obstacle) => without_address_advice(&obstacle.to_string()),
+        Some(obstacle) => obstacle.to_string(),
         None if has_unaccounted_switch(state, name, route) => {
             "the route was switched before the fleet had data format 12".to_owned()
         }

@@ -111,7 +111,8 @@ impl fmt::Display for Obstacle {
         match self {
             Self::Outdated => f.write_str("the count has not finished"),
             Self::Pending(why) => f.write_str(why),
-            Self::Failed(error) => error.fmt(f),
+            // The route has copied from this cluster.
+            Self::Failed(error) => error.without_advice_on_settings().fmt(f),
         }
     }
 }

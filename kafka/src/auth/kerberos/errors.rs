@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::config::Config;
 use super::gssapi::Status;
-use crate::error::{Error, ErrorKind, KDC_REMEDY};
+use crate::error::{Error, ErrorKind, Suspect};
 
 // From krb5.h, without the prefixes. The numbers below 128 are those of RFC 4120, 7.5.9.
 const BASE: i32 = -1_765_328_384;
@@ -39,7 +39,7 @@ pub(super) fn explain(config: &Config, status: &Status) -> Error {
     let mut cause = status.message.as_str();
     let remedy = match status.code {
         KDC_UNREACH | SVC_UNAVAILABLE | REALM_CANT_RESOLVE => {
-            return Error::new(ErrorKind::Unreachable, format_args!("{config}: {cause}{KDC_REMEDY}"));
+            return Error::new(ErrorKind::Unreachable, format_args!("{config}: {cause}")).with_suspect(Suspect::Kdc);
         }
         REALM_UNKNOWN | WRONG_REALM | CONFIG_NODEFREALM => {
             "check the realm of the principal, and that /etc/krb5.conf or the file in KRB5_CONFIG names its KDC"
@@ -70,8 +70,8 @@ pub(super) fn expired(config: &Config) -> Error {
 }
 
 pub(super) fn timed_out(config: &Config, timeout: Duration) -> Error {
-    let text = format_args!("{config}: the KDC does not respond within {timeout:?}{KDC_REMEDY}");
-    Error::new(ErrorKind::Unreachable, text)
+    let text = format_args!("{config}: the KDC does not respond within {timeout:?}");
+    Error::new(ErrorKind::Unreachable, text).with_suspect(Suspect::Kdc)
 }
 
 pub(super) fn no_library(reason: String) -> String {

@@ -191,7 +191,7 @@ mod tests {
         let response = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 27\r\n\r\n{\"error\": \"invalid_client\"}";
         let (provider, count) = provider(response).await;
         for _ in 0..3 {
-            let Error { kind, text: error } = provider.token().await.err().unwrap();
+            let Error { kind, text: error, .. } = provider.token().await.err().unwrap();
             assert_eq!(kind, ErrorKind::Authentication);
             assert!(error.contains("401 Unauthorized invalid_client") && !error.contains("p:%"), "{error}");
         }

@@ -151,8 +151,7 @@ impl Provider {
         let result =
             tokio::time::timeout(REQUEST_TIMEOUT, self.origin.request_token()).await.unwrap_or_else(|_| timed_out());
         let name = self.origin.name();
-        let result =
-            result.map_err(|Error { kind, text }| Error::new(kind, format_args!("no token from {name}: {text}")));
+        let result = result.map_err(|error| error.context(format_args!("no token from {name}")));
         let used_for = match &result {
             Ok(token) => token.lifetime * 4 / 5,
             Err(_) => RETRY_BACKOFF,

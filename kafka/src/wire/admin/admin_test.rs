@@ -251,8 +251,7 @@ fn each_broker_that_cannot_be_reached_is_named_with_its_advertised_address() {
     let second = admin.0.brokers()[&2].address.clone();
     cluster.broker_down(2).unwrap();
     let error = admin.0.check_brokers().unwrap().unwrap();
-    let begin = format!("broker 2 advertises {second}: Connection refused; ");
-    assert!(error.text.starts_with(&begin) && error.text.contains("advertised.listeners"), "{error}");
+    assert_eq!(error.text, format!("broker 2 advertises {second}: Connection refused"));
     cluster.broker_down(1).unwrap();
     assert_eq!(admin.0.check_brokers().unwrap_err().kind, ErrorKind::Unreachable);
 }

@@ -25,7 +25,7 @@ use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::started_partitions::StartedPartitions;
-use crate::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind, KDC_REMEDY};
+use crate::error::{Error, ErrorKind, Suspect};
 use crate::wire::link::{self, Link, unreachable};
 use crate::wire::listener_errors;
 use crate::wire::messages::{Versioned, Versions};
@@ -153,14 +153,13 @@ impl Pool {
     pub fn check_brokers(&self) -> Result<Option<Error>, Error> {
         let brokers = self.brokers();
         let deadline = Instant::now() + 2 * CHECK_TIMEOUT;
-        let check_broker = async |Broker { id, address }: &Broker| {
-            let error = link::connect(address, CHECK_TIMEOUT, deadline, &self.settings).await.err()?;
-            Some(error.context(format_args!("broker {id} advertises {address}")))
+        let check_broker = async |broker: &Broker| {
+            let error = link::connect(&broker.address, CHECK_TIMEOUT, deadline, &self.settings).await.err()?;
+            Some(self.explain_advertised(broker, error.context(&broker.address)))
         };
         let errors = self.block_on(join_all(brokers.values().take(CHECKED_BROKERS_MAX).map(check_broker)));
         let have_all_failed = errors.iter().all(Option::is_some);
-        let error = listener_errors::combine(errors.into_iter().flatten().collect());
-        match error.map(|error| unreachable(error.text + ADVERTISED_REMEDY)) {
+        match listener_errors::combine(errors.into_iter().flatten().collect()) {
             Some(error) if have_all_failed => Err(error),
             error => Ok(error),
         }
@@ -319,10 +318,20 @@ impl Pool {
             }
         };
         link.map_err(|error| match broker {
-            _ if error.kind != ErrorKind::Unreachable || error.text.contains(KDC_REMEDY) => error,
-            Some(Broker { id, .. }) => unreachable(format_args!("broker {id} advertises {error}{ADVERTISED_REMEDY}")),
-            None => unreachable(format_args!("{error}{BOOTSTRAP_REMEDY}")),
+            _ if !error.is_outage() => error,
+            Some(broker) => self.explain_advertised(broker, error),
+            None if error.suspect.is_some() || self.settings.have_worked() => error,
+            None => error.with_suspect(Suspect::BootstrapServers),
         })
+    }
+
+    /// Names the broker in an error that begins with its address.
+    fn explain_advertised(&self, broker: &Broker, error: Error) -> Error {
+        let error = unreachable(format_args!("broker {} advertises {}", broker.id, error.text));
+        if self.settings.listener(&broker.address).has_responded() {
+            return error;
+        }
+        error.with_suspect(Suspect::AdvertisedListener)
     }
 }
 

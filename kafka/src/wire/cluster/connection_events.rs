@@ -153,7 +153,7 @@ impl Cluster {
         }
         self.forget_partitions_of(channel_id.broker, now);
         self.metadata.reset_backoff();
-        self.set_last_error(error.text, now);
+        self.set_last_error(error.to_string(), now);
     }
 
     /// Forgets for which partitions a failed broker is the leader or the preferred read replica.

@@ -110,7 +110,7 @@ impl Cluster {
     fn on_metadata_error(&mut self, error: Error, now: Instant) {
         tracing::debug!(side = %self.context.side, %error, "the connection for metadata has ended");
         self.metadata.on_closed(&self.context, now);
-        self.set_last_error(error.text, now);
+        self.set_last_error(error.to_string(), now);
     }
 
     /// Applies a Metadata response. Returns whether it is stale: whether it routes a read or a write to a leader that

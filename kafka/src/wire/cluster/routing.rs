@@ -126,7 +126,7 @@ impl Cluster {
         if previous_epoch != Some(read.current_leader_epoch) {
             self.metadata.reset_backoff();
         }
-        read.record_delay(error.text.into(), now);
+        read.record_delay(error.to_string().into(), now);
         self.unrouted_reads.insert(request_id, read);
     }
 }

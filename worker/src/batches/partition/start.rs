@@ -55,7 +55,7 @@ impl Partition {
             }
             Err(error) if error.kind == ErrorKind::TopicDenied => Step::Done,
             Err(error) => {
-                self.outage.record_wait(Some(error.text), cx.now);
+                self.outage.record_wait(Some(error.to_string()), cx.now);
                 self.retry_at = Some(cx.now.instant + BACKOFF.max);
                 return;
             }
