@@ -49,6 +49,8 @@ pub enum ErrorKind {
     TopicExists,
     /// The group has members, so offsets cannot be committed from outside.
     GroupHasMembers,
+    /// The metadata of a commit exceeds `offset.metadata.max.bytes`.
+    MetadataTooLarge,
     /// The record exceeds the target's size limit.
     RecordTooLarge,
     /// The record's timestamp is outside the target's window.
@@ -134,6 +136,7 @@ impl Error {
             | ErrorKind::UnknownTopic
             | ErrorKind::TopicExists
             | ErrorKind::GroupHasMembers
+            | ErrorKind::MetadataTooLarge
             | ErrorKind::RecordTooLarge
             | ErrorKind::InvalidTimestamp
             | ErrorKind::InvalidRecord

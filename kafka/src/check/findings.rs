@@ -34,6 +34,11 @@ common::named_enums! {
         SkipRefused = "skipped-sequence-refused",
         Markers = "markers",
         ProducerExpiry = "producer-expiry",
+        Compaction = "compaction",
+        UnlimitedRetention = "unlimited-retention",
+        OldTimestamps = "old-timestamps",
+        OffsetMetadata = "offset-metadata",
+        TopicDefaults = "topic-defaults",
     }
 
     /// The worst one sorts first.

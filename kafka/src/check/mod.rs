@@ -11,6 +11,7 @@
 mod check_test;
 pub mod conclusions;
 pub mod findings;
+mod limits;
 mod probe;
 mod scratch;
 

@@ -11,6 +11,7 @@ use common::offsets::NextOffset;
 use common::reason::Side;
 
 use super::findings::{Finding, Findings, Outcome, Probe};
+use super::limits;
 use super::scratch::Scratch;
 use crate::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord, body};
 use crate::client::admin::{ClusterAdmin, NewTopic};
@@ -24,6 +25,8 @@ const DELETE_ATTEMPTS: usize = 3;
 const CONFIGS: [(&str, &str); 2] = [("cleanup.policy", "delete"), ("message.timestamp.type", "CreateTime")];
 /// A retention of one day, which even services with a retention limit allow.
 const RETENTION: (&str, &str) = ("retention.ms", "86400000");
+/// The age of an old record: a year.
+const OLD_AGE_MS: i64 = 365 * 86_400_000;
 
 /// Checks the cluster of these clients. After an interruption, it only removes the topic.
 ///
@@ -43,6 +46,7 @@ pub fn run(
     let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
     let mut check = Check { admin, scratch, partition, now_ms, findings: Findings::default() };
     check.brokers()?;
+    check.topic_limits();
     let is_created = check.create_topic();
     if is_created {
         check.records();
@@ -86,15 +90,31 @@ impl Check<'_> {
         Ok(())
     }
 
+    /// Only validates, and does so for a new topic, because some services allow compaction only at creation.
+    fn topic_limits(&mut self) {
+        let probes: [(Probe, &[(&str, &str)]); 2] = [
+            (Probe::Compaction, &[("cleanup.policy", "compact")]),
+            (Probe::UnlimitedRetention, &[("retention.ms", "-1"), ("retention.bytes", "-1")]),
+        ];
+        for (probe, settings) in probes {
+            let topic = self.new_topic(settings);
+            let accepted = self.scratch.retry(|_| limits::accepts_configs(self.admin, &topic));
+            self.findings.set(probe, accepted.unwrap_or_else(Finding::unknown));
+        }
+    }
+
+    fn new_topic(&self, settings: &[(&str, &str)]) -> NewTopic {
+        NewTopic {
+            name: self.partition.topic.clone(),
+            partitions: 1,
+            replication_factor: None,
+            configs: configs(settings),
+        }
+    }
+
     fn create_topic(&mut self) -> bool {
         let create = |settings: &[(&str, &str)]| {
-            let topic = NewTopic {
-                name: self.partition.topic.clone(),
-                partitions: 1,
-                replication_factor: None,
-                configs: configs(settings),
-            };
-            match self.admin.create_topic(&topic) {
+            match self.admin.create_topic(&self.new_topic(settings)) {
                 // The name is unique, so this request has arrived twice.
                 Err(error) if error.kind == ErrorKind::TopicExists => Ok(()),
                 result => result,
@@ -112,8 +132,10 @@ impl Check<'_> {
     fn administration(&mut self) {
         let Self { admin, scratch, partition, findings, .. } = self;
         let topic = &partition.topic;
-        findings
-            .note(Probe::DescribeConfigs, scratch.retry(|_| admin.topic_configs(slice::from_ref(topic))?.remove(0)));
+        let described = scratch.retry(|_| admin.topic_configs(slice::from_ref(topic))?.remove(0));
+        let described = findings.note(Probe::DescribeConfigs, described).unwrap_or_default();
+        let shown = scratch.retry(|_| limits::shows_defaults(*admin, &described));
+        findings.set(Probe::TopicDefaults, shown.unwrap_or_else(Finding::unknown));
         findings.note(Probe::AlterConfigs, scratch.retry(|_| admin.set_topic_configs(topic, &configs(&[RETENTION]))));
         findings.note(Probe::AddPartitions, scratch.retry(|_| admin.grow_topic(topic, 2)));
         let acls = findings.note(Probe::DescribeAcls, scratch.retry(|_| admin.acls()));
@@ -124,6 +146,8 @@ impl Check<'_> {
         let committed = scratch.retry(|_| admin.set_group_offsets(topic.as_str(), &offsets));
         let is_committed = findings.note(Probe::CommitOffsets, committed).is_some();
         if is_committed {
+            let kept = scratch.retry(|_| limits::keeps_metadata(*admin, partition));
+            findings.set(Probe::OffsetMetadata, kept.unwrap_or_else(Finding::unknown));
             // If that is denied, the group loses its only offset with the topic, and the brokers remove it.
             let _ = admin.delete_group(topic.as_str());
         }
@@ -166,6 +190,10 @@ impl Check<'_> {
             let markers = self.markers(&batch).unwrap_or_else(Finding::unknown);
             self.findings.set(Probe::Markers, markers);
         }
+        if let Ok(old) = one_record(batch.header.codec().unwrap_or(Codec::None), self.now_ms - OLD_AGE_MS) {
+            let kept = limits::keeps_timestamp(&mut self.scratch, &old);
+            self.findings.set(Probe::OldTimestamps, kept.unwrap_or_else(Finding::unknown));
+        }
         let before = offset.saturating_add(1);
         let deleted = match self.scratch.send_log_operation(LogOperation::Delete { before }) {
             Ok(start) => Finding::yes_if(start == before, "the partition does not start at the requested offset"),
@@ -178,7 +206,7 @@ impl Check<'_> {
     fn codecs(&mut self) -> Option<(Batch, i64)> {
         let mut accepted = None;
         for codec in Codec::ALL {
-            let Ok(batch) = self.batch(codec) else { continue };
+            let Ok(batch) = one_record(codec, self.now_ms) else { continue };
             let written = self.scratch.retry(|scratch| scratch.write(batch.without_sequence()));
             if accepted.is_none() {
                 self.findings.note(Probe::Write, written.clone());
@@ -265,16 +293,16 @@ impl Check<'_> {
         let producer = computed_producer_id(&format!("{} {} {probe}", self.partition, self.now_ms));
         std::array::from_fn(|sequence| ProducerSequence { producer, sequence: sequence as u64 })
     }
+}
 
-    fn batch(&self, codec: Codec) -> Result<Batch, String> {
-        let name = codec.name().as_bytes();
-        let headers = &[Header { name, value: Some(name) }];
-        let record =
-            Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: Some(name), value: Some(name), headers };
-        let mut builder = Builder::new(codec);
-        builder.push(&RawRecord { offset: 0, timestamp_ms: self.now_ms, body: &body(&record) });
-        builder.finish(0, -1)
-    }
+fn one_record(codec: Codec, timestamp_ms: i64) -> Result<Batch, String> {
+    let name = codec.name().as_bytes();
+    let headers = &[Header { name, value: Some(name) }];
+    let record =
+        Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: Some(name), value: Some(name), headers };
+    let mut builder = Builder::new(codec);
+    builder.push(&RawRecord { offset: 0, timestamp_ms, body: &body(&record) });
+    builder.finish(0, -1)
 }
 
 fn fingerprint(batch: &Batch, offset: i64, without_time: bool) -> Option<u64> {

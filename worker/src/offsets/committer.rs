@@ -153,6 +153,9 @@ impl Committer {
                 Ok(()) => Outcome::Committed(position(job).next_offset),
                 Err(error) => match error.kind {
                     ErrorKind::GroupHasMembers => Outcome::Blocked(Reason::GroupHasMembers),
+                    ErrorKind::MetadataTooLarge => Outcome::Blocked(Reason::Waiting {
+                        text: format!("{error}, or shorten the route's record filters, which each commit contains"),
+                    }),
                     _ => checks::topic_error_outcome(Side::Source, &error),
                 },
             });

@@ -303,12 +303,23 @@ impl Query for OffsetCommit<'_> {
         if let Some(Err(error)) = group_error {
             return vec![Err(error.clone())];
         }
-        let results_with_context = results.into_iter().zip(queries[0].0).map(|(result, (group, partition, _))| {
+        let results_with_context = results.into_iter().zip(queries[0].0).map(|(result, (group, partition, offset))| {
             let action = format_args!("committing the offset of {partition} of group {group}");
-            result.map_err(|error| error.context(action).with_acl_hint("Read"))
+            result.map_err(|error| explain_metadata_limit(error, offset).context(action).with_acl_hint("Read"))
         });
         vec![Ok(results_with_context.collect())]
     }
+}
+
+fn explain_metadata_limit(error: Error, offset: &GroupOffset) -> Error {
+    if error.kind != ErrorKind::MetadataTooLarge {
+        return error;
+    }
+    let bytes = offset.metadata.len();
+    Error::new(
+        error.kind,
+        format_args!("the brokers refuse its {bytes} bytes of metadata; raise their offset.metadata.max.bytes"),
+    )
 }
 
 #[cfg(test)]
