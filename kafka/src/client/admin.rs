@@ -16,6 +16,7 @@ use common::reason::Side;
 
 use crate::client::acl::{Acl, ScramUser};
 use crate::client::offsets::GroupOffset;
+use crate::client::quota::Quotas;
 use crate::error::{Error, ErrorKind};
 
 /// The offsets of a consumer group.
@@ -117,6 +118,11 @@ pub trait ClusterAdmin: Send + Sync {
     /// Removes exactly these ACLs, as far as they exist.
     fn remove_acls(&self, _acls: &[Acl]) -> Result<(), Error> {
         Err(no_acls())
+    }
+
+    /// Returns the quotas of all users, client ids and addresses.
+    fn quotas(&self) -> Result<Quotas, Error> {
+        Ok(Quotas::new())
     }
 
     /// Returns the users that have SCRAM credentials (KIP-554).

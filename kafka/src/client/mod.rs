@@ -5,6 +5,7 @@ pub mod admin;
 pub mod batch_cursor;
 pub mod batches;
 pub mod offsets;
+pub mod quota;
 pub mod reader;
 pub mod schemas;
 pub mod sink;

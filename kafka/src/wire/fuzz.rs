@@ -14,11 +14,12 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, ApiVersionsRequest, ConsumerGroupDescribeRequest, CreateAclsRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeProducersRequest,
-    DescribeShareGroupOffsetsRequest, DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest,
-    IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest,
-    MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
-    ProduceRequest, ReadShareGroupStateRequest, SaslAuthenticateRequest, SaslHandshakeRequest, WriteTxnMarkersRequest,
+    DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeProducersRequest, DescribeShareGroupOffsetsRequest,
+    DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
+    JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse,
+    OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, ReadShareGroupStateRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
@@ -80,6 +81,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     scram,
     crate::auth::oauth::fuzz,
     crate::registry::fuzz,
+    decode::<DescribeClientQuotasRequest>,
 ];
 
 fn decode<R: Versioned>(bytes: &[u8]) {

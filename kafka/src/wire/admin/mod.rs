@@ -21,6 +21,7 @@ mod offsets;
 mod pool;
 mod producer_expiry;
 mod producers;
+mod quotas;
 mod responses;
 mod share_groups;
 mod started_partitions;
@@ -41,6 +42,7 @@ use crate::client::admin::{
     ActiveProducer, AuthorizedOperations, ClusterAdmin, ConfigChange, GroupMember, GroupOffsets, ListedGroup, NewTopic,
     OffsetQuery, ReplicaDefaults, StartOffsets, TopicConfigs, TopicDescription,
 };
+use crate::client::quota::Quotas;
 use crate::error::Error;
 use crate::settings::Settings;
 use offsets::WireOffsets;
@@ -157,6 +159,10 @@ impl ClusterAdmin for WireAdmin {
 
     fn remove_acls(&self, acls: &[Acl]) -> Result<(), Error> {
         acls::remove(&self.0, acls).map_err(|error| error.context("removing ACLs"))
+    }
+
+    fn quotas(&self) -> Result<Quotas, Error> {
+        quotas::read(&self.0).map_err(|error| error.context("listing quotas").with_acl_hint("DescribeConfigs"))
     }
 
     fn scram_users(&self) -> Result<BTreeSet<ScramUser>, Error> {
