@@ -20,6 +20,7 @@ mod fleet_protocol;
 mod fleet_tls;
 mod foreign_writers;
 mod held_partitions;
+mod hosted_services;
 mod identical_offsets;
 mod kafka_admin;
 mod kafka_clients;

@@ -1,5 +1,9 @@
 //! A share group continues at the target, or the switch names it.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use kafka_protocol::messages::DescribeShareGroupOffsetsRequest;
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{records, wait_for_state};
@@ -8,7 +12,7 @@ use replisome_tests::java::Program;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::{ApiKey, Proxy};
-use replisome_tests::wait;
+use replisome_tests::{kafka_tools, wait};
 
 const TOPIC: &str = "queued-jobs";
 const GROUP: &str = "queued-workers";
@@ -56,4 +60,57 @@ fn a_share_group_gets_its_remaining_records_at_the_target_or_stops_the_switch() 
     println!("{refused}");
     refused.expect(4, &["unread-records"]);
     assert!(refused.to_string().contains(GROUP), "{refused}");
+}
+
+/// A proxy that describes all partitions without a start offset while the flag is set. It hides the state, as a
+/// cluster does from a user without `ClusterAction`.
+fn with_failing_coordinator(broker: &str) -> (Proxy, Arc<AtomicBool>) {
+    let proxy = Proxy::to(broker);
+    proxy.limit_versions(&[(ApiKey::ReadShareGroupState, -1)]);
+    let has_failed = Arc::new(AtomicBool::new(false));
+    let flag = has_failed.clone();
+    proxy.on_response::<DescribeShareGroupOffsetsRequest>(move |response, _| {
+        if has_failed.load(Ordering::SeqCst) {
+            let topics = response.groups.iter_mut().flat_map(|group| &mut group.topics);
+            topics.flat_map(|topic| &mut topic.partitions).for_each(|partition| partition.start_offset = -1);
+        }
+    });
+    (proxy, flag)
+}
+
+#[test]
+fn a_failed_share_coordinator_sets_no_group_back_even_for_a_new_leader() {
+    let name = "coordinated-jobs";
+    let (west, east) = shared();
+    Admin::new(west.bootstrap()).create_topic(name, 1, &[]);
+    Producer::new(west.bootstrap()).send_all(name, &records("done", 77));
+    let reset = ["--reset-offsets", "--to-latest", "--execute", "--group", name, "--topic", name];
+    kafka_tools::run(
+        "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+        &[&["--bootstrap-server", west.bootstrap()], &reset[..]].concat(),
+    );
+    let (source, source_fails) = with_failing_coordinator(west.bootstrap());
+    let (target, target_fails) = with_failing_coordinator(east.bootstrap());
+    let mut fleet = Fleet::start(1, 1);
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", source.bootstrap()]);
+    fleet.ok(&["cluster", "add", "east", "--bootstrap", target.bootstrap()]);
+    let add = ["route", "add", "r", "--source", "west", "--target", "east", "--rewind-groups", "on"];
+    fleet.ok(&[&add[..], &["--include", name, "--groups", name]].concat());
+    let group_when = |fleet: &Fleet, state| {
+        wait_for_state(fleet, &[name.to_owned()], state);
+        fleet.json(&["group", "describe", "--route", "r", name])
+    };
+    for fails in [&target_fails, &source_fails] {
+        assert_eq!(group_when(&fleet, "synced")["offsets"][0]["stored_offset"], 77);
+        fails.store(true, Ordering::SeqCst);
+        let group = group_when(&fleet, "failing");
+        assert!(group.to_string().contains("share coordinator is unavailable"), "{group:#}");
+        target_fails.store(false, Ordering::SeqCst);
+    }
+
+    fleet.kill_controllers();
+    fleet.start_controllers();
+    assert_eq!(group_when(&fleet, "ahead")["offsets"][0]["stored_offset"], 77);
+    source_fails.store(false, Ordering::SeqCst);
+    assert_eq!(group_when(&fleet, "synced")["offsets"][0]["stored_offset"], 77);
 }
