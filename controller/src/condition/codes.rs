@@ -238,6 +238,9 @@ codes! {
     AclsExtra = "acls-extra" => Rule::at_switch(Clusters).warns("withdrawn-permissions").action("extra"),
     /// The target lacks SCRAM users of the source.
     UsersMissing = "users-missing" => Rule::at_switch(Clusters).warns("users").action("lacks"),
+    /// The target lacks quotas that applications have at the source.
+    QuotasMissing = "quotas-missing" =>
+        Rule::at_switch(Clusters).warns("quotas").if_unknown(Effect::None).action("lacks"),
 
     // Schemas and filters
 

@@ -132,4 +132,12 @@ fn a_quota_is_named(strict: &KafkaCluster) {
     wait::until_true("a metric names the quota", TIMEOUT, || {
         fleet.workers[0].probe().metric("replisome_partition_throttled", topic, 0, "side=\"source\"") == Some(1.0)
     });
+
+    // The fleet's own quota is not listed.
+    let quota = ["--alter", "--entity-type", "users", "--entity-name", "billing"];
+    configs(strict.bootstrap(), &[&quota[..], &["--add-config", "producer_byte_rate=2048"]].concat());
+    let plan = wait::until("the plan lists a quota", TIMEOUT, || {
+        Some(fleet.json(&["route", "plan", "r"]).to_string()).filter(|plan| plan.contains("quotas-missing"))
+    });
+    assert!(plan.contains("user billing: producer_byte_rate=2048") && !plan.contains("client-id"), "{plan}");
 }

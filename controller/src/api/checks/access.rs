@@ -1,4 +1,4 @@
-//! Whether the target has the permissions and users that applications have at the source.
+//! Whether the target has the permissions, users and quotas that applications have at the source.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,6 +7,7 @@ use common::ids::TopicName;
 use common::plural::counted;
 use kafka::client::acl::{Acl, ScramUser};
 use kafka::client::admin::ClusterAdmin;
+use kafka::client::quota::{Quota, Quotas};
 use kafka::error::{Error, ErrorKind};
 
 use crate::api::base::Api;
@@ -20,6 +21,7 @@ pub struct Access {
     /// `None` without an authorizer.
     acls: Result<Option<BTreeSet<Acl>>, Error>,
     users: Result<BTreeSet<ScramUser>, Error>,
+    quotas: Result<Quotas, Error>,
     /// Only on request.
     groups: Result<Vec<String>, Error>,
 }
@@ -35,14 +37,20 @@ impl Access {
     }
 
     async fn of(api: &Api, cluster: ClusterConfig, with_groups: bool) -> Self {
+        let config = cluster.clone();
         let question = move |admin: &dyn ClusterAdmin| {
             let acls = admin.acls();
             let has_acls = matches!(acls, Ok(Some(_)));
-            Ok((acls, admin.scram_users(), if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) }))
+            let groups = if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) };
+            Ok(Self { cluster: config, acls, users: admin.scram_users(), quotas: admin.quotas(), groups })
         };
-        let answer = api.probes.ask(cluster.clone(), TIMEOUT, question).await;
-        let (acls, users, groups) = answer.unwrap_or_else(|error| (Err(error.clone()), Err(error.clone()), Err(error)));
-        Self { cluster, acls, users, groups }
+        api.probes.ask(cluster.clone(), TIMEOUT, question).await.unwrap_or_else(|error| Self {
+            cluster,
+            acls: Err(error.clone()),
+            users: Err(error.clone()),
+            quotas: Err(error.clone()),
+            groups: Err(error),
+        })
     }
 
     /// An answer of this cluster, or why there is none.
@@ -55,17 +63,17 @@ impl Access {
     }
 }
 
-/// The checks of permissions and users, for these topics with their target names.
+/// The checks of permissions, users and quotas, for these topics with their target names.
 pub fn compare(
     settings: &RouteSettings,
     topics: &BTreeMap<TopicName, TopicName>,
     (source, target): &(Access, Access),
-) -> [Condition; 3] {
+) -> Vec<Condition> {
     let none = BTreeSet::new();
     let acls = source.acls.as_ref().ok().and_then(Option::as_ref).unwrap_or(&none);
     // Without the ACLs or the groups, more users count as needed, and the permissions are unknown.
     let names = Names::new(settings, topics.iter(), source.groups.as_deref().unwrap_or_default(), acls);
-    [
+    let mut conditions = vec![
         lacking(settings, &names, source, target).unwrap_or_else(|why| {
             Condition::unknown(Code::AclsMissing, format_args!("the target may lack permissions: {why}"))
         }),
@@ -75,7 +83,11 @@ pub fn compare(
         users(&names, acls, source, target).unwrap_or_else(|why| {
             Condition::unknown(Code::UsersMissing, format_args!("the target may lack SCRAM users: {why}"))
         }),
-    ]
+    ];
+    conditions.extend(quotas(&names, acls, source, target).unwrap_or_else(|why| {
+        Some(Condition::unknown(Code::QuotasMissing, format_args!("the target may lack quotas: {why}")))
+    }));
+    conditions
 }
 
 fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Access) -> Result<Condition, String> {
@@ -149,4 +161,36 @@ fn users(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) 
     let summary = format!("cluster {to} lacks {} of cluster {from}", counted(lacking.len(), "SCRAM user"));
     Ok(Condition::failed(code, summary, "create them with kafka-configs: Kafka does not tell their passwords")
         .about(lacking))
+}
+
+/// Values are not compared, because a quota holds for each broker, and clusters differ in size. There is no condition
+/// for a source that has no quotas, or refuses to list them: most services do, and the permission is optional.
+fn quotas(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) -> Result<Option<Condition>, String> {
+    let code = Code::QuotasMissing;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    if source.quotas.as_ref().is_err_and(|error| error.kind != ErrorKind::Unreachable) {
+        return Ok(None);
+    }
+    let may_use_route = names.user_filter(acls);
+    let mut needed = source.told(&source.quotas)?.clone();
+    needed.retain(|quota, _| quota.user().is_none_or(&may_use_route) && !limits_fleet(quota, &source.cluster));
+    if needed.is_empty() {
+        return Ok(None);
+    }
+    let there = target.told(&target.quotas)?;
+    needed.retain(|quota, _| !there.contains_key(quota));
+    if needed.is_empty() {
+        return Ok(Some(Condition::ok(code, format_args!("cluster {to} has the quotas of the applications"))));
+    }
+    let summary = format!("cluster {to} lacks {} of cluster {from}", counted(needed.len(), "quota"));
+    let lacking = needed.iter().map(|(quota, value)| format!("{quota}={value}"));
+    Ok(Some(Condition::failed(code, summary, "set them with kafka-configs: no route copies quotas").about(lacking)))
+}
+
+/// Whether a quota is for the fleet's own clients, which do not move.
+fn limits_fleet(quota: &Quota, cluster: &ClusterConfig) -> bool {
+    let property = |key: &str| cluster.properties.0.get(key).map(String::as_str);
+    quota.user().is_some_and(|user| property("sasl.username") == Some(user))
+        || quota.client_id() == Some(property("client.id").unwrap_or("replisome"))
 }

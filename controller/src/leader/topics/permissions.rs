@@ -98,13 +98,18 @@ impl Names {
         here: &'a BTreeSet<ScramUser>,
         there: &'a BTreeSet<ScramUser>,
     ) -> Vec<&'a ScramUser> {
+        let may_use_route = self.user_filter(acls);
+        here.difference(there).filter(|user| may_use_route(&user.name)).collect()
+    }
+
+    /// Returns whether a user may be an application of the route. One with ACLs only for other topics is not.
+    pub fn user_filter<'a>(&'a self, acls: &'a BTreeSet<Acl>) -> impl Fn(&str) -> bool + 'a {
         let ours = principals(&self.translate(acls).into_values().collect());
         let all = principals(&acls.iter().collect());
-        let is_needed = |user: &&ScramUser| {
-            let principal = format!("User:{}", user.name);
+        move |user: &str| {
+            let principal = format!("User:{user}");
             is_among(&principal, &ours) || !all.contains(principal.as_str())
-        };
-        here.difference(there).filter(is_needed).collect()
+        }
     }
 }
 
