@@ -45,8 +45,10 @@ fn a_backlog_behind_a_long_link_delays_no_other_partition_timed() {
 #[test]
 fn a_backlog_under_a_quota_delays_no_other_partition_timed() {
     let (source, topic) = (shared().0.bootstrap(), "backlog-quota");
-    let quota = ["--add-config", "consumer_byte_rate=2000000"];
-    configs(source, &[&["--alter", "--entity-type", "clients", "--entity-name", topic], &quota[..]].concat());
+    let alter = ["--alter", "--entity-type", "clients", "--entity-name", topic];
+    configs(source, &[&alter[..], &["--add-config", "consumer_byte_rate=2000000"]].concat());
     let delay = longest_delay(source, topic, 2, 80_000, Duration::ZERO);
+    // The plans of other tests would list it.
+    configs(source, &[&alter[..], &["--delete-config", "consumer_byte_rate"]].concat());
     time_limit::check("the delay under a quota", delay, Duration::from_secs(3));
 }
