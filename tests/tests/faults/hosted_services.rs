@@ -156,9 +156,9 @@ fn a_steady_route_has_the_targets_codec_and_requests_no_permissions_and_an_outag
     assert!(permission_requests.swap(0, SeqCst) > 0, "the start requests permissions");
     ["gzip", "snappy", "lz4", "zstd"].into_iter().for_each(copy);
     // Only an inspection copies a setting.
-    source.replace_topic_configs(topic, &[("retention.ms", "-1")]);
+    source.replace_topic_configs(topic, &[("retention.ms", "259200000")]);
     let retention = || Admin::new(east()).topic_configs(topic).remove("retention.ms");
-    wait::until_true("the setting is copied", TIMEOUT, || retention().as_deref() == Some("-1"));
+    wait::until_true("the setting is copied", TIMEOUT, || retention().as_deref() == Some("259200000"));
     assert_eq!(permission_requests.load(SeqCst), 0);
     assert_eq!(*codecs.lock().unwrap(), BTreeSet::from(["zstd"]));
     assert_copied(topic);
@@ -185,7 +185,7 @@ fn a_steady_route_has_the_targets_codec_and_requests_no_permissions_and_an_outag
 #[test]
 fn a_client_adapts_to_a_connection_rate_and_to_newer_api_versions_and_names_a_limit_on_metadata() {
     let mut fleet = Fleet::prepare(1, 1);
-    fleet.set_environment("KAFKA_PASSWORD", "secret");
+    fleet.controllers[0].set_environment("KAFKA_PASSWORD", "secret");
     fleet.start_all();
 
     let limited = Proxy::to(shared_with_users().sasl_bootstrap());

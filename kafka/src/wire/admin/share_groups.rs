@@ -109,7 +109,15 @@ pub(super) fn set(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<
     let altered = coordinators::query_all(pool, &queries, deadline_after(CHANGE_TIMEOUT));
     let described = describe(pool, groups.iter().map(|(group, _)| group));
     let outcomes = queries.iter().zip(altered).zip(described);
-    outcomes.map(|((query, altered), described)| query.check_stored(&altered.and(described)?)).collect()
+    let results = outcomes.map(|((query, altered), described)| {
+        let described = altered.and(described)?;
+        query.check_stored(&described)?;
+        let started = described.iter().filter(|partition| partition.start_offset.is_some());
+        let started = started.map(|found| (found.topic_id, found.partition.partition));
+        pool.started_share_partitions.lock().extend(query.group, started, Instant::now());
+        Ok(())
+    });
+    results.collect()
 }
 
 fn describe<'a>(pool: &Pool, groups: impl Iterator<Item = &'a String>) -> Vec<Result<Vec<SharePartition>, Error>> {

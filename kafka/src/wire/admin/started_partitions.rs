@@ -32,6 +32,11 @@ impl StartedPartitions {
         self.0.insert(group.to_owned(), Group { partitions, read_at: now });
     }
 
+    pub fn extend(&mut self, group: &str, partitions: impl Iterator<Item = PartitionId>, now: Instant) {
+        let group = self.0.entry(group.to_owned()).or_insert(Group { partitions: BTreeSet::new(), read_at: now });
+        group.partitions.extend(partitions);
+    }
+
     /// Forgets the groups without a recent successful read, which also bounds the memory.
     pub fn expire(&mut self, now: Instant) {
         self.0.retain(|_, group| now.duration_since(group.read_at) < RETENTION);
