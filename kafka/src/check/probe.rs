@@ -92,6 +92,11 @@ impl Check<'_> {
 
     /// Only validates, and does so for a new topic, because some services allow compaction only at creation.
     fn topic_limits(&mut self) {
+        // If each new topic is refused, a refusal says nothing about a setting.
+        let plain = self.new_topic(&[]);
+        if self.scratch.retry(|_| self.admin.check_new_topic(&plain)).is_err() {
+            return;
+        }
         let probes: [(Probe, &[(&str, &str)]); 2] = [
             (Probe::Compaction, &[("cleanup.policy", "compact")]),
             (Probe::UnlimitedRetention, &[("retention.ms", "-1"), ("retention.bytes", "-1")]),

@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{Phase, Progress};
+use common::config::Engine;
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
@@ -56,6 +57,9 @@ const FINAL_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a write that violates a policy is repeated before the partition is held. With the backoff of the engines,
 /// that takes some seconds.
 const POLICY_RETRIES_MAX: u32 = 7;
+/// With the engine `records`, each attempt interrupts the other partitions of the lane. So a policy violation counts as
+/// a quota only for this many holds, which take about ten minutes.
+const THROTTLED_HOLDS_MAX: u32 = 24;
 const REPEATED_SUSPENSIONS: &str =
     "its process is stopped again and again, for longer than it may copy without a check; give it more CPU time";
 
@@ -300,13 +304,14 @@ impl Claim {
         self.last_hold_reason = Some(reason.clone());
         let limits = *self.limits();
         let is_committed = self.is_committed(copy_state);
+        let may_retry_soon = self.assignment.route.engine == Engine::Batches || self.hold_count < THROTTLED_HOLDS_MAX;
         self.enter(State::Held(Hold {
             reason,
             since: now.instant,
             record,
             limits,
             attempts: self.hold_count,
-            may_be_throttled: self.policy_violations > 0,
+            may_be_throttled: self.policy_violations > 0 && may_retry_soon,
             is_committed,
         }));
         self.hold_count += 1;

@@ -169,11 +169,15 @@ fn quotas(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access)
     let code = Code::QuotasMissing;
     let from = &source.cluster.name;
     let to = &target.cluster.name;
-    if source.quotas.as_ref().is_err_and(|error| error.kind != ErrorKind::Unreachable) {
+    // `Other` includes INVALID_REQUEST.
+    let refusals = [ErrorKind::ClusterDenied, ErrorKind::Unsupported, ErrorKind::Other];
+    if source.quotas.as_ref().is_err_and(|error| refusals.contains(&error.kind)) {
         return Ok(None);
     }
     let may_use_route = names.user_filter(acls);
     let mut needed = source.told(&source.quotas)?.clone();
+    // A limit on the connections of an address belongs to the network of its cluster.
+    needed.retain(|quota, _| !quota.entity.contains_key("ip"));
     needed.retain(|quota, _| quota.user().is_none_or(&may_use_route) && !limits_fleet(quota, &source.cluster));
     if needed.is_empty() {
         return Ok(None);

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
+use common::reason::Reason;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::offsets::{GroupOffset, GroupStore};
 use kafka::error::{Error, ErrorKind};
@@ -15,6 +16,7 @@ use super::decide::is_first_start;
 use super::offsets::parse;
 use super::outcome::Inspection;
 use super::selection::{Described, Selected, describe_shared, describe_with_permissions};
+use super::tool_state::guarded_tool;
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::leader::observed::first_offsets::TopicOffsets;
@@ -89,9 +91,7 @@ impl Observer {
         let selected = Selected::of(view, source.topics()?)?;
         let mut at_source = describe_shared(source, selected.topics.keys())?;
         let mut at_target = describe_shared(target, selected.topics.values())?;
-        // While a topic is copied, its workers report a withdrawn permission.
-        let is_copied = |topic| view.topics.get(topic).is_some_and(|row| row.facts.is_some() && row.waiting.is_none());
-        let starting = BTreeMap::from_iter(selected.topics.iter().filter(|(topic, _)| !is_copied(*topic)));
+        let starting = BTreeMap::from_iter(selected.topics.iter().filter(|(topic, _)| needs_permissions(view, topic)));
         add_permissions(source, starting.keys().copied(), &mut at_source.0)?;
         add_permissions(target, starting.values().copied(), &mut at_target.0)?;
         for (side, lacks_ids) in [("source", at_source.1), ("target", at_target.1)] {
@@ -149,6 +149,16 @@ impl Observer {
         }
         let read = if partitions.is_empty() { Vec::new() } else { read(&mut group, partitions)? };
         Ok(parsed(read))
+    }
+}
+
+/// Whether a topic is about to start, or waits for a permission. For the others, workers report a missing one.
+fn needs_permissions(view: &RouteView, topic: &TopicName) -> bool {
+    // A tool's topic that is left out never enters the table.
+    let Some(row) = view.topics.get(topic) else { return guarded_tool(view, topic).is_none() };
+    match &row.waiting {
+        Some(reason) => matches!(reason, Reason::Denied { .. }),
+        None => row.facts.is_none(),
     }
 }
 

@@ -66,7 +66,7 @@ pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError
             _ => notes.push(condition.note()),
         }
     }
-    let doubt = compared.doubt(&all_topics).map(str::to_owned).or(topics.err().map(|error| error.text));
+    let doubt = compared.doubt(&all_topics).map(str::to_owned).or(topics.err().map(|error| error.to_string()));
     notes.extend(doubt.map(|why| format!("the schemas are not fully checked yet, so see `replisome status`: {why}")));
     Ok(notes)
 }
