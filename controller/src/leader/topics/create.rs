@@ -12,7 +12,7 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::alter::is_transient;
-use super::configs::{Defaults, MIN_IN_SYNC, Selection, Setting, select};
+use super::configs::{Defaults, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, Selection, Setting, select};
 use super::decide::not_created;
 use super::outcome::{Findings, Inspection};
 use super::replicas::Replicas;
@@ -39,6 +39,8 @@ pub(super) struct Missing {
     pub partitions: u32,
     /// Whether it gets neither compaction nor retention.
     pub keeps_all: bool,
+    /// Whether it inherits the target's retention where its source inherits one.
+    pub may_keep_less: bool,
     pub replication: ReplicationFactor,
     pub source_replicas: Option<u16>,
 }
@@ -178,6 +180,7 @@ impl Missing {
             name: name.clone(),
             partitions: source.partitions,
             keeps_all: view.is_recovery,
+            may_keep_less: view.may_keep_less(topic),
             replication,
             source_replicas: source.replication_factor,
         }
@@ -191,6 +194,10 @@ impl Missing {
         replica_defaults: ReplicaDefaults,
     ) -> Selection {
         let mut selection = select(source, defaults);
+        if self.may_keep_less {
+            let is_retention = |key: &str| [RETENTION_MS, RETENTION_BYTES].contains(&key);
+            selection.settings.retain(|key, _| !is_retention(key) || source.0[key].is_override);
+        }
         if let Some(replicas) = Replicas::of_new(self.replication, self.source_replicas, replica_defaults) {
             // Some services accept no explicit factor, not even their own.
             let is_default = self.replication == ReplicationFactor::Auto
@@ -357,6 +364,7 @@ mod tests {
                 name: name.clone(),
                 partitions,
                 keeps_all: false,
+                may_keep_less: false,
                 replication: ReplicationFactor::Auto,
                 source_replicas: None,
             };

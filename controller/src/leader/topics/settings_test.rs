@@ -234,3 +234,32 @@ async fn a_limit_without_effect_at_the_source_does_not_reach_a_target_that_delet
     site.change_source("t", "retention.ms", "1").await;
     assert_eq!(site.fleet.target.own_configs("t"), [("retention.ms".to_owned(), "-1".to_owned())].into());
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_topics_that_may_keep_less_inherit_a_shorter_retention() {
+    let (source, target) = clusters(&[("brief", 1), ("t", 1)]);
+    target.set_default_config("retention.ms", "5");
+    let mut settings = RouteSettings { has_target_defaults: true, ..settings() };
+    settings.options.shorter_retention = vec!["brief".into()];
+    let site = Site::start((source, target), settings).await;
+    sleep(ROUNDS).await;
+    assert_eq!(site.at_target("t", "retention.ms"), "604800000");
+    assert_eq!(site.fleet.target.own_configs("brief").get("retention.ms"), None);
+    assert_eq!(site.fleet.handle.topic_notes()[&route()].conditions, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_during_a_pause_follows_after_it() {
+    let (source, target) = clusters(&[("t", 1)]);
+    source.set_config("t", "retention.ms", "1");
+    let site = Site::start((source, target), settings()).await;
+    sleep(ROUNDS).await;
+    for (command, expected) in [
+        (Command::PauseRoute { route: route(), reason: String::new() }, "1"),
+        (Command::ResumeRoute { route: route() }, "2"),
+    ] {
+        site.fleet.handle.propose("test", command).await.unwrap();
+        site.change_source("t", "retention.ms", "2").await;
+        assert_eq!(site.at_target("t", "retention.ms"), expected);
+    }
+}
