@@ -246,12 +246,20 @@ impl KeyComparison<'_> {
             (None, _) if self.partition.transform.drops_tombstones() => Outcome::Dropped,
             _ if entry.equal_records().is_some() => Outcome::Equal,
             (source, target) if is_foreign(source) || is_foreign(target) => Outcome::Foreign,
-            (source, target) if is_stranded(source) || is_stranded(target) => Outcome::Stranded,
+            (source, _) if is_stranded(source) => Outcome::Stranded,
+            (_, target) if is_stranded(target) && !self.should_overwrite(entry) => Outcome::Stranded,
             (Some(source), _) if source.offset >= self.partition.copied_until => Outcome::Uncopied(source.offset),
             (Some(source), _) if source.offset < self.source_alone_until => Outcome::Skipped,
             (None, Some(target)) if target.offset < self.target_alone_until => Outcome::Deleted,
             _ => Outcome::Differs,
         }
+    }
+
+    /// Whether the target's record is from before the route's start, and the source's from after it.
+    fn should_overwrite(&self, entry: &Entry) -> bool {
+        let Some(first) = self.partition.offset_syncs.map(|syncs| syncs.first()) else { return false };
+        entry.source.is_some_and(|source| source.offset >= first.source)
+            && entry.target.is_some_and(|target| target.offset < first.target)
     }
 }
 

@@ -310,6 +310,13 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     fleet.ok(&["route", "wait", "r"]);
     assert_verified("r");
 
+    // A transaction behind the last copy hides none.
+    let producer = Producer::transactional(east(), "unended");
+    producer.begin();
+    producer.send_all(plain, &[numbered(0, 0)]);
+    assert_verified("r");
+    producer.abort();
+
     // Other differences still count, and the table has only the first ones.
     fill(east(), table, 1, 300, 0);
     let verified = fleet.cli(&["verify", "--route", "r"]);
@@ -317,7 +324,6 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     assert_eq!(verified.stdout.lines().count(), 51);
 
     // Short transactions at the target are no finding, however old their timestamps are.
-    let producer = Producer::transactional(east(), "unended");
     let dry_run = thread::scope(|scope| {
         let dry_run = scope.spawn(|| fleet.cli(&["route", "switch", "r", "--dry-run"]));
         while !dry_run.is_finished() {

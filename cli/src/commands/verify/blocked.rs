@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use common::ids::{ClusterName, TopicPartition};
 use controller::compare::transactions::{self, WATCH_TIME};
@@ -13,6 +14,8 @@ use kafka::error::Error;
 use super::report::Report;
 use crate::output::failure::Failure;
 
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// A partition that had an open transaction when it was compared.
 pub struct Blocked {
     /// How many offsets were behind it.
@@ -21,15 +24,30 @@ pub struct Blocked {
     pub hides_copies: bool,
 }
 
-/// The offsets that can be read, and how many follow behind an open transaction.
-pub fn stable_offsets(admin: &dyn ClusterAdmin, partition: &TopicPartition) -> Result<(Range<i64>, u64), Error> {
+/// The offsets that can be read, and how many follow behind an open transaction. Gives the transaction a moment to end
+/// if `should_wait` holds for its offset.
+pub fn stable_offsets(
+    admin: &dyn ClusterAdmin,
+    partition: &TopicPartition,
+    should_wait: impl Fn(i64) -> bool,
+) -> Result<(Range<i64>, u64), Error> {
     // Requested first, so that new records do not look like a transaction.
     let high_watermark = list_offset(admin, partition, OffsetQuery::HighWatermark)?;
     let offsets =
         admin.offsets(&[OffsetQuery::Earliest, OffsetQuery::LastStable].map(|query| (partition.clone(), query)))?;
     let start = offsets[0].clone()?.0;
-    let last_stable = offsets[1].clone()?.0;
+    let mut last_stable = offsets[1].clone()?.0;
+    let deadline = Instant::now() + WATCH_TIME;
+    while last_stable < high_watermark && should_wait(last_stable) && Instant::now() < deadline {
+        thread::sleep(POLL_INTERVAL);
+        last_stable = list_offset(admin, partition, OffsetQuery::LastStable)?;
+    }
     Ok((start..last_stable, u64::try_from(high_watermark - last_stable).unwrap_or(0)))
+}
+
+/// Whether committed copies can be at this target offset or behind it.
+pub fn may_have_copies_from(partition: &CopiedPartition, target_offset: i64) -> bool {
+    partition.offset_syncs.is_none_or(|syncs| syncs.newest().target > target_offset)
 }
 
 /// A source offset before which all records have their copies before this target offset.

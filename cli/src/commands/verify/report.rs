@@ -45,6 +45,9 @@ pub struct Report {
     pub recovered_topics: BTreeSet<String>,
     /// Offsets behind open transactions.
     pub unreadable: u64,
+    /// Partitions in which an open transaction has kept copies from being compared.
+    #[serde(skip)]
+    pub hidden_partitions: usize,
     pub open_transactions: Vec<TransactionRow>,
     pub differences: Vec<DifferenceRow>,
     /// Topics that were not compared, with the reason.
@@ -156,7 +159,7 @@ impl Report {
     pub fn print(&self, format: Format, is_nothing: bool) -> Result<(), Failure> {
         self.print_notes();
         let equal = records(self.equal, ["is", "are"]);
-        let hidden = self.open_transactions.iter().filter(|open| open.hides_copies).count();
+        let hidden = self.hidden_partitions;
         match format {
             Format::Json => print::json(self)?,
             Format::Table if (is_nothing || hidden > 0) && self.differences.is_empty() => {}

@@ -27,7 +27,7 @@ use kafka::error::{Error, ErrorKind};
 use kafka::transform::{IdComparison, Transform, rules_of};
 use proto::v1::Assignment;
 
-use super::blocked::{Blocked, copied_before, report_blocked, stable_offsets};
+use super::blocked::{Blocked, copied_before, may_have_copies_from, report_blocked, stable_offsets};
 use super::compare::{Bounds, Compared, Feed, MayLack, compare, compare_by_offset, compare_shared};
 use super::plan::Plan;
 use super::progress::VerifyProgress;
@@ -134,15 +134,21 @@ impl<'a> Verifier<'a> {
                 self.progress.get_mut().skip();
                 continue;
             }
-            let extent = self.extent(&partition).map_err(failed)?;
+            // After one hidden partition, waiting cannot make the result complete.
+            let may_wait = report.hidden_partitions == 0;
+            let extent = self.extent(&partition, may_wait).map_err(failed)?;
+            if self.is_source_hidden(&partition, &extent) || extent.is_target_hidden(&partition) {
+                report.hidden_partitions += 1;
+            }
             if extent.source_unstable > 0 {
                 let hides_copies = self.is_source_hidden(&partition, &extent);
                 let blocked = Blocked { offsets: extent.source_unstable, hides_copies };
                 source_blocked.insert(partition.source.clone(), blocked);
             }
             if extent.target_unstable > 0 {
-                target_blocked
-                    .insert(partition.target.clone(), Blocked { offsets: extent.target_unstable, hides_copies: true });
+                let hides_copies = extent.is_target_hidden(&partition);
+                let blocked = Blocked { offsets: extent.target_unstable, hides_copies };
+                target_blocked.insert(partition.target.clone(), blocked);
                 partition.copied_until = copied_before(&partition, extent.target.end);
             }
             let lag = self.verify(&partition, extent, kind == TopicKind::Compacted, &mut report).map_err(failed)?;
@@ -282,7 +288,7 @@ impl<'a> Verifier<'a> {
             report.add_stranded(self.plan.stranded(&partition.source), compared.stranded);
             report.add_keys(partition, compared);
         }
-        if extent.target_unstable > 0 {
+        if extent.is_target_hidden(partition) {
             // The rest may be copied, and counts as unreadable.
             return Ok(0);
         }
@@ -308,7 +314,11 @@ impl<'a> Verifier<'a> {
 
     /// Whether the target can have records that an open transaction hides at the source. Only a switch causes that.
     fn is_source_hidden(&self, partition: &CopiedPartition, extent: &Extent) -> bool {
-        extent.source_unstable > 0 && (self.plan.is_switched || partition.copied_until > extent.source.end)
+        extent.source_unstable > 0 && self.may_be_at_target(partition, extent.source.end)
+    }
+
+    fn may_be_at_target(&self, partition: &CopiedPartition, source_offset: i64) -> bool {
+        self.plan.is_switched || partition.copied_until > source_offset
     }
 
     /// Whether records of other routes can lie between the copies. With identical offsets, those are a difference.
@@ -317,10 +327,12 @@ impl<'a> Verifier<'a> {
     }
 
     /// All of the target, and the source from `--since` on.
-    fn extent(&self, partition: &CopiedPartition) -> Result<Extent, Error> {
+    fn extent(&self, partition: &CopiedPartition, may_wait: bool) -> Result<Extent, Error> {
         // The target first: what it has then, the source has, too.
-        let (target, target_unstable) = stable_offsets(&*self.target, &partition.target)?;
-        let (mut source, source_unstable) = stable_offsets(&*self.source, &partition.source)?;
+        let (target, target_unstable) =
+            stable_offsets(&*self.target, &partition.target, |at| may_wait && may_have_copies_from(partition, at))?;
+        let (mut source, source_unstable) =
+            stable_offsets(&*self.source, &partition.source, |at| may_wait && self.may_be_at_target(partition, at))?;
         let is_partial = !self.plan.complete.contains(partition.source.topic.as_str());
         let is_partial_copy = self.plan.partial_copies.contains(partition.source.topic.as_str());
         let may_lack = MayLack {
@@ -482,6 +494,10 @@ fn skip_to_first_copy(partition: &CopiedPartition, deleted: Deleted, extent: &mu
 }
 
 impl Extent {
+    fn is_target_hidden(&self, partition: &CopiedPartition) -> bool {
+        self.target_unstable > 0 && may_have_copies_from(partition, self.target.end)
+    }
+
     fn span(&self, side: Side, partition: &CopiedPartition) -> Span {
         match side {
             Side::Source => Span::new(side, partition.source.clone(), self.source.start..self.source.end),
