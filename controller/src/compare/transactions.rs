@@ -31,9 +31,9 @@ pub struct OpenTransaction {
 }
 
 impl OpenTransaction {
-    /// Whether its producer has written nothing for long, as far as that is known.
+    /// Whether its producer is known to have written nothing for long.
     pub fn is_abandoned(&self, now_ms: i64) -> bool {
-        self.idle_time(now_ms).is_none_or(|idle| idle >= IDLE_MAX)
+        self.idle_time(now_ms).is_some_and(|idle| idle >= IDLE_MAX)
     }
 
     pub fn describe(&self, now_ms: i64) -> String {
@@ -61,7 +61,7 @@ impl OpenTransaction {
 
     fn idle_time(&self, now_ms: i64) -> Option<Duration> {
         let last_ms = u64::try_from(self.producer?.last_timestamp_ms).ok()?;
-        Some(Duration::from_millis(now_ms.unsigned_abs().saturating_sub(last_ms)))
+        now_ms.unsigned_abs().checked_sub(last_ms).map(Duration::from_millis)
     }
 }
 

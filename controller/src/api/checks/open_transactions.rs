@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
+use common::command;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::plural::{counted, listed};
@@ -24,8 +25,10 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let (target, partitions) =
         api.look(move |leading| target_partitions(&leading.handle.state(), &route, &moving)).await??;
     let cluster = &target.name;
+    let can_accept = api.leading().await?.handle.state().keeps_target_state();
     Ok(match without_progress(api, &target, partitions).await {
-        Ok(open) => condition(cluster, open.iter()),
+        Ok(open) if can_accept => condition(cluster, open.iter()),
+        Ok(open) => condition(cluster, open.iter()).map(with_upgrade_hint),
         Err(error) => {
             let detail = format!("cluster {cluster} may have open transactions: {error}");
             Some(Condition::unknown(Code::BlockingTransaction, detail))
@@ -51,6 +54,12 @@ pub fn condition<'a>(cluster: &impl Display, open: impl Iterator<Item = &'a Open
     } else {
         Condition::unknown(Code::BlockingTransaction, detail).with_remedy(remedy)
     })
+}
+
+fn with_upgrade_hint(blocked: Condition) -> Condition {
+    let upgrade = command!("replisome controller upgrade-format");
+    let remedy = format!("{}; to accept it, first upgrade the CLI and the fleet, and run {upgrade}", blocked.remedy);
+    blocked.with_remedy(remedy)
 }
 
 fn target_partitions(

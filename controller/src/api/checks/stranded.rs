@@ -182,10 +182,10 @@ pub fn standing(state: &State, reports: &Reports) -> Vec<Condition> {
         }
         if account.open_transactions > 0
             && let Some(Report { findings: Ok(findings), .. }) = reports.last(route)
+            && let Some(blocked) = open_transactions::condition(cluster, findings.open_transactions.values().flatten())
+            && blocked.state == ConditionState::Failed
         {
-            let blocked = open_transactions::condition(cluster, findings.open_transactions.values().flatten());
-            let abandoned = blocked.filter(|blocked| blocked.state == ConditionState::Failed);
-            problems.extend(abandoned.map(|abandoned| abandoned.on_route(route)));
+            problems.push(blocked.on_route(route));
             if findings.obstacles.is_empty() {
                 // Nothing else keeps the count from being complete.
                 continue;
@@ -225,7 +225,15 @@ pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<Condition>, 
     Ok(Some(if let Some(stranded) = describe_stranded(waiting) {
         Condition::failed(code, format!("cluster {cluster} has {stranded}"), remedy(&route, &account))
     } else if !account.unknown.is_empty() {
-        Condition::unknown(code, format!("cluster {cluster} may have stranded records: {}", account.unknown))
+        let findings = handle.stranded().last(&route).and_then(|report| report.findings.ok());
+        let is_only_blocked = account.open_transactions > 0 && findings.is_some_and(|found| found.obstacles.is_empty());
+        // The check of transactions describes them.
+        let why = if is_only_blocked {
+            "those behind open transactions are not counted yet"
+        } else {
+            account.unknown.as_str()
+        };
+        Condition::unknown(code, format!("cluster {cluster} may have stranded records: {why}"))
             .with_remedy(format!("to count them: {}", command!("replisome route recover {}", route)))
     } else if let Some(note) = account.notes.first() {
         Condition::unknown(Code::StrandedUncounted, format!("cluster {cluster} may have stranded records: {note}"))
