@@ -225,8 +225,8 @@ codes! {
     StreamsState = "streams-state" => Rule::at_switch(Topics).warns("streams"),
     /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or return to.
     BlockingTransaction = "blocking-transaction" => Rule::new(Topics, Warning).stops("transactions", Risk::OpenTransactions),
-    /// The target has topics of its own that match the route's patterns. The reverse route leaves them out, so this never fails.
-    OwnTopics = "own-topics" => Rule::at_switch(Topics).warns("own-topics"),
+    /// The target has topics of its own that match the route's patterns. The reverse route leaves them out. It fails if they are too many to store.
+    OwnTopics = "own-topics" => Rule::at_switch(Topics).warns("own-topics").in_failover(Effect::Warn),
 
     // Permissions and quotas
 

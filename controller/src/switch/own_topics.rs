@@ -7,8 +7,12 @@ use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted, listed};
 
+use crate::condition::{Code, Condition};
 use crate::name_matcher::NameMatcher;
 use crate::state::{Direction, Route, State};
+
+/// For their names. The command of a switch must fit into a log entry of 1 MiB.
+const NAMES_BYTES_MAX: usize = 512 << 10;
 
 pub struct OwnTopics {
     matcher: NameMatcher,
@@ -41,15 +45,35 @@ impl OwnTopics {
         target_topics.filter(|topic| !self.known.contains(topic) && self.matcher.matches(topic)).collect()
     }
 
-    /// What a switch says about them. `None` if there are none.
-    pub fn describe(back: &str, topics: &BTreeSet<TopicName>) -> Option<String> {
+    /// Whether the reverse route loses its patterns, because it cannot store so many exceptions.
+    pub fn are_too_many(topics: &BTreeSet<TopicName>) -> bool {
+        topics.iter().map(|topic| topic.as_str().len()).sum::<usize>() > NAMES_BYTES_MAX
+    }
+
+    /// Names them before a switch. `None` if there are none.
+    pub fn condition(topics: &BTreeSet<TopicName>) -> Option<Condition> {
+        if topics.is_empty() {
+            return None;
+        }
+        let count = counted(topics.len(), "other topic");
+        let detail =
+            format!("the reverse route leaves out {count} that the target had before the switch: {}", listed(topics));
+        Some(if Self::are_too_many(topics) {
+            let detail =
+                format!("{detail}; they are too many to store, so it will have no patterns and find no new topics");
+            Condition::failed(Code::OwnTopics, detail, "give it narrower patterns after the switch")
+        } else {
+            Condition::ok(
+                Code::OwnTopics,
+                format!("{detail}; if the moved applications use one, add it afterwards with `topic add`"),
+            )
+        })
+    }
+
+    /// The command for after the switch, when the reverse route has its name. `None` if there are none.
+    pub fn note(back: &str, topics: &BTreeSet<TopicName>) -> Option<String> {
         let add = command!("replisome topic add --route {} {}", back, topics.first()?);
-        Some(format!(
-            "route {back} leaves out {} that the target had before the switch: {}; to copy one too, add it after the \
-             switch: {add}",
-            counted(topics.len(), "other topic"),
-            listed(topics)
-        ))
+        Some(format!("to copy a topic that route {back} leaves out: {add}"))
     }
 }
 

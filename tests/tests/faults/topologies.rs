@@ -147,8 +147,10 @@ fn a_reverse_route_leaves_the_own_topics_of_the_target_alone() {
     sites.ok("route switch ab --topic tenant-early --now");
     let named = ["tenant-other, tenant-wanted", "topic add --route ab-back tenant-other"];
     let checks = sites.ok("route switch ab --dry-run -o json").stdout;
-    assert!(named.iter().all(|text| checks.contains(text)), "{checks}");
-    sites.run("route switch ab").expect(0, &named);
+    assert!(checks.contains(named[0]), "{checks}");
+    let switched = sites.run("route switch ab");
+    switched.expect(0, &named);
+    assert_eq!(switched.to_string().matches(named[0]).count(), 1, "{switched}");
     sites.0.kill_controllers();
     sites.0.start_controllers();
     sites.ok("topic add --route ab-back tenant-wanted");

@@ -10,7 +10,7 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition};
 use crate::state::State;
-use crate::switch::{OwnTopics, reverse};
+use crate::switch::OwnTopics;
 use crate::topology::Topology;
 
 /// The topics of the target that the reverse route must leave out. The inner error is that of the target.
@@ -31,9 +31,8 @@ pub async fn find(
 /// Names them before the switch. `None` if there are none.
 pub async fn check(api: &Api, route: &RouteName, is_whole: bool) -> Result<Option<Condition>, ApiError> {
     let back = existing_reverse(&api.leading().await?.handle.state(), route);
-    let name = back.as_ref().map_or_else(|| reverse::default_name(route.as_str()), ToString::to_string);
     Ok(match find(api, route, back.as_ref(), is_whole).await? {
-        Ok(topics) => OwnTopics::describe(&name, &topics).map(|detail| Condition::ok(Code::OwnTopics, detail)),
+        Ok(topics) => OwnTopics::condition(&topics),
         Err(error) => Some(Condition::unknown(Code::OwnTopics, error)),
     })
 }

@@ -16,9 +16,6 @@ use crate::api::checks::own_topics;
 use crate::state::{Command, State};
 use crate::switch::{OwnTopics, reverse};
 
-/// For the names of the target's own topics. The command must fit into a log entry of 1 MiB.
-const LEFT_OUT_BYTES_MAX: usize = 512 << 10;
-
 /// The reverse route's start offsets must be committed before `command` is proposed.
 pub struct Handover {
     pub command: Command,
@@ -100,9 +97,9 @@ pub async fn prepare(
             (settings, note.into_iter().chain(notes).collect())
         }
     };
-    notes.extend(OwnTopics::describe(back.as_str(), &own_topics));
+    notes.extend(OwnTopics::note(back.as_str(), &own_topics));
     let mut left_out = BTreeSet::new();
-    if own_topics.iter().map(|topic| topic.as_str().len()).sum::<usize>() > LEFT_OUT_BYTES_MAX {
+    if OwnTopics::are_too_many(&own_topics) {
         settings.filter.include.clear();
         notes.push(reverse::note_without_patterns(back.as_str()));
     } else if leading.handle.state().keeps_target_state() {
