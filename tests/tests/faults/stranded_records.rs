@@ -314,7 +314,9 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     let producer = Producer::transactional(east(), "unended");
     producer.begin();
     producer.send_all(plain, &[numbered(0, 0)]);
-    assert_verified("r");
+    wait::until_true("an offset sync shows that", TIMEOUT, || {
+        fleet.json_or_none(&["verify", "--route", "r"]).is_some()
+    });
     producer.abort();
 
     // Other differences still count, and the table has only the first ones.

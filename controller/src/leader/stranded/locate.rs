@@ -37,6 +37,8 @@ pub(super) struct Located {
     pub is_exact: bool,
     /// How many copies have arrived since the switch, as far as known.
     pub late_copies: u64,
+    /// Whether the readable source ends before the original of the last copy.
+    pub is_cut_short: bool,
 }
 
 /// The copies behind a mark.
@@ -61,7 +63,8 @@ impl Locator<'_> {
             at_switch.filter(|number| number.producer == offset_syncs.producer).map(|number| number.sequence);
         let mark = self.newest_true_mark(offset_syncs)?;
         if offset_syncs.hides_sequences {
-            return Ok(Located { offset: mark.source, is_exact: false, late_copies: 0 });
+            let is_cut_short = offset_syncs.newest().source > self.source.offsets.end;
+            return Ok(Located { offset: mark.source, is_exact: false, late_copies: 0, is_cut_short });
         }
         let mut copies = self.copies_behind(offset_syncs.producer, mark)?;
         if copies.has_holes {
@@ -194,7 +197,12 @@ impl Locator<'_> {
             }
             Ok(if is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
-        Ok(Located { offset, is_exact: are_all_left || passed == copies.written, late_copies: 0 })
+        Ok(Located {
+            offset,
+            is_exact: are_all_left || passed == copies.written,
+            late_copies: 0,
+            is_cut_short: !is_done,
+        })
     }
 }
 

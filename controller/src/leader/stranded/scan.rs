@@ -213,7 +213,15 @@ impl<'a> PartitionScan<'a> {
             // Where the log ended when the source came back, or later.
             let returned_at =
                 reverse.map_or(high_watermark, |offset_syncs| offset_syncs.first().target.min(high_watermark));
-            self.confirm(cursor, &known, &log, returned_at)?;
+            if !self.topic.is_returned && scan.view.unfenced.contains(&partition) {
+                return Err(Obstacle::Pending(format!("the last worker of {partition} is not fenced yet")));
+            }
+            let located = self.locate(&known, &log, returned_at)?;
+            // The same for copies that are newer than the last report.
+            if located.is_cut_short && log.offsets.end < high_watermark {
+                return Ok(Counted::Stable(log.offsets.end));
+            }
+            self.confirm(cursor, &known, located, &log, returned_at);
         }
         if let Some(reverse) = &reverse {
             count::follow(cursor, reverse);
@@ -240,17 +248,7 @@ impl<'a> PartitionScan<'a> {
     }
 
     /// Sets the cursor to the copied position.
-    fn confirm(
-        &mut self,
-        cursor: &mut Cursor,
-        known: &LastKnown,
-        log: &Log<'_>,
-        returned_at: i64,
-    ) -> Result<(), Obstacle> {
-        if !self.topic.is_returned && self.scan.view.unfenced.contains(&self.partition) {
-            return Err(Obstacle::Pending(format!("the last worker of {} is not fenced yet", self.partition)));
-        }
-        let located = self.locate(known, log, returned_at)?;
+    fn confirm(&mut self, cursor: &mut Cursor, known: &LastKnown, located: Located, log: &Log<'_>, returned_at: i64) {
         let copied = located.offset.max(known.acked_offset.unwrap_or(0));
         let truncated = copied.max(returned_at)..known.source_end.unwrap_or(0);
         if !truncated.is_empty() {
@@ -260,7 +258,6 @@ impl<'a> PartitionScan<'a> {
         cursor.unconfirmed = None;
         cursor.is_upper_bound |= !located.is_exact;
         cursor.restart_at(located.offset.min(log.offsets.end));
-        Ok(())
     }
 
     fn locate(&self, known: &LastKnown, source: &Log<'_>, returned_at: i64) -> Result<Located, Error> {
@@ -279,7 +276,8 @@ impl<'a> PartitionScan<'a> {
         let Some(offset_syncs) = offset_syncs.filter(|_| !is_all_copied) else {
             let offset = committed_offset.max(known.acked_offset);
             let is_exact = offset.is_none() || known.is_clean && committed.is_some();
-            return Ok(Located { offset: offset.unwrap_or(source.offsets.start), is_exact, late_copies: 0 });
+            let offset = offset.unwrap_or(source.offsets.start);
+            return Ok(Located { offset, is_exact, late_copies: 0, is_cut_short: offset > source.offsets.end });
         };
         let scan = self.scan;
         let copy = [TopicPartition::new(self.topic.target.clone(), self.partition.partition)];

@@ -6,7 +6,7 @@ use kafka::client::batches::Fetched;
 use kafka::error::Error;
 
 use super::count;
-use super::locate::{Located, Locator};
+use super::locate::Locator;
 use crate::compare::Log;
 use crate::state::Cursor;
 
@@ -88,11 +88,21 @@ fn the_copied_position_is_exact_or_earlier() {
             transform: &Default::default(),
         };
         let at_switch = at_switch.map(|sequence| ProducerSequence { producer: OURS, sequence });
-        assert_eq!(
-            locator.locate(offset_syncs(0, 2, 2), at_switch),
-            Ok(Located { offset, is_exact, late_copies }),
-            "{case}"
-        );
+        let located = locator.locate(offset_syncs(0, 2, 2), at_switch).unwrap();
+        assert_eq!((located.offset, located.is_exact, located.late_copies), (offset, is_exact, late_copies), "{case}");
+    }
+}
+
+#[test]
+fn copies_without_a_readable_original_are_noticed() {
+    for (source, is_cut_short) in [("ABC", true), ("ABCD", false), ("ABCDE", false)] {
+        let [source, target] = [source, "abcd"].map(Partition::of);
+        let locator = Locator {
+            source: &Log { offsets: 0..source.end, fetch: &|offset| source.fetch(offset) },
+            target: &Log { offsets: 0..target.end, fetch: &|offset| target.fetch(offset) },
+            transform: &Default::default(),
+        };
+        assert_eq!(locator.locate(offset_syncs(0, 2, 2), None).unwrap().is_cut_short, is_cut_short);
     }
 }
 
