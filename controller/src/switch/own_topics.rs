@@ -70,6 +70,21 @@ impl OwnTopics {
         })
     }
 
+    /// Names them again before the switch back, in case the applications have used one. `None` if there are none.
+    pub fn staying_behind(state: &State, reverse: &RouteName) -> Option<Condition> {
+        let route = state.routes().get(reverse).filter(|route| state.direction(route) == Direction::Reverse)?;
+        let settled = state.routes().values().flat_map(|other| &other.settled);
+        let recovered: BTreeSet<&TopicName> = settled.filter_map(|records| records.recovered_into.as_ref()).collect();
+        let topics = Vec::from_iter(route.removed_topics.iter().filter(|topic| !recovered.contains(*topic)));
+        let add = command!("replisome topic add --route {} {}", reverse, topics.first()?);
+        let detail = format!(
+            "left-out topics stay on cluster {}: {}; if the applications use one, copy it first: {add}",
+            route.settings.source,
+            listed(&topics)
+        );
+        Some(Condition::ok(Code::OwnTopics, detail))
+    }
+
     /// The command for after the switch, when the reverse route has its name. `None` if there are none.
     pub fn note(back: &str, topics: &BTreeSet<TopicName>) -> Option<String> {
         let add = command!("replisome topic add --route {} {}", back, topics.first()?);

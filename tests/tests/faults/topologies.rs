@@ -159,7 +159,7 @@ fn a_reverse_route_leaves_the_own_topics_of_the_target_alone() {
     assert_eq!(topics("a", "tenant-"), ["tenant-app", "tenant-early", "tenant-new", "tenant-wanted"]);
     assert_eq!(count("a", "tenant-wanted"), 10);
 
-    sites.ok("route switch ab-back");
+    sites.run("route switch ab-back").expect(0, &["stay on cluster b: tenant-other;"]);
     let stranded = || sites.0.json(&["route", "recover", "ab-back"])["stranded_records"].clone();
     assert_eq!(stranded(), 0);
     create("b", "tenant-second");

@@ -30,8 +30,10 @@ pub async fn find(
 
 /// Names them before the switch. `None` if there are none.
 pub async fn check(api: &Api, route: &RouteName, is_whole: bool) -> Result<Option<Condition>, ApiError> {
-    let back = existing_reverse(&api.leading().await?.handle.state(), route);
+    let handle = api.leading().await?.handle;
+    let back = existing_reverse(&handle.state(), route);
     Ok(match find(api, route, back.as_ref(), is_whole).await? {
+        Ok(topics) if topics.is_empty() && is_whole => OwnTopics::staying_behind(&handle.state(), route),
         Ok(topics) => OwnTopics::condition(&topics),
         Err(error) => Some(Condition::unknown(Code::OwnTopics, error)),
     })
