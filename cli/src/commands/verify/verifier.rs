@@ -214,15 +214,33 @@ impl<'a> Verifier<'a> {
     }
 
     /// Two topics with the same retention delete a record at different times, which is no loss.
-    fn is_deletion_a_loss(&self, partition: &CopiedPartition) -> Result<bool, Error> {
+    fn is_deletion_a_loss(&self, partition: &CopiedPartition, deleted: Deleted) -> Result<bool, Error> {
         if shorter_retention(&self.plan.options).is_ok_and(|topics| topics.matches(&partition.source.topic)) {
             return Ok(false);
         }
         let source = &configs(&*self.source, &partition.source)?;
         let target = &configs(&*self.target, &partition.target)?;
-        let keeps_for_ever = source.retention_ms().is_none() && source.retention_bytes().is_none();
-        let intent = &Intent { is_shared: partition.is_shared, ..Intent::default() };
-        Ok(keeps_for_ever || Comparison { source, target, intent }.loses_records())
+        // An original may keep the defaults of its own cluster.
+        let has_own_limit = target.0.iter().any(|(key, config)| key.starts_with("retention.") && config.is_override);
+        let original = (self.plan.is_reverse && !has_own_limit).then(BTreeMap::new);
+        let intent = &Intent { is_shared: partition.is_shared, original, ..Intent::default() };
+        let comparison = Comparison { source, target, intent };
+        if comparison.loses_records() {
+            return Ok(true);
+        }
+        // The retention may have been raised since.
+        if target.retention_bytes().is_some() {
+            return Ok(false);
+        }
+        let Some(retention_ms) = target.retention_ms() else { return Ok(true) };
+        // One percent allows for clocks that differ.
+        let expired_before_ms = (jiff::Timestamp::now().as_millisecond() - retention_ms / 100 * 99).max(0);
+        match deleted.max_timestamp_ms {
+            Some(timestamp) => Ok(timestamp >= expired_before_ms),
+            None => {
+                Ok(list_offset(&*self.source, &partition.source, OffsetQuery::Time(expired_before_ms))? < deleted.until)
+            }
+        }
     }
 
     fn connect_other_sources(&mut self, topic: &str) {
@@ -255,7 +273,7 @@ impl<'a> Verifier<'a> {
         if let Some(deleted) = deleted
             && deleted.records > 0
             && self.since_ms.is_none()
-            && self.is_deletion_a_loss(partition)?
+            && self.is_deletion_a_loss(partition, deleted)?
         {
             report.add_lost(partition, extent.source.start, deleted.records);
         }

@@ -86,6 +86,13 @@ impl<'a> Comparison<'a> {
         !is_set(self.target, gap.key) && !is_rule_of_original
     }
 
+    /// Whether `--shorter-retention` covers this gap. No mere default may expire a table, or compact events.
+    pub(crate) fn may_be_intended(self, gap: &Gap<'_>) -> bool {
+        let is_same_cleanup = gap.key != CLEANUP_POLICY && self.source.deletes();
+        let is_chosen = is_set(self.target, gap.key) || self.intent.original.is_some();
+        matches!(gap.code, Code::TargetKeepsLess | Code::OriginalKeepsLess) && (is_same_cleanup || is_chosen)
+    }
+
     /// Whether one new value makes the target keep or accept less of the source than it does now.
     pub(crate) fn is_harmed_by(self, key: &str, value: &str) -> bool {
         let before = self.gaps();
@@ -156,7 +163,7 @@ impl<'a> Comparison<'a> {
 
     /// An original that is as the applications have left it is the measure of its copy, and not the other way round.
     fn unless_intended(self, gap: Gap<'a>) -> Option<Gap<'a>> {
-        if gap.code == Code::TargetKeepsLess && self.intent.may_keep_less {
+        if self.intent.may_keep_less && self.may_be_intended(&gap) {
             return None;
         }
         let Some(original) = &self.intent.original else { return Some(gap) };
@@ -223,6 +230,13 @@ mod tests {
             let found = outcome(source, target, &Intent::default(), contents);
             assert_eq!(found, (widened.to_owned(), codes.to_vec()), "{source} to {target}");
         }
+    }
+
+    #[test]
+    fn a_shorter_retention_lets_no_default_expire_a_table() {
+        let intent = Intent { may_keep_less: true, ..Intent::default() };
+        assert_eq!(outcome("retention.ms=-1", "", &intent, Contents::Records), (String::new(), Vec::new()));
+        assert_eq!(outcome("cleanup.policy=compact", "", &intent, Contents::Records).0, "retention.ms=-1");
     }
 
     #[test]

@@ -33,7 +33,7 @@ use super::marker_survey::Retention;
 use super::offsets::empty_topics;
 use super::replicas::Replicas;
 use super::shared_target::{Peer, is_from_source, is_safe, widening};
-use crate::condition::{Code, Condition};
+use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::clusters::Cluster;
 use crate::state::{ConfigBaseline, SyncChange, Synced};
 
@@ -41,6 +41,9 @@ use crate::state::{ConfigBaseline, SyncChange, Synced};
 const TOPICS_MAX: usize = 200;
 /// The same for topics that this leader has not read yet, because their copies may wait for it.
 const UNREAD_TOPICS_MAX: usize = 1_000;
+
+/// A service can give the same unspecific error to each request, which must not prevent the copy for ever.
+const UNEXPLAINED_ERRORS_MAX: u32 = 20;
 
 /// How long the settings of a topic are not read again.
 const GOOD_FOR: Duration = Duration::from_secs(10);
@@ -64,6 +67,8 @@ struct Known {
     starting: Option<(TopicId, TopicId)>,
     /// Whether both clusters have responded since then, at least with a refusal.
     is_compared: bool,
+    /// How many attempts in a row have failed with an error that may or may not last.
+    unexplained_errors: u32,
     retention: Option<Retention>,
     /// A lower limit that the target gets once it is approved.
     lower_retention: Option<Retention>,
@@ -252,7 +257,7 @@ fn widen(target: &Cluster, rules: &[&Rules<'_>], alterations: &mut [Alteration<'
         for (rules, one) in rules.iter().zip(&mut *alterations) {
             let is_active =
                 matches!(rules.mode, Mode::Follow | Mode::Join) && rules.intent.widening == Widening::Active;
-            if is_active && !one.errors.values().any(is_transient) {
+            if is_active && !one.errors.values().any(|error| is_transient(error) || error.is_retryable()) {
                 let comparison = one.comparison();
                 let contents = if empty.contains(one.name) { Contents::Empty } else { Contents::Records };
                 let may_close = |gap: &Gap<'_>| comparison.is_widened(gap) && !one.errors.contains_key(gap.key);
@@ -276,13 +281,25 @@ impl Known {
     /// Without a response, the last result stays valid. A cluster that lacks the request has no remedy, so only the
     /// plan and the switch mention it.
     fn on_read_error(&mut self, error: &Error, reporter: &Reporter<'_>) {
-        self.is_compared |= !is_transient(error);
+        self.note_attempt(&[error]);
         if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::UnknownTopic) {
             return;
         }
-        if !is_transient(error) || self.conditions.is_none() {
-            self.conditions = Some(vec![reporter.unread(error)]);
+        if !error.is_retryable() || self.conditions.is_none() {
+            let conditions = self.conditions.get_or_insert_default();
+            conditions.retain(|condition| condition.state == ConditionState::Failed);
+            conditions.push(reporter.unread(error));
         }
+    }
+
+    /// Decides whether the first copy has waited enough after an attempt with these errors.
+    fn note_attempt(&mut self, errors: &[&Error]) {
+        if errors.iter().copied().any(is_transient) {
+            return;
+        }
+        let may_pass = errors.iter().copied().any(Error::is_retryable);
+        self.unexplained_errors = if may_pass { self.unexplained_errors.saturating_add(1) } else { 0 };
+        self.is_compared |= !may_pass || self.unexplained_errors >= UNEXPLAINED_ERRORS_MAX;
     }
 
     /// `None` if the changes wait until the table has them.
@@ -339,7 +356,7 @@ impl Known {
         // For a switch without the source.
         self.baseline.copied.extend(not_copied(source));
         self.refused = errors.keys().cloned().collect();
-        self.is_compared |= !errors.values().any(is_transient);
+        self.note_attempt(&Vec::from_iter(errors.values()));
         self.is_source_compacted = is_compacted(source);
         self.retention = Some(Retention::of(target));
         self.conditions = Some(rules.reporter.conditions(alteration.comparison(), rules.replicas, errors));
@@ -367,6 +384,14 @@ impl Known {
         let mut changes = changed(&self.baseline, pair);
         if !changes.is_empty() && rules.mode != Mode::Follow {
             return Some(Following::default());
+        }
+        if changes.contains_key(CLEANUP_POLICY) {
+            // The new policy gives inherited limits an effect, so they must change in the same request.
+            let target = pair.target.with(&changes);
+            let then = Comparison { source: pair.source, target: &target, intent: pair.intent };
+            changes.extend(
+                then.widening(Contents::Records, |gap| gap.code == Code::TargetKeepsLess && then.is_widened(gap)),
+            );
         }
         let mut copied = comparable(pair.source);
         let retention = Retention::of(&pair.target.with(&changes));
@@ -396,7 +421,7 @@ impl Known {
         let Reporter { topic, name, .. } = rules.reporter;
         let Comparison { source, target, intent } = pair;
         self.is_joining |= rules.mode == Mode::Join;
-        let is_intended = |gap: &Gap<'_>| intent.may_keep_less && gap.code == Code::TargetKeepsLess;
+        let is_intended = |gap: &Gap<'_>| intent.may_keep_less && pair.may_be_intended(gap);
         let needed =
             widening(target, source, |gap| !is_intended(gap) && self.may_widen(gap.key, pair, rules, has_baselines));
         let mut wanted = changed(&self.baseline, pair);

@@ -62,6 +62,8 @@ pub(super) struct TopicCreator {
     unseen: BTreeMap<TopicName, Instant>,
     /// The target topics whose settings the target rejected, when and why.
     rejected: BTreeMap<TopicName, (Instant, Reason)>,
+    /// The values that the target has rejected since topics began to be missing. Finding one takes several requests.
+    rejected_values: BTreeSet<(String, String)>,
 }
 
 impl TopicCreator {
@@ -86,6 +88,7 @@ impl TopicCreator {
             inspection.awaits_topics = true;
         }
         if missing.is_empty() {
+            self.rejected_values.clear();
             return;
         }
         let defaults = match target.topic_defaults() {
@@ -99,24 +102,32 @@ impl TopicCreator {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
             let selected = selections(source.admin(), batch, &defaults, replica_defaults);
-            let new: Vec<NewTopic> = selected
-                .iter()
-                .map(|(one, selection)| one.with(selection.replication_factor, selection.configs()))
-                .collect();
+            let omitted = Vec::from_iter(selected.iter().map(|(_, selection)| self.known_rejections(selection)));
+            let new = Vec::from_iter(selected.iter().zip(&omitted).map(|((one, selection), omitted)| {
+                let mut configs = selection.configs();
+                configs.retain(|key, _| !omitted.contains(key));
+                one.with(selection.replication_factor, configs)
+            }));
             let outcomes = each(target.admin().create_topics(&new), new.len());
-            for ((one, selection), outcome) in selected.into_iter().zip(outcomes) {
+            for (((one, selection), omitted), outcome) in selected.into_iter().zip(omitted).zip(outcomes) {
                 let outcome = match outcome {
                     Err(error) if error.kind == ErrorKind::InvalidConfig => {
+                        if self.known_rejections(&selection) != omitted {
+                            // The next inspection sends it with the others, without those values.
+                            continue;
+                        }
                         // The request alone may have taken all the time of the inspection.
                         if !std::mem::take(&mut is_first) && !inspection.may_change() {
                             continue;
                         }
                         create_alone(target.admin(), one, &selection)
                     }
-                    outcome => outcome.map(|()| Vec::new()),
+                    outcome => outcome.map(|()| omitted),
                 };
                 match outcome {
                     Ok(left_out) => {
+                        self.rejected_values
+                            .extend(left_out.iter().map(|key| (key.clone(), selection.settings[key].value.clone())));
                         let event = |text| NewEvent::new(EventKind::Topic, text).on_topic(route, &one.topic);
                         inspection.events.extend(one.news(&selection, &left_out, &defaults).map(event));
                         self.created.insert(one.name.clone());
@@ -136,6 +147,13 @@ impl TopicCreator {
                 }
             }
         }
+    }
+
+    /// The settings that the topic can do without, and whose values the target has rejected for another one.
+    fn known_rejections(&self, selection: &Selection) -> Vec<String> {
+        let optional = selection.settings.iter().filter(|(_, setting)| !setting.is_needed);
+        let values = optional.map(|(key, setting)| (key.clone(), setting.value.clone()));
+        values.filter(|value| self.rejected_values.contains(value)).map(|(key, _)| key).collect()
     }
 }
 

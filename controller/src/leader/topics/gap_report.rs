@@ -78,7 +78,7 @@ impl Reporter<'_> {
     /// A switch waits only for a cluster that may still respond. Other checks decide about a missing topic.
     pub fn unread(&self, error: &Error) -> Condition {
         match error.kind {
-            ErrorKind::Unreachable | ErrorKind::QueueFull => self.unknown(Code::TargetKeepsLess, error),
+            _ if error.is_retryable() => self.unknown(Code::TargetKeepsLess, error),
             ErrorKind::TopicDenied => {
                 self.unknown(Code::SettingsHidden, error).with_remedy("grant DescribeConfigs on both topics")
             }
@@ -110,7 +110,7 @@ impl Reporter<'_> {
         }
         let caution = if values.contains_key(CLEANUP_POLICY) { ", also for records that are no copies" } else { "" };
         steps.push(format!("to change this topic{caution}: {}", self.alter(&values)));
-        if matches!(code, Code::TargetKeepsLess | Code::OriginalKeepsLess) {
+        if gaps.iter().all(|gap| comparison.may_be_intended(gap)) {
             steps.push(self.if_intended());
         }
         steps.join("; ")

@@ -267,7 +267,10 @@ impl Inspector {
             // A mirror stores nothing that tells which release its earlier runs had.
             let has_run = is_mirror && self.observer.first.as_ref().is_some_and(|first| !first.is_fresh);
             let is_first_copy = mode == Mode::Join && observed.stored.range(partitions_of(topic)).next().is_none();
-            if mode == Mode::Join && self.creator.created.contains(name) {
+            // A topic that had to wait can start after the route has ceased to count as new.
+            let was_found_first = view.settings.way_back_of.is_none()
+                && self.observer.first.as_ref().is_some_and(|first| first.partitions.contains_key(topic));
+            if mode == Mode::Join && self.creator.created.contains(name) || is_first_copy && was_found_first {
                 intent.widening = Widening::Active;
             } else if has_run && !is_first_copy {
                 intent.widening = Widening::NotAdopted;

@@ -33,14 +33,15 @@ pub enum Widening {
 impl Intent {
     pub(crate) fn of(view: &RouteView, topic: &TopicName, target: (&TopicName, TopicId), is_shared: bool) -> Self {
         let (name, id) = target;
+        let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
         let original = match (&view.synced_before_switch, view.originals.get(topic)) {
             (Some(synced), Some(original_id)) if !original_id.contradicts(id) => {
                 Some(synced.baseline(name).map(|baseline| baseline.copied.clone()).unwrap_or_default())
             }
+            _ if view.has_outlived_original && !is_new => Some(BTreeMap::new()),
             _ => None,
         };
         let settings = &view.settings;
-        let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
         let may_change = if is_new { settings.manage_topics } else { settings.follows_settings() };
         let widening = match settings.options.widen_topics {
             _ if !may_change => Widening::Forbidden,

@@ -9,7 +9,7 @@ use common::offsets::StartPosition;
 
 use super::intent::shorter_retention;
 use crate::name_matcher::{BadPattern, NameMatcher};
-use crate::state::{State, Synced, Topic, TopicFacts};
+use crate::state::{Direction, State, Synced, Topic, TopicFacts};
 use crate::topology::origins::Origins;
 use crate::topology::{OtherWriters, Topology};
 
@@ -59,6 +59,8 @@ pub(crate) struct RouteView {
     pub originals: BTreeMap<TopicName, TopicId>,
     /// For the later of two routes that a switch connects: what the earlier one knew of the originals.
     pub synced_before_switch: Option<Arc<Synced>>,
+    /// Whether that earlier route is removed, so that any of its present target topics may be an original.
+    pub has_outlived_original: bool,
     /// The partitions that were not copied from their first record.
     pub late_starts: BTreeMap<TopicPartition, StartPosition>,
     shorter_retention: Result<NameMatcher, BadPattern>,
@@ -120,9 +122,11 @@ impl RouteView {
                 .any(|(_, writer)| writer.settings.options.keeps_offsets()),
             origins: Origins::of(state),
             originals: originals(state, &route.settings),
-            synced_before_switch: switched_route
-                .filter(|other| other.offsets_since < route.offsets_since)
-                .map(|other| other.synced.clone()),
+            synced_before_switch: match state.direction(route) {
+                Direction::Reverse => switched_route.map(|other| other.synced.clone()),
+                Direction::Forward | Direction::Unknown => None,
+            },
+            has_outlived_original: route.has_outlived_original,
             late_starts: state
                 .slots_of_route(name)
                 .filter(|(_, row)| row.start != StartPosition::Earliest)
