@@ -334,7 +334,7 @@ async fn resume(fleet: Fleet, args: ResumeArgs) -> Result<(), Failure> {
     };
     let Some(topic) = topic else {
         let done = format!("the {} topics on route {route} are resumed", request.cause);
-        let exists = format!("no topic on route {route} is {}; nothing was changed", request.cause);
+        let exists = format!("no topic without a pause on route {route} is {}; nothing was changed", request.cause);
         return fleet.change(&format!("replisome topic list --route {route}"), &done, &exists, call).await;
     };
     let named = TopicArgs { route, topic };

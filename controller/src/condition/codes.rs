@@ -217,7 +217,8 @@ codes! {
     /// The source has deleted a topic that was fully copied. The target keeps the copy.
     TopicDeleted = "topic-deleted" => Rule::new(Topics, Info),
     /// The source has deleted a topic before its last records were known to be copied.
-    TopicDeletedEarly = "topic-deleted-early" => Rule::new(Topics, Warning).warns("records"),
+    TopicDeletedEarly = "topic-deleted-early" =>
+        Rule::new(Topics, Warning).stops("records", Risk::LostRecords).if_unknown(Effect::Warn),
 
     // Switches and failovers
 

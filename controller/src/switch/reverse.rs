@@ -20,8 +20,11 @@ pub fn default_name(route: &str) -> String {
 pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
     let route = listing.route.clone();
     // The first source has the originals, perhaps with records that were never copied.
-    let options =
-        RouteOptions { on_delete: RouteOptions::default().on_delete, ..route.options.unwrap_or_default().into() };
+    let options = RouteOptions {
+        on_delete: RouteOptions::default().on_delete,
+        on_purge: RouteOptions::default().on_purge,
+        ..route.options.unwrap_or_default().into()
+    };
     // With the filter, a switch back would lose records that were produced meanwhile.
     let options = options.with_record_filter(RecordFilter::default());
     // Both describe the other cluster.

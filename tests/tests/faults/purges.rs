@@ -102,6 +102,8 @@ fn a_reverse_route_deletes_only_originals_whose_copies_were_purged() {
     fleet.wait_until_copying(2);
     topics.iter().for_each(|topic| producer.send_all(topic, &records("second", 50)));
     fleet.ok(&["route", "switch", "repurged"]);
+    assert_eq!(fleet.json(&["route", "describe", "repurged-back"])["on_purge"], "keep");
+    fleet.ok(&["route", "update", "repurged-back", "--on-purge", "delete"]);
 
     let producer = Producer::new(east.bootstrap());
     topics.iter().for_each(|topic| producer.send_all(topic, &records("third", 20)));

@@ -16,16 +16,17 @@ pub fn of_route(state: &State, handle: &LeaderHandle, route: &RouteName) -> Vec<
     let describe = |topic: &TopicName| {
         let reached = state.slots_of(route, topic).map(|(id, slot)| handle.reached(id, slot));
         let lag: Lag = reached.map(|reached| reached.map_or(Lag::UNKNOWN, |it| it.checkpoint().lag())).sum();
-        let (code, outcome) = match lag.records() {
-            0 if lag == Lag::new(0, Basis::LastKnown) => (Code::TopicDeleted, "the target keeps its copy".to_owned()),
-            0 => (Code::TopicDeletedEarly, "it is not known whether all its records were copied".to_owned()),
-            offsets => {
-                (Code::TopicDeletedEarly, format!("{} not copied", counted_with(offsets, "offset", ["was", "were"])))
-            }
-        };
+        let detail = |outcome: &str| format!("the source has deleted topic {topic}; {outcome}");
         let remedy = format!("to forget it: {}", command!("replisome topic remove --route {} {}", route, topic));
-        let detail = format!("the source has deleted topic {topic}; {outcome}");
-        Condition::failed(code, detail, remedy).on_route(route).on_topic(topic)
+        let condition = if lag.records() > 0 {
+            let outcome = format!("{} not copied", counted_with(lag.records(), "offset", ["was", "were"]));
+            Condition::failed(Code::TopicDeletedEarly, detail(&outcome), remedy)
+        } else if lag == Lag::new(0, Basis::LastKnown) {
+            Condition::failed(Code::TopicDeleted, detail("the target keeps its copy"), remedy)
+        } else {
+            Condition::unknown(Code::TopicDeletedEarly, detail("its copy may lack records")).with_remedy(remedy)
+        };
+        condition.on_route(route).on_topic(topic)
     };
     state.deleted_topics(route).iter().map(describe).collect()
 }

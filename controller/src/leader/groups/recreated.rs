@@ -9,40 +9,60 @@ use common::ids::{Partition, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::admin::GroupOffsets;
 use kafka::client::offsets::GroupOffset;
-use kafka::error::{Error, ErrorKind};
+use kafka::error::Error;
+use tracing::{info, warn};
 
 use super::translate::Translator;
 use super::view::View;
 use crate::leader::clusters::Cluster;
 
-pub(super) fn skip_deleted_topics(
-    view: &View,
-    translator: &Translator,
-    target: &Cluster,
-    is_selected: impl Fn(&str) -> bool,
-) -> Result<(), Error> {
-    let first_copies = first_copies(view, translator);
-    if first_copies.is_empty() {
-        return Ok(());
-    }
-    let groups = Vec::from_iter(target.empty_groups()?.iter().filter(|name| is_selected(name)).cloned());
-    let advanced = |(partition, committed): &(TopicPartition, GroupOffset)| {
-        let next_offset = *first_copies.get(partition).filter(|first| **first > committed.next_offset)?;
-        Some((partition.clone(), GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }))
-    };
-    let mut commits = Vec::new();
-    // This sync may just have committed later offsets.
-    for (group, offsets) in groups.iter().zip(target.fresh().offsets_of_groups(&groups)?) {
-        let offsets: GroupOffsets = offsets?.iter().filter_map(advanced).collect();
-        if !offsets.is_empty() {
-            commits.push((group.clone(), offsets));
+#[derive(Default)]
+pub(super) struct RecreatedTopics {
+    /// The offsets to which groups were moved. That happens once, so an operator can set a group back afterwards.
+    moved_to: BTreeMap<TopicPartition, NextOffset>,
+}
+
+impl RecreatedTopics {
+    pub fn skip_deleted_topics(
+        &mut self,
+        view: &View,
+        translator: &Translator,
+        target: &Cluster,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> Result<(), Error> {
+        let mut first_copies = first_copies(view, translator);
+        first_copies.retain(|partition, first| self.moved_to.get(partition) != Some(&*first));
+        if first_copies.is_empty() {
+            return Ok(());
         }
+        let groups = Vec::from_iter(target.empty_groups()?.iter().filter(|name| is_selected(name)).cloned());
+        let advanced = |(partition, committed): &(TopicPartition, GroupOffset)| {
+            let next_offset = *first_copies.get(partition).filter(|first| **first > committed.next_offset)?;
+            Some((partition.clone(), GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }))
+        };
+        let mut commits: Vec<(String, GroupOffsets)> = Vec::new();
+        let mut results: Vec<(&String, Result<(), Error>)> = Vec::new();
+        // This sync may just have committed later offsets.
+        for (group, offsets) in groups.iter().zip(target.fresh().offsets_of_groups(&groups)?) {
+            match offsets {
+                Ok(offsets) => commits.push((group.clone(), offsets.iter().filter_map(advanced).collect())),
+                Err(error) => results.push((group, Err(error))),
+            }
+        }
+        commits.retain(|(_, offsets)| !offsets.is_empty());
+        if !commits.is_empty() {
+            results.extend(commits.iter().map(|(group, _)| group).zip(target.admin().set_offsets_of_groups(&commits)?));
+        }
+        for (group, result) in results {
+            match result {
+                Ok(()) => info!(route = %view.route, %group, "group moved past the records of a deleted topic"),
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => warn!(route = %view.route, %group, %error, "group may get records of a deleted topic"),
+            }
+        }
+        self.moved_to.extend(first_copies);
+        Ok(())
     }
-    if commits.is_empty() {
-        return Ok(());
-    }
-    let mut errors = target.admin().set_offsets_of_groups(&commits)?.into_iter().filter_map(Result::err);
-    errors.find(|error| error.kind != ErrorKind::GroupHasMembers).map_or(Ok(()), Err)
 }
 
 /// Where the new topics begin, by target partition. Omits those in which a group would skip records of other routes.

@@ -21,7 +21,7 @@ use kafka::error::{Error, ErrorKind};
 
 use super::commits::{self, CommitPlan, Offsets, TargetState};
 use super::group_types::{self, CommittedOffsets};
-use super::recreated;
+use super::recreated::RecreatedTopics;
 use super::route_limits::SharedLogs;
 use super::scan::Scanner;
 use super::shared::{LockedTopics, OpenTopics, SharedTopics};
@@ -54,6 +54,7 @@ pub(super) struct Syncer {
     source_partitions: Vec<TopicPartition>,
     target_partitions: Vec<TopicPartition>,
     translator: Translator,
+    recreated: RecreatedTopics,
     /// The groups of the last sync.
     tracked_groups: BTreeMap<String, TrackedGroup>,
     checkpoints: Option<Mm2Checkpoints>,
@@ -94,6 +95,7 @@ impl Syncer {
             source_partitions: Vec::new(),
             target_partitions: Vec::new(),
             translator: Translator::default(),
+            recreated: RecreatedTopics::default(),
             tracked_groups: BTreeMap::new(),
             checkpoints: None,
         }
@@ -137,7 +139,7 @@ impl Syncer {
         self.commit(view, target, shared, &mut groups)?;
         if let (Some(_), Some(matcher)) = (&view.filter, self.matchers.first()) {
             let is_selected = |name: &str| !name.starts_with(ROUTE_GROUP_PREFIX) && matcher.selects(name) == Ok(true);
-            recreated::skip_deleted_topics(view, &self.translator, target, is_selected)?;
+            self.recreated.skip_deleted_topics(view, &self.translator, target, is_selected)?;
         }
         if view.mm2_checkpoints {
             self.write_checkpoints(view, target, &groups)?;
@@ -355,10 +357,6 @@ impl Syncer {
             };
             for position in &mut group.positions {
                 position.committed_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
-                if view.is_shared(&position.target) && !last_committed.contains_key(&position.target) {
-                    // The records of other routes move the group, too, so its offset does not show who has committed it.
-                    position.purged_from = None;
-                }
             }
             let CommitPlan { offsets, state, recommits_unchanged } = self.plan(view, group, &current, now);
             group.escalate_state(state);

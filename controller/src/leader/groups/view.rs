@@ -40,7 +40,7 @@ pub(super) struct View {
     pub has_offset_syncs: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
-    /// Those of them whose target topics begin with the records of a deleted topic.
+    /// Those of them whose target topics begin with the records of a deleted topic. Empty while the route is paused.
     pub recreated: BTreeMap<TopicName, Topic>,
     /// The target topics that other routes write, too.
     pub shared: BTreeMap<TopicName, SharedTarget>,
@@ -97,7 +97,7 @@ impl View {
         let copied =
             state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving && !topic.switched);
         let copied = Vec::from_iter(copied);
-        let recreated = copied.iter().copied().filter(|(_, topic)| topic.follows_deleted_topic);
+        let recreated = copied.iter().copied().filter(|(_, topic)| topic.follows_deleted_topic && !route.paused);
         // A group that reads `copies_of_target` is reported as `Incomplete`. That does not apply while topics are
         // switched one at a time, because each of the two routes then syncs the offsets of the topics that it copies.
         let has_switched = |route| state.topics_of(route).any(|(_, topic)| topic.switched);

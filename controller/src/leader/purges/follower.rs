@@ -184,6 +184,11 @@ impl Follower {
         let requests = purges.iter().map(|purge| purge.starts.clone()).collect();
         let connect = || Ok(Scanner::new(source.batch_client(target)?, TIMEOUT));
         self.translator.search(&requests, target.admin(), &view.batch_filters, connect)?;
+        for Purge { starts, .. } in &purges {
+            if let Err(error) = self.translator.get(starts) {
+                found.push(conditions::refused(view, starts, &error));
+            }
+        }
 
         let deletions = Vec::from_iter(purges.iter().filter_map(|purge| self.plan(view, purge)));
         let prefixes = delete(view, clusters, &deletions)?;

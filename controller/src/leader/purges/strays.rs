@@ -11,8 +11,9 @@ use common::ids::{TopicName, TopicPartition};
 use common::reason::Side;
 use kafka::batch::Batch;
 use kafka::client::batches::BatchClient;
+use kafka::error::{Error, ErrorKind};
 
-use super::prefix::PrefixClient;
+use super::prefix::{Obstacle, PrefixClient};
 
 /// About 30 MB. Strays are the traffic of a few seconds at most.
 const FINGERPRINTS_MAX: usize = 1_000_000;
@@ -20,16 +21,20 @@ const FINGERPRINTS_MAX: usize = 1_000_000;
 /// A partition of a new target topic that has records.
 pub(crate) struct Suspect {
     pub source: TopicPartition,
-    /// The source must still have this offset.
     pub committed: CommittedOffset,
     pub target_offsets: Range<i64>,
+    /// Whether the source still has the committed offset. If not, strays may be all that is left of their records.
+    pub has_originals: bool,
 }
 
 /// Deletes the strays at the beginning of these target partitions. Returns the target topics that still have records.
+///
+/// # Errors
+/// If another attempt may delete more.
 pub(crate) fn delete(
     client: Box<dyn BatchClient>,
     suspects: &BTreeMap<TopicPartition, Suspect>,
-) -> BTreeSet<TopicName> {
+) -> Result<BTreeSet<TopicName>, Error> {
     let mut client = PrefixClient::new(client);
     // The engine `records` has no known producer id, so its copies are recognised by their content.
     let compared = suspects.values().filter(|suspect| suspect.committed.offset_syncs.is_none());
@@ -43,6 +48,7 @@ pub(crate) fn delete(
     });
     let logs = suspects.iter().map(|(target, suspect)| (target.clone(), suspect.target_offsets.clone())).collect();
     let strays = client.read(Side::Target, &logs, |target, batch| match suspects[target].committed.offset_syncs {
+        _ if !suspects[target].has_originals => false,
         Some(offset_syncs) => batch.header.producer == offset_syncs.producer,
         None => {
             let known = originals.get(&suspects[target].source);
@@ -51,8 +57,17 @@ pub(crate) fn delete(
     });
     let ends = strays.iter().map(|(target, prefix)| (target, prefix.end));
     let errors = client.delete(ends.clone().filter(|(target, end)| *end > logs[*target].start));
+    let is_unfinished = strays.iter().any(|(target, prefix)| match &prefix.obstacle {
+        None => prefix.end < suspects[target].target_offsets.end,
+        Some(Obstacle::Failed(error)) => error.is_retryable(),
+        Some(Obstacle::OtherBatch) => false,
+    });
+    if is_unfinished || errors.values().any(|error| error.is_retryable()) {
+        let text = "the copies that the new target topics already have are not all deleted yet; repeat the command";
+        return Err(Error::new(ErrorKind::Unreachable, text));
+    }
     let remaining = ends.filter(|(target, end)| *end < logs[*target].end || errors.contains_key(*target));
-    remaining.map(|(target, _)| target.topic.clone()).collect()
+    Ok(remaining.map(|(target, _)| target.topic.clone()).collect())
 }
 
 /// `None` if the batch is damaged.

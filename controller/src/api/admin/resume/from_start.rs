@@ -44,7 +44,7 @@ pub(super) async fn rewind(api: &Api, selection: Selection) -> Result<Option<Str
         let mut not_empty = Vec::new();
         if !suspects.is_empty() {
             match access.batch_client(&selection.source, &selection.target) {
-                Ok(client) => not_empty.extend(strays::delete(client, &suspects)),
+                Ok(client) => not_empty.extend(strays::delete(client, &suspects)?),
                 // Only librdkafka supports the properties of these clusters.
                 Err(_) => not_empty.extend(suspects.into_keys().map(|partition| partition.topic)),
             }
@@ -80,7 +80,7 @@ fn suspects(
         let exists = target_partitions.get(&source.topic).is_some_and(|count| source.partition.0 < *count);
         if exists && committed.owner().is_some() {
             let target = TopicPartition::new(selection.topics[&source.topic].target.clone(), source.partition);
-            suspects.insert(target, Suspect { source, committed, target_offsets: 0..0 });
+            suspects.insert(target, Suspect { source, committed, target_offsets: 0..0, has_originals: false });
         }
     }
     if suspects.is_empty() {
@@ -89,10 +89,8 @@ fn suspects(
     let source_logs = log_ranges(source, suspects.values().map(|suspect| &suspect.source))?;
     let logs = source_logs.into_iter().zip(log_ranges(target, suspects.keys())?);
     for (suspect, (source_log, target_log)) in suspects.values_mut().zip(logs) {
-        // Otherwise the strays may be all that is left of their records.
-        if source_log.start <= suspect.committed.position.next_offset.0 {
-            suspect.target_offsets = target_log;
-        }
+        suspect.has_originals = source_log.start <= suspect.committed.position.next_offset.0;
+        suspect.target_offsets = target_log;
     }
     suspects.retain(|_, suspect| !suspect.target_offsets.is_empty());
     Ok(suspects)

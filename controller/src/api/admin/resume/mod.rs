@@ -143,7 +143,7 @@ impl Selector {
         for (name, topic) in state.topics_of(route) {
             let is_candidate = match self {
                 Self::Topic(named, _) => named == name,
-                Self::Cause(_) => !topic.paused && !topic.leaving,
+                Self::Cause(_) => !topic.paused && topic.paused_partitions.is_empty() && !topic.leaving,
             };
             if !is_candidate {
                 continue;
