@@ -36,7 +36,11 @@ impl Intent {
         let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
         let original = match (&view.synced_before_switch, view.originals.get(topic)) {
             (Some(synced), Some(original_id)) if !original_id.contradicts(id) => {
-                Some(synced.baseline(name).map(|baseline| baseline.copied.clone()).unwrap_or_default())
+                match synced.baseline(name) {
+                    // A baseline lacks the changes that were not copied. Both routes of a switch have this option.
+                    Some(baseline) if view.settings.follows_settings() => Some(baseline.copied.clone()),
+                    _ => Some(BTreeMap::new()),
+                }
             }
             _ if view.has_outlived_original && !is_new => Some(BTreeMap::new()),
             _ => None,
