@@ -32,6 +32,8 @@ impl State {
         if !self.keeps_failover_state() || self.routes[route].switched {
             return;
         }
+        // A topic that was deleted before the switch strands nothing, so it gets no cursors.
+        let deleted = if self.keeps_target_state() { self.deleted_topics(route) } else { BTreeSet::new() };
         let mut topics = BTreeMap::new();
         for (name, topic) in self.topics_of(route) {
             if topic.leaving || topic.switched || only.is_some_and(|only| !only.contains(name)) {
@@ -39,7 +41,11 @@ impl State {
             }
             let source_topic_id = topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id);
             let mut handed = HandedTopic::new(topic.target.clone(), source_topic_id);
-            for (id, slot) in self.slots_of(route, name).filter(|_| topic.facts.is_some()) {
+            if topic.facts.is_none() || deleted.contains(name) {
+                topics.insert(name.clone(), handed);
+                continue;
+            }
+            for (id, slot) in self.slots_of(route, name) {
                 let opposite =
                     RoutePartition { route: reverse.clone(), topic: topic.target.clone(), partition: id.partition };
                 handed.cursors.resize_with(id.partition.0 as usize, Cursor::unknown);
