@@ -17,10 +17,13 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
     let lacks_source = clusters.iter().any(|found| {
         Code::parse(&found.code) == Some(Code::SourceReplaced) && found.outcome() == CheckOutcome::Unknown
     });
+    // Unread copies that the target has deleted are counted by their offsets, with markers and other routes' records.
+    let is_shared = clusters.iter().any(|found| Code::parse(&found.code) == Some(Code::SharedTarget));
+    let unread_bound = if is_shared || !observed.topics.offsets.is_empty() { "at most " } else { "" };
     let mut conditions = split(observed);
     conditions.extend(records(observed, plan));
     conditions.extend(offsets(observed, plan));
-    conditions.extend(groups(observed, lacks_source));
+    conditions.extend(groups(observed, lacks_source, unread_bound));
     conditions.push(writers(observed));
     conditions.extend(filter(observed));
     conditions.extend(streams(observed, plan));
@@ -132,7 +135,7 @@ fn offsets(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
 }
 
 /// One line for the groups with the same finding, the most severe ones first.
-fn groups(observed: &Observation, lacks_source: bool) -> Vec<Condition> {
+fn groups(observed: &Observation, lacks_source: bool, unread_bound: &str) -> Vec<Condition> {
     let Some(groups) = &observed.groups else {
         let detail = "the route has no --groups, so consumers do not continue at the target where they stopped";
         return vec![Condition::failed(Code::GroupsLeftBehind, detail, "")];
@@ -141,7 +144,7 @@ fn groups(observed: &Observation, lacks_source: bool) -> Vec<Condition> {
     let outage = lacks_source.then_some("no response from the source");
     let mut found: BTreeMap<(Effect, String), Condition> = BTreeMap::new();
     for group in &groups.all {
-        for condition in findings(group, outage) {
+        for condition in findings(group, outage, unread_bound) {
             let key = (condition.code.rule().effect(condition.state), condition.detail.clone());
             found.entry(key).or_insert(condition).scope.names.push(group.name.clone());
         }
@@ -155,7 +158,7 @@ fn groups(observed: &Observation, lacks_source: bool) -> Vec<Condition> {
     conditions
 }
 
-fn findings(group: &Group, outage: Option<&str>) -> Vec<Condition> {
+fn findings(group: &Group, outage: Option<&str>, unread_bound: &str) -> Vec<Condition> {
     if group.is_unsupported {
         let detail = format!("the offsets cannot move, so unread records can be skipped: {}", group.trouble);
         return vec![Condition::failed(Code::UnreadRecords, detail, "")];
@@ -180,7 +183,8 @@ fn findings(group: &Group, outage: Option<&str>) -> Vec<Condition> {
     let unmoved = group.offsets.iter().filter(|offset| !is_in_use || lead(offset).is_none());
     let missing: u64 = unmoved.map(|offset| offset.missing_records).sum();
     if missing > 0 {
-        let detail = format!("{} not at the target", counted_with(grouped(missing), "unread record", ["is", "are"]));
+        let unread = counted_with(grouped(missing), "unread record", ["is", "are"]);
+        let detail = format!("{unread_bound}{unread} not at the target");
         conditions.push(Condition::failed(Code::UnreadRecords, detail, ""));
     }
     if group.state == GroupState::Failing {
