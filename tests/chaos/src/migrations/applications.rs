@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use replisome_tests::random::Random;
 use replisome_tests::wait;
 
-use super::choices::{Choice, Choices};
+use super::choices::{Choice, Choices, FAILOVERS};
 use super::client::{Client, Producer, Transaction};
 use super::filter;
 use super::model::{Consumer, Harm, Model, Offsets, Quantity, Record, RecordId, Topic, Write};
@@ -163,8 +163,7 @@ impl<'a> Applications<'a> {
         self.open_transaction.is_some()
     }
 
-    /// Replaces the topic of a site by an empty one. Returns what it has done.
-    pub fn recreate_topic(&self, site: Site) -> String {
+    fn recreate_topic(&self, site: Site) -> String {
         let (client, topic) = self.at(site);
         let partitions = client.partitions(&topic);
         client.delete_topic(&topic);
@@ -201,9 +200,10 @@ impl<'a> Applications<'a> {
         self.model.check_log(site, &log);
     }
 
-    /// The other topic belongs at east alone by now.
+    /// The other topic belongs at east alone by now. Only a failover may restore a deleted one, as the manual says.
     pub fn check_other_topic(&mut self) {
-        if self.client(Site::West).partitions(&self.choices.other_topic(Site::West)) > 0 {
+        let may_be_restored = self.choices.has(Choice::DeletedTopic) && self.choices.has_any(FAILOVERS);
+        if !may_be_restored && self.client(Site::West).partitions(&self.choices.other_topic(Site::West)) > 0 {
             self.model.add(Site::West, Harm::ForeignTopic, OTHER_RECORD);
         }
         let is_deleted = self.choices.has(Choice::DeletedTopic) && self.choices.has(Choice::DeleteOnDelete);
@@ -264,12 +264,10 @@ impl<'a> Applications<'a> {
     fn create_other_topic(&self, site: Site) -> String {
         let topic = self.choices.other_topic(site);
         self.client(site).create_topic(&topic, 1, &self.choices.common_settings(site));
-        if site == Site::West || self.choices.has(Choice::OwnTopic) {
-            let value = Some(String::new());
-            let record =
-                Record { id: OTHER_RECORD, key: String::new(), value, timestamp: now_ms(), partition: 0, offset: 0 };
-            self.client(site).produce(&topic, &mut [record], &|_| (b"key".to_vec(), Some(b"value".to_vec())), None);
-        }
+        let value = Some(String::new());
+        let record =
+            Record { id: OTHER_RECORD, key: String::new(), value, timestamp: now_ms(), partition: 0, offset: 0 };
+        self.client(site).produce(&topic, &mut [record], &|_| (b"key".to_vec(), Some(b"value".to_vec())), None);
         format!("create {topic} at {site}")
     }
 

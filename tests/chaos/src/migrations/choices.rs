@@ -21,6 +21,7 @@ const NEW_PAIRS_MAX: usize = 3;
 pub const COMPACTED: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallRetention];
 /// East refuses DeleteRecords.
 pub const UNCUTTABLE: &[Choice] = &[Compacted, Changelog, ShortTombstones, MskServerless];
+pub const OLD_METADATA: &[Choice] = &[Redpanda, EventHubs];
 pub const FAILOVERS: &[Choice] = &[Failover, Failback];
 pub const PURGES: &[Choice] = &[Purge, PurgeUncopied];
 
@@ -240,7 +241,7 @@ impl Choice {
                 &[Switch, SwitchBack, Failover, Failback, Groups, RewindGroups, Mm2Checkpoints, Renamed, DeleteOnDelete]
             }
             EngineRecords => &[Groups, RewindGroups, Mm2Checkpoints, ExactlyOnce, RateLimit],
-            Unmanaged => &[NewTarget],
+            Unmanaged => &[NewTarget, DeletedTopic],
             KeepHeader | DropHeader | KeepKey | DropKey => &[Identical, EngineRecords, TranslateKeys],
             DropTombstones => {
                 &[Identical, EngineRecords, TranslateKeys, Plain, Cut, Transactional, ShortRetention, LogAppendTime]
@@ -279,8 +280,10 @@ impl Choice {
             FollowPurge => &[Provenance, EngineRecords],
             Backlog => &[Stay, Switch, SwitchBack, SwitchAndReplaceRoute, NoOutage],
             OpenTransaction => &[Stay, ChainTail],
-            // They take no transaction markers.
-            Redpanda | EventHubs => &[Identical],
+            // They take no transaction markers, and have no topic ids that would show a re-created topic.
+            Redpanda | EventHubs => &[Identical, RecreateTarget],
+            // Identical offsets need DeleteRecords.
+            MskServerless => &[Identical],
             ConfluentCloud => &[SourceReplicas],
             _ => &[],
         }

@@ -249,17 +249,21 @@ impl<'a> Migration<'a> {
                     self.applications.model.on_copy_from_start(route.target);
                 }
             }
-            Remedy::CopyAgain(command) => {
-                if self.choices.has(Choice::Unmanaged) {
-                    self.applications.recreate_topic(route.target);
-                } else {
-                    self.applications.client(route.target).delete_topic(&self.choices.topic(route.target));
-                }
-                self.follow(route, &Remedy::Run(command))?;
-                self.wait(route)?;
-            }
+            Remedy::CopyAgain(command) => self.copy_again(route, command)?,
         }
         Ok(())
+    }
+
+    fn copy_again(&mut self, route: Route, resume: &str) -> Result<()> {
+        let topic = self.choices.topic(route.target);
+        let partitions = self.applications.client(route.target).partitions(&topic);
+        self.applications.client(route.target).delete_topic(&topic);
+        self.follow(route, &Remedy::Run(resume))?;
+        if self.choices.has(Choice::Unmanaged) {
+            let settings = self.choices.topic_settings(route.target);
+            self.applications.client(route.target).create_topic(&topic, partitions, &settings);
+        }
+        self.wait(route)
     }
 
     fn switch(&mut self, route: Route, now: bool) -> Result<()> {
@@ -289,12 +293,19 @@ impl<'a> Migration<'a> {
 
     /// Behind an open transaction, the command must recover the earlier records, and say that it is not done.
     fn recover(&mut self) -> Result<()> {
+        let topic = self.choices.topic(Site::West) + "-recovered";
+        let client = self.applications.client(Site::East);
+        if self.choices.has(Choice::EventHubs) && client.partitions(&topic) == 0 {
+            // The recovery would wait for this, because the service refuses its unlimited retention.
+            let partitions = client.partitions(&self.choices.topic(Site::East));
+            client.create_topic(&topic, partitions, &self.choices.common_settings(Site::East));
+        }
         let is_complete = self.operator.recover(Route::MAIN, "{topic}-recovered")?;
         if is_complete == self.applications.has_open_transaction() {
             self.verdict.fail("the recovery is wrong about open transactions".to_owned());
         }
         self.applications.check_log(Site::East);
-        self.applications.check_recovered(Site::East, &(self.choices.topic(Site::West) + "-recovered"));
+        self.applications.check_recovered(Site::East, &topic);
         self.verdict.check_harms(self.applications.model.harms(), &[Site::East]);
         Ok(())
     }

@@ -177,9 +177,10 @@ impl Model {
         }
     }
 
-    /// The operator wants all records at this site after all.
+    /// The operator has the topic of this site filled anew, with all records.
     pub fn on_copy_from_start(&mut self, site: Site) {
         self.left_out.retain(|(other, _)| *other != site);
+        self.arrived.retain(|(other, _)| *other != site);
     }
 
     pub fn on_consumed(&mut self, consumer: Consumer, id: RecordId) {
@@ -304,8 +305,8 @@ impl Model {
     pub fn count(&self, quantity: Quantity, route: Route, log: &[Record]) -> RangeInclusive<usize> {
         let site = route.target;
         let present = BTreeSet::from_iter(log.iter().map(|record| record.id));
-        let mut absent = self.arrived_at(route.source);
-        absent.retain(|id| !present.contains(id));
+        let mut absent = Vec::from_iter(self.journal.keys().copied().filter(|id| !present.contains(id)));
+        absent.retain(|id| self.is_for(&self.journal[id], route.source));
         absent.retain(|&id| match quantity {
             Quantity::Uncopied => !self.has_arrived(site, id) && !self.dropped.contains(&(site, id)),
             Quantity::Deleted => self.has_arrived(site, id),
@@ -317,12 +318,16 @@ impl Model {
             }
         });
         let is_certain = |id: RecordId| {
+            let write = &self.journal[&id];
             let is_counted = match quantity {
-                Quantity::Uncopied => true,
-                Quantity::Deleted => !self.left_out.contains(&(site, id)),
+                Quantity::Uncopied => self.has_arrived(route.source, id),
+                // Nothing shows whether the cleaner has removed a tombstone.
+                Quantity::Deleted => {
+                    write.site != site && write.record.value.is_some() && !self.left_out.contains(&(site, id))
+                }
                 Quantity::Unread | Quantity::StaleKeys => self.has_arrived(site, id),
             };
-            is_counted && self.is_retained(id) && self.is_for(&self.journal[&id], site)
+            is_counted && self.is_retained(id) && self.is_for(write, site)
         };
         absent.iter().filter(|id| is_certain(**id)).count()..=absent.len()
     }

@@ -27,7 +27,8 @@ pub fn of(report: &Report) -> Option<Number> {
         "records-behind" | "records-in-flight" => (Quantity::Uncopied, "record"),
         "stranded-records" => (Quantity::Uncopied, "stranded"),
         "copies-deleted" | "copies-expired" | "verify" => (Quantity::Deleted, "record"),
-        "unread-records" => (Quantity::Unread, "unread"),
+        // A failover does not know how far the group has read.
+        "unread-records" if !report.is_failover => (Quantity::Unread, "unread"),
         "stale-keys" => (Quantity::StaleKeys, "key"),
         _ => return None,
     };

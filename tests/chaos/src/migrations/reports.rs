@@ -5,7 +5,7 @@
 use std::fmt;
 
 use super::choices::Choice::*;
-use super::choices::{Choices, FAILOVERS, PURGES, UNCUTTABLE};
+use super::choices::{Choices, FAILOVERS, OLD_METADATA, PURGES, UNCUTTABLE};
 use super::model::Consumer::{External, Group};
 use super::model::Harm::{self, *};
 use super::site::{Route, Site};
@@ -39,7 +39,8 @@ pub struct Meaning {
 }
 
 const ANY_CODE: &str = "";
-const COPIED_TWICE: &[Harm] = &[Duplicated, Repeated(Group), Repeated(External)];
+/// Once the cleaner has removed the first copies, the second ones are out of order.
+const COPIED_TWICE: &[Harm] = &[Duplicated, Reordered, Repeated(Group), Repeated(External)];
 const GROUP_TOO_EARLY: &[Harm] = &[Repeated(Group), GotPurged(Group)];
 const EXTERNAL_TOO_EARLY: &[Harm] = &[Repeated(External), GotPurged(External)];
 
@@ -64,6 +65,8 @@ const MEANINGS: &[Meaning] = &[
         GotPurged(Group),
     ]),
     failed("unread-records", lacks_first_records).may(&[Skipped(Group)]),
+    failed("unread-records", returns_to_compacted_originals),
+    says("inexact", "not at the target", returns_to_compacted_originals),
     failed("start-cuts-keys", |choices, _| choices.has(StartLatest) && compacts(choices)).may(&[MissingKey]),
     says("inexact", "not at the target", lacks_first_records),
     says("inexact", "the source has deleted this offset", |choices, _| choices.has(ShortenRetention))
@@ -72,6 +75,7 @@ const MEANINGS: &[Meaning] = &[
     says("delivery", "at-least-once", repeats_records).may(&[Duplicated, Repeated(External)]),
     failed("records-filtered", |choices, report| !choices.has(NoFilter) && report.route == Route::MAIN),
     says("note", "with --drop-tombstones", |choices, _| choices.has(DropTombstones)),
+    says("note", "grants Read", |choices, _| choices.has(ExactlyOnce) && choices.has_any(OLD_METADATA)),
     unknown("subjects-not-found", |choices, _| choices.has(Schemaless)),
     // The contents of topics.
     says("event", "the source has other records than the target", compacts_during_fault).may(COPIED_TWICE),
@@ -93,6 +97,9 @@ const MEANINGS: &[Meaning] = &[
     // Their settings.
     failed("target-keeps-less", may_not_be_widened),
     failed("target-keeps-less", limits_shared_topic),
+    failed("target-keeps-less", |choices, report| {
+        may_not_be_compacted(choices, report) && choices.has_any(&[ShortRetention, EventHubs])
+    }),
     failed("target-accepts-less", may_not_be_widened),
     failed("target-not-compacted", may_not_be_compacted),
     failed("original-keeps-less", keeps_longer_retention),
@@ -104,9 +111,16 @@ const MEANINGS: &[Meaning] = &[
     says("hold", "retention.bytes", lacks_room_for_markers).may(&[Uncopied]),
     says("note", "retention.bytes", lacks_room_for_markers),
     says("copying-waits", "retention.bytes", lacks_room_for_markers),
+    says("hold", "does not allow delete.retention.ms", refuses_setting).may(&[Uncopied]),
+    says(ANY_CODE, "does not allow delete.retention.ms", refuses_setting),
     failed("limit-not-followed", lacks_room_for_markers),
     // Purged and deleted topics.
-    failed("target-grows", |choices, report| is_purged(choices, report) && !choices.has(FollowPurge)).may(&[Unpurged]),
+    failed("target-grows", |choices, report| {
+        is_purged(choices, report) && (!choices.has(FollowPurge) || report.route == Route::MAIN.reverse())
+    })
+    .may(&[Unpurged]),
+    says("note", "restart at their committed offsets", |choices, _| choices.has_any(PURGES)),
+    failed("offsets-differ", |choices, _| choices.has(PurgeUncopied)),
     failed("purge-blocked", cannot_follow_purge).may(&[Unpurged]),
     says("copying-failed", "out-of-range", |choices, _| choices.has(PurgeUncopied)),
     says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
@@ -119,8 +133,11 @@ const MEANINGS: &[Meaning] = &[
     failed("source-readers", |choices, report| choices.has(FanOut) && report.is_failover),
     says("refusal", "needs the topic for itself", |choices, _| choices.has(Aggregate) && choices.has(Identical)),
     failed("shared-target", is_aggregate).may_at_source(&[Foreign]),
-    says("hold", "paused", |choices, report| choices.has(Aggregate) && report.route.source == Site::East)
-        .may(&[Uncopied]),
+    says("hold", "paused", is_paused_by_failover).may(&[Uncopied]),
+    failed("schemas-pending", |choices, report| {
+        is_paused_by_failover(choices, report) || leaves_wider_topic(choices, report)
+    }),
+    failed("own-topics", |choices, report| !choices.has(NoOtherTopic) && report.is_failover),
     failed("groups-repeat", is_aggregate).may(GROUP_TOO_EARLY),
     failed("fed-source", |choices, _| choices.has(ChainTail)).may(&[Uncopied]),
     // What a lost or slow broker leaves unknown.
@@ -132,6 +149,7 @@ const MEANINGS: &[Meaning] = &[
         .may(&[Lost, Skipped(Group)]),
     unknown("copies-deleted", |choices, _| choices.has(CutTarget)).may(&[Lost]),
     unknown(ANY_CODE, is_failover),
+    says("note", "not compared with the source yet", always),
     says(ANY_CODE, "no response within", always),
     says(ANY_CODE, "timeout while checking", always),
     says(ANY_CODE, "could not be read: the check timed out", always),
@@ -215,10 +233,20 @@ fn is_aggregate(choices: &Choices, _: &Report) -> bool {
     choices.has(Aggregate)
 }
 
+fn is_paused_by_failover(choices: &Choices, report: &Report) -> bool {
+    choices.has(Aggregate) && choices.has(Failover) && report.route.source == Site::East
+}
+
 /// Transaction markers are younger than old records, and keep their segment at the source.
 fn lacks_first_records(choices: &Choices, _: &Report) -> bool {
     choices.has_any(&[StartLatest, CutTarget, ShorterTarget])
         || choices.has(ShortenRetention) && choices.is_transactional()
+}
+
+/// A known false alarm, which announces no harm: the unread copies of a group count as missing if the cleaner of the
+/// old source has replaced all their originals.
+fn returns_to_compacted_originals(choices: &Choices, report: &Report) -> bool {
+    compacts(choices) && report.route == Route::MAIN.reverse()
 }
 
 fn lacks_room_for_markers(choices: &Choices, _: &Report) -> bool {
@@ -254,8 +282,8 @@ fn joins_stale_keys(choices: &Choices, report: &Report) -> bool {
 
 /// The reverse route waits for partitions, or a failover has paused its shared topic.
 fn delays_tombstones(choices: &Choices, report: &Report) -> bool {
-    let is_paused = choices.has(Aggregate) && choices.has(Failover) && report.route.source == Site::East;
-    choices.has(ShortTombstones) && (report.is_failover || choices.has(WiderTarget) || is_paused)
+    let is_paused = is_paused_by_failover(choices, report);
+    choices.has(ShortTombstones) && (report.is_failover || choices.has_any(&[WiderTarget, MskServerless]) || is_paused)
 }
 
 fn has_gaps(choices: &Choices, _: &Report) -> bool {
@@ -267,6 +295,11 @@ fn has_gaps(choices: &Choices, _: &Report) -> bool {
 fn leaves_wider_topic(choices: &Choices, report: &Report) -> bool {
     let is_not_grown = choices.has(Unmanaged) && report.route.target == Site::North;
     choices.has(WiderTarget) && (report.route.source == Site::East || is_not_grown)
+}
+
+/// It also hides its default, which may keep less.
+fn refuses_setting(choices: &Choices, _: &Report) -> bool {
+    choices.has(MskServerless) && choices.has(ShortTombstones)
 }
 
 fn may_not_be_widened(choices: &Choices, report: &Report) -> bool {

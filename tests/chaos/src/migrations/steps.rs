@@ -149,7 +149,7 @@ impl Script<'_> {
         if choices.has(DeletedTopic) {
             self.act(Action::CreateOtherTopic(West));
         }
-        if choices.has(OwnTopic) || choices.has(DeletedTopic) && choices.has(Unmanaged) {
+        if choices.has(OwnTopic) {
             self.act(Action::CreateOtherTopic(East));
         }
         self.evolve_schema();

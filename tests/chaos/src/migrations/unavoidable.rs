@@ -53,6 +53,7 @@ const UNAVOIDABLE: &[Row] = &[
         &[&[RecreateTarget], UNCUTTABLE],
         &[Duplicated, Reordered],
     ),
+    ("the service refuses a setting of the topic", &[&[ShortTombstones], &[MskServerless]], &[Uncopied]),
     ("the service deletes no records", &[PURGES, &[MskServerless]], &[Unpurged]),
     // What the source removes too early.
     ("tombstones last one second", &[&[ShortTombstones]], &[StaleKey]),
@@ -61,7 +62,7 @@ const UNAVOIDABLE: &[Row] = &[
     (
         "the cleaner removes records that an interrupted worker must compare",
         &[COMPACTING, INTERRUPTIONS],
-        &[Duplicated, Repeated(Group), Repeated(External)],
+        &[Duplicated, Reordered, Repeated(Group), Repeated(External)],
     ),
 ];
 
