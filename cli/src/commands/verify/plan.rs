@@ -39,6 +39,8 @@ pub struct Plan {
     pub formerly_shared: BTreeSet<String>,
     pub provenance: Option<Provenance>,
     pub options: RouteOptions,
+    /// For a reverse route: the schema ids that the switched route has copied unchanged.
+    pub ids_ignored_before_switch: Vec<String>,
     /// Whether only the records since the last switch can be compared, because only one direction has a filter.
     pub starts_at_switch: bool,
     pub is_switched: bool,
@@ -101,6 +103,8 @@ impl Plan {
                 target: target.name.clone(),
                 left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
             });
+        let switched = all_routes.iter().find(|other| other.name == route.way_back_of);
+        let ids_ignored_before_switch = switched.map(|other| other.spec().options.ignore_schema_id).unwrap_or_default();
         let starts_at_switch = all_routes.iter().any(|other| is_filtered_pair(&route, other));
         let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
         let GetTopologyReply { mut neighbours, formerly_shared_topics, settled_ranges, .. } =
@@ -136,6 +140,7 @@ impl Plan {
             options: route.options.unwrap_or_default().into(),
             starts_at_switch,
             is_switched: route.switched,
+            ids_ignored_before_switch,
             is_reverse: !route.way_back_of.is_empty(),
             settled,
         })

@@ -55,7 +55,8 @@ impl State {
             }
         };
         let topics = TopicPair { source: partition.source.topic.clone(), target: partition.target.topic.clone() };
-        let target_id = resolver.find(&topics, schema)?;
+        let was_ignored = plan.ids_ignored_before_switch.contains(&schema.id.to_string());
+        let target_id = resolver.find(&topics, schema)?.or(was_ignored.then_some(schema.id));
         if self.known.len() >= KNOWN_MAX {
             self.known.clear();
         }
