@@ -15,10 +15,13 @@ pub(super) fn grows(view: &View, topic: &TopicName) -> Condition {
     let detail = format!("the source purges topic {topic}, but its copy has no retention and grows for ever");
     let engine = (view.settings.engine == Engine::Records).then_some("batches");
     let follow = command!("replisome route update {} --on-purge delete", view.route).with("--engine", engine);
-    let remedy = format!(
-        "set retention.ms on the copy; or, unless the purge was a mistake, delete now and from now on what the source \
-         has deleted, in all topics of the route: {follow}"
-    );
+    let mut remedy = "set retention.ms on the copy".to_owned();
+    if !view.settings.has_provenance() {
+        remedy += &format!(
+            "; or, unless the purge was a mistake, delete now and from now on what the source has deleted, in all \
+             topics of the route: {follow}"
+        );
+    }
     Condition::failed(Code::TargetGrows, detail, remedy).on_route(&view.route).on_topic(topic)
 }
 

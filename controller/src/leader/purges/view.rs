@@ -56,13 +56,13 @@ pub(super) fn clusters(state: &State, route: &Incarnation) -> Option<[ClusterCon
     Some([state.clusters().get(&settings.source)?.clone(), state.clusters().get(&settings.target)?.clone()])
 }
 
-/// The topics that are being copied. A recovery keeps all records, and with provenance each cluster has its own.
+/// The topics that are being copied. A recovery keeps all records.
 pub(super) fn running_topics<'a>(
     state: &'a State,
     name: &'a RouteName,
 ) -> impl Iterator<Item = (&'a TopicName, &'a Topic)> {
     let route = state.routes().get(name);
-    let runs = route.is_some_and(|route| !route.paused && route.recovers.is_none() && !route.settings.has_provenance());
+    let runs = route.is_some_and(|route| !route.paused && route.recovers.is_none());
     state.topics_of(name).filter(move |(_, topic)| {
         runs && topic.facts.is_some() && topic.waiting.is_none() && !topic.paused && !topic.leaving
     })
