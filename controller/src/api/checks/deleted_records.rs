@@ -416,10 +416,15 @@ impl Findings {
 
     fn conditions(self, route: &RouteName) -> Vec<Condition> {
         let mut conditions = Vec::new();
+        let is_partial = self.error.is_some() || !self.uncounted.is_empty();
         for (cause, Sum { records, is_estimate, topics }) in self.sums {
-            let about = if is_estimate { "about " } else { "" };
+            let bound = match (is_estimate, is_partial) {
+                (true, _) => "about ",
+                (false, true) => "at least ",
+                (false, false) => "",
+            };
             let records = counted(grouped(records), "record");
-            let deleted = format!("the target has deleted {about}{records} that the source still has");
+            let deleted = format!("the target has deleted {bound}{records} that the source still has");
             conditions.push(match cause {
                 Cause::Unexplained => {
                     let detail = format!("{deleted}, and its retention does not explain that");

@@ -21,6 +21,7 @@ use super::route_conflicts;
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::Observed;
 use crate::api::base::{Api, Leadership, lookup, parse};
+use crate::condition::remember;
 use crate::state::{Command, Rejection, Topic};
 
 /// Where copying continues.
@@ -80,10 +81,11 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
     let mut commands = match decision {
         Decision::None | Decision::Continue => of_topics,
         Decision::FromStart => {
-            let topics = Vec::from_iter(selection.topics.keys().cloned());
+            let topics = BTreeSet::from_iter(selection.topics.keys().cloned());
             notes.extend(from_start::rewind(api, selection).await?);
-            let handle = api.leading().await?.handle;
-            topics.iter().for_each(|topic| handle.forget_lost_records(&route, topic));
+            let leading = api.leading().await?;
+            topics.iter().for_each(|topic| leading.handle.forget_lost_records(&route, topic));
+            remember(leading.checked.lock().entry(route.clone()).or_default(), &[], &topics);
             of_topics
         }
         Decision::SkipDeleted => of_partitions(out_of_range::skip_deleted(api, selection).await?),
