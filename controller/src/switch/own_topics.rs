@@ -22,8 +22,8 @@ pub struct OwnTopics {
 
 impl OwnTopics {
     /// `None` unless the switch makes inherited patterns apply to the target.
-    pub fn of(state: &State, route: &RouteName, back: Option<&RouteName>, is_whole: bool) -> Option<Self> {
-        let route = state.routes().get(route)?;
+    pub fn of(state: &State, name: &RouteName, back: Option<&RouteName>, is_whole: bool) -> Option<Self> {
+        let route = state.routes().get(name)?;
         let reverse = back.and_then(|back| state.routes().get(back));
         let filter = match reverse {
             Some(reverse) if !reverse.settings.filter.include.is_empty() => {
@@ -37,7 +37,9 @@ impl OwnTopics {
         if filter.include.is_empty() {
             return None;
         }
-        let known = route.sources.keys().chain(reverse.into_iter().flat_map(known_source_topics));
+        // The row of a deleted topic that the switch has just forgotten stays until its partitions are claimed.
+        let copies = state.topics_of(name).filter(|(_, topic)| !topic.leaving).map(|(_, topic)| &topic.target);
+        let known = copies.chain(reverse.into_iter().flat_map(known_source_topics));
         Some(Self { matcher: NameMatcher::new(filter).ok()?, known: known.cloned().collect() })
     }
 
