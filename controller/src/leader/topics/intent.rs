@@ -37,8 +37,10 @@ impl Intent {
         let original = match (&view.synced_before_switch, view.originals.get(topic)) {
             (Some(synced), Some(original_id)) if !original_id.contradicts(id) => {
                 match synced.baseline(name) {
-                    // A baseline lacks the changes that were not copied. Both routes of a switch have this option.
-                    Some(baseline) if view.settings.follows_settings() => Some(baseline.copied.clone()),
+                    // Otherwise, a baseline lacks later changes. Those that the copy has refused are still pending.
+                    Some(baseline) if view.settings.follows_settings() => {
+                        Some(baseline.copied.clone().into_iter().chain(baseline.pending.clone()).collect())
+                    }
                     _ => Some(BTreeMap::new()),
                 }
             }
