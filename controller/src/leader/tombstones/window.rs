@@ -79,7 +79,7 @@ pub(super) struct Window {
     goal: Option<Sample>,
     position: Position,
     observed_at: Instant,
-    /// Whether the copy has not reached the goal within one round.
+    /// Whether the copy has not reached the goal, or was not checked, within one round.
     was_delayed: bool,
     /// The shortest one while the window was open.
     retention: Option<Duration>,
@@ -113,6 +113,8 @@ impl Window {
     }
 
     pub fn observe(&mut self, position: Position, now: Instant) {
+        // A read that the last round has put off must survive an election.
+        self.was_delayed |= self.is_unchecked();
         self.position = position;
         self.observed_at = now;
         if let Some(end) = position.end
