@@ -22,6 +22,8 @@ pub const COMPACTED: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallR
 /// East refuses DeleteRecords.
 pub const UNCUTTABLE: &[Choice] = &[Compacted, Changelog, ShortTombstones, MskServerless];
 pub const OLD_METADATA: &[Choice] = &[Redpanda, EventHubs];
+/// The copy continues at another offset than where the target ends, so offsets are no longer identical.
+pub const SHIFTING: &[Choice] = &[RecreateTarget, PurgeUncopied];
 pub const FAILOVERS: &[Choice] = &[Failover, Failback];
 pub const PURGES: &[Choice] = &[Purge, PurgeUncopied];
 

@@ -13,7 +13,7 @@ use replisome_tests::proxy::Operation;
 use replisome_tests::{scratch, wait};
 
 use super::applications::Applications;
-use super::choices::{Choice, Choices};
+use super::choices::{Choice, Choices, SHIFTING};
 use super::model::Harm;
 use super::numbers;
 use super::operator::{Operator, Result, TIMEOUT};
@@ -316,7 +316,10 @@ impl<'a> Migration<'a> {
         for site in sites {
             self.applications.check_log(site);
         }
-        let comparison = self.operator.verify(route)?;
+        let mut comparison = self.operator.verify(route)?;
+        if self.choices.has_any(SHIFTING) {
+            comparison.differences.retain(|difference| difference["kind"] != "other-offset");
+        }
         // Applications that move must be warned by the switch.
         self.on_reports(comparison.deleted.filter(|_| self.choices.has(Choice::Stay)));
         let is_harmed = self.applications.model.harms().keys().any(|(site, harm)| {

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use super::choices::Choice::*;
-use super::choices::{Choices, FAILOVERS, OLD_METADATA, PURGES, UNCUTTABLE};
+use super::choices::{Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING, UNCUTTABLE};
 use super::model::Consumer::{External, Group};
 use super::model::Harm::{self, *};
 use super::site::{Route, Site};
@@ -100,8 +100,12 @@ const MEANINGS: &[Meaning] = &[
     failed("target-keeps-less", |choices, report| {
         may_not_be_compacted(choices, report) && choices.has_any(&[ShortRetention, EventHubs])
     }),
+    failed("target-keeps-less", |choices, report| {
+        may_not_be_compacted(choices, report) && report.route == Site::East.to(Site::North)
+    }),
     failed("target-accepts-less", may_not_be_widened),
     failed("target-not-compacted", may_not_be_compacted),
+    failed("original-keeps-less", limits_shared_topic),
     failed("original-keeps-less", keeps_longer_retention),
     failed("target-restamps", restamps).may(&[Restamped]),
     failed("settings-relaxed", |choices, _| choices.has(LogAppendTime)).states(&[OtherClock]),
@@ -120,7 +124,7 @@ const MEANINGS: &[Meaning] = &[
     })
     .may(&[Unpurged]),
     says("note", "restart at their committed offsets", |choices, _| choices.has_any(PURGES)),
-    failed("offsets-differ", |choices, _| choices.has(PurgeUncopied)),
+    failed("offsets-differ", |choices, _| choices.has_any(SHIFTING)),
     failed("purge-blocked", cannot_follow_purge).may(&[Unpurged]),
     says("copying-failed", "out-of-range", |choices, _| choices.has(PurgeUncopied)),
     says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
@@ -135,7 +139,9 @@ const MEANINGS: &[Meaning] = &[
     failed("shared-target", is_aggregate).may_at_source(&[Foreign]),
     says("hold", "paused", is_paused_by_failover).may(&[Uncopied]),
     failed("schemas-pending", |choices, report| {
-        is_paused_by_failover(choices, report) || leaves_wider_topic(choices, report)
+        is_paused_by_failover(choices, report)
+            || leaves_wider_topic(choices, report)
+            || refuses_setting(choices, report)
     }),
     failed("own-topics", |choices, report| !choices.has(NoOtherTopic) && report.is_failover),
     failed("groups-repeat", is_aggregate).may(GROUP_TOO_EARLY),
@@ -307,9 +313,11 @@ fn may_not_be_widened(choices: &Choices, report: &Report) -> bool {
     report.route.target == Site::East && (choices.has(NarrowTarget) || is_left_alone)
 }
 
-/// The records of one source can push out those of the other.
+/// The records of one source can push out those of the other. The tail of a chain shares west after a switch.
 fn limits_shared_topic(choices: &Choices, _: &Report) -> bool {
-    choices.has(Aggregate) && choices.has(SmallRetention) && choices.has_any(&[Unmanaged, FixedSettings])
+    choices.has_any(&[Aggregate, ChainTail])
+        && choices.has(SmallRetention)
+        && choices.has_any(&[Unmanaged, FixedSettings])
 }
 
 fn may_not_be_compacted(choices: &Choices, _: &Report) -> bool {
