@@ -80,7 +80,7 @@ impl GapCheck {
                     compared.insert(topic);
                 }
                 (Err(error), Ok(target), Some(baseline)) => {
-                    let comparison = Comparison { source: &inheriting(&baseline.copied), target, intent };
+                    let comparison = Comparison { source: &inheriting(&baseline.at_source()), target, intent };
                     conditions.extend(reporter.conditions(comparison, None, &BTreeMap::new()));
                     conditions.push(reporter.unread(error));
                 }

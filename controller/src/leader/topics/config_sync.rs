@@ -383,6 +383,7 @@ impl Known {
         let Reporter { view, topic, .. } = rules.reporter;
         let mut changes = changed(&self.baseline, pair);
         if !changes.is_empty() && rules.mode != Mode::Follow {
+            self.baseline.pending = changes;
             return Some(Following::default());
         }
         if changes.contains_key(CLEANUP_POLICY) {
@@ -429,6 +430,7 @@ impl Known {
             if wanted.is_empty() && needed.is_empty() || self.baseline.copied.is_empty() {
                 self.baseline.copied = comparable(source);
             }
+            self.baseline.pending = wanted;
             return Following::default();
         }
         let deferred_before = std::mem::take(&mut self.deferred);

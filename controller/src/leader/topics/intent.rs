@@ -8,6 +8,7 @@ use common::route_options::{RouteOptions, WidenTopics};
 
 use super::view::RouteView;
 use crate::name_matcher::{BadPattern, NameMatcher};
+use crate::state::ConfigBaseline;
 
 #[derive(Clone, Debug, Default)]
 pub struct Intent {
@@ -36,13 +37,7 @@ impl Intent {
         let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
         let original = match (&view.synced_before_switch, view.originals.get(topic)) {
             (Some(synced), Some(original_id)) if !original_id.contradicts(id) => {
-                match synced.baseline(name) {
-                    // Otherwise, a baseline lacks later changes. Those that the copy has refused are still pending.
-                    Some(baseline) if view.settings.follows_settings() => {
-                        Some(baseline.copied.clone().into_iter().chain(baseline.pending.clone()).collect())
-                    }
-                    _ => Some(BTreeMap::new()),
-                }
+                Some(synced.baseline(name).map(ConfigBaseline::at_source).unwrap_or_default())
             }
             _ if view.has_outlived_original && !is_new => Some(BTreeMap::new()),
             _ => None,

@@ -60,7 +60,7 @@ fn present_peers(state: &State, own: &Flow) -> Vec<Peer> {
         let row = state.routes().get(&flow.route)?;
         let baseline = row.synced.baseline(&flow.source.topic);
         Some(Peer {
-            source: baseline.map(|baseline| TopicConfigs::default().with(&baseline.copied).with(&baseline.pending)),
+            source: baseline.map(|baseline| TopicConfigs::default().with(&baseline.at_source())),
             is_current: flow.state == FlowState::Copying && row.settings.follows_settings(),
             route: flow.route,
         })

@@ -26,6 +26,13 @@ pub struct ConfigBaseline {
     pub pending: BTreeMap<String, String>,
 }
 
+impl ConfigBaseline {
+    /// The last known settings of the source topic, whether or not the target has followed them.
+    pub fn at_source(&self) -> BTreeMap<String, String> {
+        self.copied.clone().into_iter().chain(self.pending.clone()).collect()
+    }
+}
+
 /// An ACL that the route has added at the target, or is about to add.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct AddedAcl {
