@@ -416,7 +416,8 @@ impl Findings {
 
     fn conditions(self, route: &RouteName) -> Vec<Condition> {
         let mut conditions = Vec::new();
-        let is_partial = self.error.is_some() || !self.uncounted.is_empty();
+        let is_partial =
+            self.error.is_some() || !self.uncounted.is_empty() || !self.uncounted_with_retention.is_empty();
         for (cause, Sum { records, is_estimate, topics }) in self.sums {
             let bound = match (is_estimate, is_partial) {
                 (true, _) => "about ",
