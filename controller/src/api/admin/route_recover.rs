@@ -14,9 +14,13 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::stranded;
+use crate::leader::now_ms;
 use crate::leader::stranded::Cleanup;
 use crate::state::{Command, State, StrandedAction};
 use crate::topology::{ClusterTopic, Flow, Topology};
+
+/// How long an existing topic must keep recovered records. Some hosted services have no unlimited retention.
+const KEPT_MS_MIN: i64 = 86_400_000;
 
 pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
     let context = parse::asked(request.context)?;
@@ -38,13 +42,16 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
     }
     let cluster = lookup::cluster(&handle.state(), &active)?;
     let targets: Vec<TopicName> = sources.keys().cloned().collect();
-    let lossy = api.probes.ask(cluster, TIMEOUT, move |admin| first_lossy(admin, &targets)).await;
+    let age_ms =
+        greatest_age_ms(&handle.state(), &route, handover).map_or(i64::MAX, |age| age.saturating_add(KEPT_MS_MIN));
+    let lossy = api.probes.ask(cluster, TIMEOUT, move |admin| first_lossy(admin, &targets, age_ms)).await;
     if let Some(topic) =
         lossy.map_err(|error| ApiError::Conflict(format!("--to: checking the topics of cluster {active}: {error}")))?
     {
         return Err(ApiError::Conflict(format!(
             "--to {template}: topic {topic} exists on cluster {active} and could delete the records; choose another name, \
-             or set cleanup.policy=delete, retention.ms=-1 and retention.bytes=-1"
+             or set cleanup.policy=delete, retention.ms=-1 and retention.bytes=-1; a retention.ms that keeps the oldest \
+             record for another day is enough"
         )));
     }
     api.change(context, Command::Stranded { route, action: StrandedAction::Recover { handover, sources } }, Vec::new())
@@ -142,11 +149,21 @@ fn to_recover(
     Ok(sources)
 }
 
-/// One of these topics that exists with compaction or retention.
-fn first_lossy(admin: &dyn ClusterAdmin, topics: &[TopicName]) -> Result<Option<TopicName>, kafka::error::Error> {
+/// That of the oldest stranded record of a switch.
+fn greatest_age_ms(state: &State, route: &RouteName, handover: Revision) -> Option<i64> {
+    let cursors = state.routes().get(route)?.handover(handover)?.topics.values().flat_map(|topic| &topic.cursors);
+    Some(now_ms().saturating_sub(cursors.filter_map(|cursor| cursor.oldest_ms).min()?))
+}
+
+/// One of these topics that exists, and can delete a record before it has this age.
+fn first_lossy(
+    admin: &dyn ClusterAdmin,
+    topics: &[TopicName],
+    age_ms: i64,
+) -> Result<Option<TopicName>, kafka::error::Error> {
     for (topic, configs) in topics.iter().zip(admin.topic_configs(topics)?) {
         match configs {
-            Ok(configs) if !Cleanup::of(&configs).keeps_all() => return Ok(Some(topic.clone())),
+            Ok(configs) if !Cleanup::of(&configs).keeps_age(age_ms) => return Ok(Some(topic.clone())),
             Err(error) if error.kind != ErrorKind::UnknownTopic => return Err(error),
             _ => {}
         }

@@ -95,8 +95,8 @@ impl Cleanup {
         }
     }
 
-    pub fn keeps_all(self) -> bool {
-        !self.is_compacted && self.retention_ms.is_none() && self.retention_bytes.is_none()
+    pub fn keeps_age(self, age_ms: i64) -> bool {
+        !self.is_compacted && self.retention_bytes.is_none() && self.retention_ms.is_none_or(|limit| limit >= age_ms)
     }
 }
 
