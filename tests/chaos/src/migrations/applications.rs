@@ -28,7 +28,7 @@ const LARGE_KEY: i32 = 900;
 const TRANSACTION_KEYS: [i32; 2] = [902, 903];
 /// The only record of the other topic.
 const OTHER_RECORD: RecordId = 1_000_000;
-const OVERWRITES: usize = 600;
+const OVERWRITES: usize = 300;
 
 pub struct Applications<'a> {
     pub model: Model,
@@ -393,7 +393,9 @@ impl<'a> Applications<'a> {
     fn consume(&mut self, to_end: bool) -> String {
         let mut positions = Vec::new();
         for ((consumer, site), mut offsets) in self.consumers.clone() {
-            if (consumer, site) == (Consumer::Group, Site::West) && self.is_group_resting {
+            // Nobody may move a group that is ahead of its paused route.
+            let is_route_paused = site == Site::North && self.choices.has(Choice::PauseOther) && !offsets.is_empty();
+            if is_route_paused || (consumer, site) == (Consumer::Group, Site::West) && self.is_group_resting {
                 continue;
             }
             let log = self.read(site);

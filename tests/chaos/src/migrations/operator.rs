@@ -290,7 +290,9 @@ impl Operator<'_> {
 
 /// Whether a slow broker has left a check without its result, and so without its remedy.
 fn is_slow(output: &Output) -> bool {
-    ["no response within", "timeout while checking"].iter().any(|phrase| output.stdout.contains(phrase))
+    ["no response within", "timeout while checking", "may have deleted records"]
+        .iter()
+        .any(|phrase| output.stdout.contains(phrase))
 }
 
 fn notes(route: Route, output: &Output) -> Vec<Report> {

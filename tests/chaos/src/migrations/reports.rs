@@ -93,6 +93,10 @@ const MEANINGS: &[Meaning] = &[
     failed("tombstones-at-risk", delays_tombstones),
     says("event", "differ from the source", joins_stale_keys).may(&[Duplicated, Reordered, StaleKey]),
     failed("offsets-differ", joins_stale_keys),
+    says("event", "differ from the source", |choices, _| {
+        choices.has(SwitchAndReplaceRoute) && choices.has_any(SHIFTING)
+    })
+    .may(&[Duplicated, Reordered]),
     failed("extra-markers", has_gaps),
     // Their settings.
     failed("target-keeps-less", may_not_be_widened),
@@ -103,6 +107,8 @@ const MEANINGS: &[Meaning] = &[
     failed("target-keeps-less", |choices, report| {
         may_not_be_compacted(choices, report) && report.route == Site::East.to(Site::North)
     }),
+    // A shared topic is not compacted, and this service cannot keep its records for ever instead.
+    failed("target-keeps-less", |choices, _| choices.has(Aggregate) && compacts(choices) && choices.has(EventHubs)),
     failed("target-accepts-less", may_not_be_widened),
     failed("target-not-compacted", may_not_be_compacted),
     failed("original-keeps-less", limits_shared_topic),
@@ -154,6 +160,7 @@ const MEANINGS: &[Meaning] = &[
     unknown("copies-deleted", |choices, report| choices.has(CutTarget) && report.is_failover)
         .may(&[Lost, Skipped(Group)]),
     unknown("copies-deleted", |choices, _| choices.has(CutTarget)).may(&[Lost]),
+    unknown("copies-expired", |choices, _| choices.has_any(&[CutTarget, ShorterTarget])).may(&[Lost]),
     unknown(ANY_CODE, is_failover),
     says("note", "not compared with the source yet", always),
     says(ANY_CODE, "no response within", always),

@@ -128,7 +128,7 @@ impl Choices {
         let mut settings = if site == East { WEST_DEFAULTS.to_vec() } else { Vec::new() };
         if self.has(EventHubs) {
             // It refuses an unlimited retention.
-            settings.push(("retention.ms", "86400000"));
+            settings.push(("retention.ms", "604800000"));
         }
         settings
     }

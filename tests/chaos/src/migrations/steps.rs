@@ -158,7 +158,7 @@ impl Script<'_> {
             match choice {
                 Cut => self.act(Action::CutSources),
                 ShortRetention => self.act(Action::AwaitRetention),
-                SmallRetention => self.act(Action::Overwrite),
+                SmallRetention => self.overwrite(),
                 LargeRecord => self.act(Action::ProduceLarge),
                 _ => {}
             }
@@ -166,6 +166,15 @@ impl Script<'_> {
         self.produce();
         self.is_old = choices.has(ShortenRetention);
         self.await_cleaner();
+    }
+
+    fn overwrite(&mut self) {
+        self.act(Action::Overwrite);
+        if !self.choices.has(NoSchemas) {
+            // Both halves of these larger records would exceed the retention of the source itself.
+            self.await_cleaner();
+        }
+        self.act(Action::Overwrite);
     }
 
     fn add_routes(&mut self, is_reversed: bool) {

@@ -4,7 +4,7 @@
 //! makes impossible. A harm that a default or a printed remedy can prevent does not belong here.
 
 use super::choices::Choice::{self, *};
-use super::choices::{COMPACTED, Choices, FAILOVERS, PURGES, UNCUTTABLE};
+use super::choices::{COMPACTED, Choices, FAILOVERS, PURGES, SHIFTING, UNCUTTABLE};
 use super::model::Consumer::{External, Group};
 use super::model::Harm::{self, *};
 use super::remedies::{EAST_IN_USE, EAST_MIXED, KEEPING_PURGED};
@@ -44,6 +44,11 @@ const UNAVOIDABLE: &[Row] = &[
         &[Foreign, Repeated(Group), GotPurged(Group), Unpurged],
     ),
     ("copies and originals share one timestamp type", &[&[LogAppendTime], EAST_MIXED], &[Restamped, OtherClock]),
+    (
+        "a new route joins two copies whose offsets are known to differ",
+        &[&[SwitchAndReplaceRoute], SHIFTING],
+        &[Duplicated, Reordered],
+    ),
     // What others do to the topics.
     ("the target has more partitions", &[&[WiderTarget]], &[KeyMoved, Uncopied]),
     ("somebody deletes records of a target in use", &[&[CutTarget], EAST_IN_USE], &[Lost, Skipped(Group)]),
