@@ -184,7 +184,7 @@ codes! {
     // Settings of target topics
 
     /// A target topic has more partitions than its source, so producers send keys to other partitions after a switch.
-    TargetWider = "target-wider" => Rule::new(Topics, Warning).warns("partitions").action("differs"),
+    TargetWider = "target-wider" => Rule::at_switch(Topics).warns("partitions").action("differs"),
     /// A target topic deletes or compacts records that its source keeps.
     TargetKeepsLess = "target-keeps-less" =>
         Rule::new(Topics, Critical).stops("retention", Risk::LostRecords).action("differs"),
@@ -224,9 +224,12 @@ codes! {
 
     /// A failover moves changelog topics of Kafka Streams, which need not fit the copied offsets and input.
     StreamsState = "streams-state" => Rule::at_switch(Topics).warns("streams"),
-    /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or return to.
-    BlockingTransaction = "blocking-transaction" => Rule::new(Topics, Warning).stops("transactions", Risk::OpenTransactions),
-    /// The target has topics of its own that match the route's patterns. The reverse route leaves them out. It fails if they are too many to store.
+    /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or
+    /// return to.
+    BlockingTransaction = "blocking-transaction" =>
+        Rule::new(Topics, Warning).stops("transactions", Risk::OpenTransactions),
+    /// The target has topics of its own that match the route's patterns. The reverse route leaves them out. It fails
+    /// if they are too many to store.
     OwnTopics = "own-topics" => Rule::at_switch(Topics).warns("own-topics").in_failover(Effect::Warn),
 
     // Permissions and quotas

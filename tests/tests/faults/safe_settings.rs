@@ -170,7 +170,10 @@ fn the_plan_and_the_switch_name_what_applications_find_different() {
     let plan = complete_plan(&fleet, route);
     assert_names(&rows(&plan, "action", "markers"), &of_markers, &[plain, wider]);
     assert_names(&rows(&plan, "action", "differs"), &of_partitions, &[plain]);
-    assert_names(&fleet.ok(&words(&format!("route add {route}"))).stderr, &of_markers, &[plain, wider]);
+    let added = fleet.ok(&words(&format!("route add {route}"))).stderr;
+    let (on_partitions, others): (Vec<_>, Vec<_>) = added.lines().partition(|note| note.contains(wider));
+    assert_names(&others.concat(), &of_markers, &[plain]);
+    assert_names(&on_partitions.concat(), &of_partitions, &[plain, compacted]);
     fleet.wait_until_caught_up(west, &[wider, stamped, compacted, plain]);
 
     let planned = fleet.cli(&words("route switch finds --dry-run -o json")).json();

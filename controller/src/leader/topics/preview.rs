@@ -17,7 +17,7 @@ use super::selection::{Selected, describe_with_permissions};
 use super::shared_target::peers_of;
 use super::tool_state;
 use super::view::RouteView;
-use crate::condition::Condition;
+use crate::condition::{Code, Condition};
 use crate::state::State;
 
 /// What follows if a target topic has more partitions than its source.
@@ -122,16 +122,16 @@ impl Preview {
                 Some(change) => change,
                 None => Some(("remove", "no pattern matches it; the target topic remains".to_owned())),
             };
-            let wider = match (at_source.get(topic), at_target.get(name)) {
-                (Some(Ok(Some(source))), Some(Ok(Some(target)))) if target.partitions > source.partitions => {
-                    let counts = partition_counts(source.partitions, target.partitions);
-                    Some(("differs", format!("{counts}: {WIDER_TARGET}")))
-                }
-                _ => None,
-            };
+            if let (Some(Ok(Some(source))), Some(Ok(Some(target)))) = (at_source.get(topic), at_target.get(name))
+                && target.partitions > source.partitions
+            {
+                let counts = partition_counts(source.partitions, target.partitions);
+                let wider =
+                    Condition::failed(Code::TargetWider, format!("topic {topic} has {counts}: {WIDER_TARGET}"), "");
+                forecast.conditions.push(wider.on_route(&view.route).on_topic(topic));
+            }
             let of_settings = forecast.rows.remove(topic).unwrap_or_default();
-            let rows =
-                change.into_iter().chain(of_settings).chain(wider).chain(costs.remove(topic).unwrap_or_default());
+            let rows = change.into_iter().chain(of_settings).chain(costs.remove(topic).unwrap_or_default());
             rows.map(|(action, detail)| Change { topics: Some((topic.clone(), name.clone())), action, detail })
         });
         let needs = keeps_offsets.then(|| Change { topics: None, action: "needs", detail: fill_cost::needs(view) });
