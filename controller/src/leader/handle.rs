@@ -272,6 +272,13 @@ impl LeaderHandle {
         self.topics.notes.all()
     }
 
+    /// Gives conditions to a route whose inspections have all failed. The first successful one replaces them.
+    pub fn note_uninspected(&self, route: &RouteName, conditions: Vec<Condition>) {
+        if self.topics.errors.has(route) {
+            self.topics.notes.set_first(route, conditions);
+        }
+    }
+
     /// How many foreign or lost records workers have noticed at target topics recently.
     pub fn incidents(&self, state: &State) -> BTreeMap<Subject, u64> {
         self.observations.incidents.recent(state, now_ms())

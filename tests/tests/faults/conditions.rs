@@ -3,6 +3,7 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
+use replisome_tests::proxy::Proxy;
 use replisome_tests::{load, wait};
 use serde_json::{Value, json};
 
@@ -52,5 +53,28 @@ fn a_standby_finds_deleted_copies_by_itself_and_each_view_shows_them() {
         load::fill(west.bootstrap(), healthy, 1, 20, 1_000);
         let tried = fleet.cli(&["route", "switch", healthy, "--dry-run"]);
         tried.code == 4 && tried.stderr.starts_with("would wait: only traffic is in the way")
+    });
+}
+
+#[test]
+fn a_new_leader_without_the_source_knows_that_the_target_keeps_less() {
+    let (west, east) = shared();
+    let topic = "viewed-shorter";
+    Admin::new(west.bootstrap()).create_topic(topic, 1, &[("retention.ms", "-1")]);
+    Admin::new(east.bootstrap()).create_topic(topic, 1, &[("retention.ms", "3600000")]);
+    load::fill(west.bootstrap(), topic, 1, 10, 0);
+    let proxy = Proxy::to(west.bootstrap());
+    let mut fleet = Fleet::start(1, 1);
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", proxy.bootstrap()]);
+    fleet.ok(&["cluster", "add", "east", "--bootstrap", east.bootstrap()]);
+    fleet.ok(&["route", "add", topic, "--source", "west", "--target", "east", "--include", topic]);
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+
+    fleet.kill_controllers();
+    proxy.set_down(true);
+    fleet.start_controllers();
+    wait::until_true("the outlook has the loss", 2 * TIMEOUT, || {
+        let route = fleet.json_or_none(&["route", "describe", topic]);
+        route.is_some_and(|route| route["failover_loss"]["codes"] == json!(["target-keeps-less"]))
     });
 }

@@ -1,13 +1,15 @@
-//! Repeats the check for deleted copies, so that a standby shows the loss before a failover does.
+//! Repeats checks of a switch, so that a standby shows a loss before a failover does.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use common::ids::RouteName;
 use tokio::time::{Instant, sleep};
 
-use super::deleted_records;
+use super::{deleted_records, settings_check};
 use crate::api::base::{Api, Leadership};
+use crate::condition::ConditionState;
 
 /// A new leader first needs the reports of its workers.
 const FIRST_DELAY: Duration = Duration::from_secs(10);
@@ -24,6 +26,10 @@ pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
         let started_at = Instant::now();
         let routes = Vec::from_iter(leading.handle.state().routes().keys().cloned());
         leading.checked.lock().retain(|route, _| routes.contains(route));
+        let inspected = leading.handle.topic_notes();
+        for route in leading.handle.topic_errors().keys().filter(|route| !inspected.contains_key(route)) {
+            compare_without_source(api, leading, route).await;
+        }
         for route in routes {
             // It fails only if the route or the leadership has ended.
             let _ = deleted_records::check(api, &route, &BTreeSet::new()).await;
@@ -32,5 +38,14 @@ pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
         let has_problems = leading.checked.lock().values().any(|problems| !problems.is_empty());
         let pause_max = if has_problems { INTERVAL } else { INTERVAL_MAX };
         pause = (started_at.elapsed() * PAUSE_PER_ROUND).clamp(INTERVAL, pause_max);
+    }
+}
+
+/// A lost site often takes the leader with it. The next one has only the settings of the source that the table keeps.
+async fn compare_without_source(api: &Api, leading: &Leadership, route: &RouteName) {
+    let Ok(mut conditions) = settings_check::check(api, route, &BTreeSet::new()).await else { return };
+    conditions.retain(|condition| condition.state == ConditionState::Failed && condition.severity().is_some());
+    if !conditions.is_empty() {
+        leading.handle.note_uninspected(route, conditions);
     }
 }

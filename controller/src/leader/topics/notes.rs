@@ -30,6 +30,11 @@ impl TopicNotes {
         self.0.lock().insert(route.clone(), notes);
     }
 
+    /// Sets the conditions of a route, unless an inspection has succeeded.
+    pub fn set_first(&self, route: &RouteName, conditions: Vec<Condition>) {
+        self.0.lock().entry(route.clone()).or_insert(Notes { conditions, ..Notes::default() });
+    }
+
     /// Forgets a route.
     pub fn clear(&self, route: &RouteName) {
         self.0.lock().remove(route);
