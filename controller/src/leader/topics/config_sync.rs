@@ -172,7 +172,8 @@ impl ConfigSync {
         let mut alterations = Vec::new();
         for rules in &due {
             let Reporter { topic, name, .. } = rules.reporter;
-            let known = self.0.entry(topic.clone()).or_insert_with(|| Known::restore(rules, synced));
+            let known = self.0.entry(topic.clone()).or_default();
+            known.restore(rules, synced);
             known.read = Some(now);
             known.retention = at_target[name].as_ref().ok().map(Retention::of).or(known.retention);
             match (&at_source[topic], &at_target[name]) {
@@ -270,12 +271,14 @@ fn widen(target: &Cluster, rules: &[&Rules<'_>], alterations: &mut [Alteration<'
 }
 
 impl Known {
-    fn restore(rules: &Rules<'_>, synced: Option<&Synced>) -> Self {
-        let baseline = match rules.mode {
-            Mode::New | Mode::Join => None,
-            Mode::Follow | Mode::Watch => synced.and_then(|synced| synced.baseline(rules.reporter.topic)),
-        };
-        Self { baseline: baseline.cloned().unwrap_or_default(), ..Self::default() }
+    /// Takes the baseline of the previous leader, unless this one has its own.
+    fn restore(&mut self, rules: &Rules<'_>, synced: Option<&Synced>) {
+        if self.baseline.copied.is_empty()
+            && matches!(rules.mode, Mode::Follow | Mode::Watch)
+            && let Some(baseline) = synced.and_then(|synced| synced.baseline(rules.reporter.topic))
+        {
+            self.baseline = baseline.clone();
+        }
     }
 
     /// Without a response, the last result stays valid. A cluster that lacks the request has no remedy, so only the
