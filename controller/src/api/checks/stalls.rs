@@ -97,6 +97,9 @@ fn remedy(stall: &Stall, alike: &[Stall]) -> String {
                 of_all("--continue")
             )
         }
+        Reason::ForeignOffset { .. } if alike.len() == 1 => {
+            format!("if the committed offset is correct: {}", of_partition("--continue"))
+        }
         Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. } => {
             format!("if the current topics and offsets are correct: {}", of_all("--continue"))
         }
