@@ -87,7 +87,7 @@ pub fn problems<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Markup {
                             (message(&problem.what))
                         }
                         p .remedy { (message(&problem.remedy)) }
-                        @if !problem.code.is_empty() { p .remedy { (units::code_since(problem)) } }
+                        @if !problem.code.is_empty() { p .remedy { (message(&units::code_since(problem))) } }
                     }
                 }
             }
