@@ -69,7 +69,7 @@ fn a_recreated_topic_has_a_different_id() {
     assert!(after.id.contradicts(before.id) && after.partitions == 3, "{after:?}");
     let both = admin.describe_topics(&[topic("not-there"), topic("ids")]).expect("describe");
     assert_eq!(both[0].as_ref().map_err(|error| error.kind), Err(ErrorKind::UnknownTopic));
-    assert_eq!(both[1].as_ref(), Ok(&after));
+    assert_eq!(both[1], Ok(TopicDescription { reports_authorized_operations: false, ..after }));
 }
 
 #[test]
