@@ -38,7 +38,7 @@ fn an_unknown_state_is_at_most_a_warning_and_an_ok_one_is_no_problem() {
 
 #[test]
 fn topics_with_one_cause_are_one_condition() {
-    let code = Code::TargetWider;
+    let code = Code::TargetKeepsLess;
     let merged =
         merge_topics(vec![on("a", code), on("b", Code::StaleKeys), on("c", code), on("d", code).on_route("s")]);
     let details = Vec::from_iter(merged.iter().map(|condition| &condition.detail));
@@ -49,7 +49,7 @@ fn topics_with_one_cause_are_one_condition() {
 
 #[test]
 fn only_a_known_result_for_its_topic_replaces_a_failure() {
-    let code = Code::TargetWider;
+    let code = Code::TargetKeepsLess;
     let stays = |fresh: Condition| refresh(vec![on("a", code)], vec![fresh]).contains(&on("a", code));
     assert!(stays(Condition::unknown(code, "timeout")));
     assert!(stays(on("b", code)));
