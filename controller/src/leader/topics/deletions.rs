@@ -58,13 +58,20 @@ pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> B
         let id = topic.facts.map(|facts| facts.source_topic_id);
         matches!(source.get(name), Some(Ok(Some(found))) if Some(found.id) == id)
     };
-    let is_wiped = copied.clone().count() > 1 && !copied.clone().any(is_left);
-    let missing = copied.filter(|(name, _)| matches!(source.get(*name), Some(Ok(None))));
+    let has_several = copied.clone().count() > 1;
+    let missing = copied.clone().filter(|(name, _)| matches!(source.get(*name), Some(Ok(None))));
+    let left = copied.filter(|entry| is_left(*entry)).map(|(_, topic)| topic);
+    let intact_since = Topic::source_intact_since(left, missing.clone().map(|(_, topic)| topic));
+    let may_be_lost = |topic: &Topic| {
+        has_several && intact_since.is_none_or(|intact| topic.waiting_since.is_some_and(|since| since <= intact))
+    };
     let action = |topic: &Topic| {
         Some(match target.get(&topic.target)?.as_ref().ok()? {
             None => Action::Forget,
             Some(_) if view.settings.options.on_delete == OnDelete::Keep => Action::Forget,
-            Some(_) if is_wiped => Action::Wait("no topic of the route is left, so the source may have lost its data"),
+            Some(_) if may_be_lost(topic) => {
+                Action::Wait("no topic of the route is left, so the source may have lost its data")
+            }
             Some(_) if view.other_writers.contains_key(&topic.target) => Action::Wait("another route writes to it"),
             Some(_) if !topic.former_writers.is_empty() => Action::Wait("it also has the records of a removed route"),
             Some(found) if found.id == TopicId::NONE || found.id != topic.facts?.target_topic_id => {

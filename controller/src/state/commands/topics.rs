@@ -131,6 +131,9 @@ impl State {
             self.check_facts(&route, &name, topic.and_then(|topic| topic.facts), facts, new_partitions)?;
         }
         self.ensure_topic(&route, &name, target);
+        if self.keeps_target_state() {
+            self.topics.note_inspection(&route, &name, &finding, seen);
+        }
         match finding {
             Finding::Waiting(reason) => {
                 if self.topics.wait(&route, &name, reason.clone()) {

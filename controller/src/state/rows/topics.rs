@@ -17,7 +17,7 @@ use common::offsets::StartPosition;
 use common::reason::{Reason, Side};
 
 use super::{Later, Rows};
-use crate::state::types::command::TopicFacts;
+use crate::state::types::command::{Finding, TopicFacts};
 use crate::state::types::tombstones::TombstoneCheck;
 
 /// One has the whole effect. Further names only appear in messages.
@@ -54,6 +54,10 @@ pub struct Topic {
     pub first_copies: BTreeMap<Partition, i64>,
     /// Whether the target has copies of a deleted source topic with the same name before them.
     pub follows_deleted_topic: bool,
+    /// The revision seen by the inspection that found this source topic. Zero if that was before data format 15.
+    pub found_at: Revision,
+    /// The revision seen by the inspection since which it waits. `None` also if that was before data format 15.
+    pub waiting_since: Option<Revision>,
     pub later: Later,
 }
 
@@ -87,6 +91,23 @@ impl Topic {
         matches!(self.waiting, Some(Reason::TopicRecreated { side: Side::Source, .. }))
     }
 
+    /// The revision since which the source cannot have been rebuilt, as the topics that are `left` with their ids show.
+    /// A `missing` topic that it had together with one of them was deleted, and extends that period to its own.
+    pub fn source_intact_since<'a>(
+        left: impl Iterator<Item = &'a Self>,
+        missing: impl Iterator<Item = &'a Self>,
+    ) -> Option<Revision> {
+        let mut since = left.map(|topic| topic.found_at).min()?;
+        let mut missing = Vec::from_iter(missing);
+        missing.sort_by_key(|topic| topic.waiting_since);
+        for topic in missing.into_iter().rev() {
+            if topic.waiting_since > Some(since) {
+                since = since.min(topic.found_at);
+            }
+        }
+        Some(since)
+    }
+
     fn new(target: TopicName) -> Self {
         Self {
             target,
@@ -104,6 +125,8 @@ impl Topic {
             former_writers: BTreeSet::new(),
             first_copies: BTreeMap::new(),
             follows_deleted_topic: false,
+            found_at: Revision(0),
+            waiting_since: None,
             later: Later::default(),
         }
     }
@@ -219,6 +242,21 @@ impl Rows<(RouteName, TopicName), Topic> {
         let writers = &mut self.topic(route, name).former_writers;
         if writers.len() < FORMER_WRITERS_MAX {
             writers.insert(writer);
+        }
+    }
+
+    /// Records when an inspection has found a new source topic or a first reason to wait. Call it before `wait` or `ready`.
+    pub fn note_inspection(&mut self, route: &RouteName, name: &TopicName, finding: &Finding, seen: Revision) {
+        let topic = self.topic(route, name);
+        match finding {
+            Finding::Waiting(_) if topic.waiting.is_some() => {}
+            Finding::Waiting(_) => topic.waiting_since = Some(seen),
+            Finding::Ready { facts, .. } => {
+                topic.waiting_since = None;
+                if topic.facts.is_none_or(|known| known.source_topic_id != facts.source_topic_id) {
+                    topic.found_at = seen;
+                }
+            }
         }
     }
 

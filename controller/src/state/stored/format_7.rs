@@ -148,7 +148,7 @@ frozen! {
         beyond: Option<Packed<Reason>>,
         leaving: bool,
         accepting: Option<Accepting>,
-    } new { switched, tombstones, former_writers, first_copies, follows_deleted_topic, later };
+    } new { switched, tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, later };
 
     struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };
 
