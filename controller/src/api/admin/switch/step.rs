@@ -123,7 +123,7 @@ impl Execution<'_> {
         let handle = &self.leading.handle;
         let route = &self.request.route;
         let plan = &self.switch.plan;
-        if plan.is_whole() && !plan.now {
+        if plan.is_whole() {
             self.forget_deleted_topics().await?;
         }
         let found = cutover::find(self.api, handle, route, &self.switch, &mut self.work.searches).await?;
