@@ -163,6 +163,7 @@ impl State {
             Command::AddToken { name, role, hash, expires_ms } => self.add_token(stamp, name, role, hash, expires_ms),
             Command::RemoveToken { name } => self.remove_token(stamp, &name),
             Command::Stranded { route, action } => self.apply_stranded(stamp, &route, action),
+            Command::ForgetStarts { route, topic } => self.forget_starts(&route, &topic),
             Command::ForgetTopic { route, topic } => self.forget_topic(&route, &topic),
             Command::Switch { route, back, settings, topics, named, is_whole, paused, left_out } => {
                 let effect = self.switch(stamp, (&route, &back), settings, (&topics, &named), is_whole)?;

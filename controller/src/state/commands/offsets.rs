@@ -14,8 +14,7 @@ use common::offsets::StartPosition;
 
 use crate::state::rows::{AssignmentState, State, wrong_life};
 use crate::state::types::command::{NotedOffset, PartitionFacts};
-use crate::state::types::format::TARGETS;
-use crate::state::types::outcome::Rejection;
+use crate::state::types::outcome::{Effect, Rejection};
 
 impl State {
     pub(super) fn note_offset(&mut self, noted: &NotedOffset) -> Result<(), Rejection> {
@@ -41,16 +40,18 @@ impl State {
         }
     }
 
-    /// A start position describes a target topic, and the operator decides anew about its successor. Controllers
-    /// without format 15 keep the position, and all tables must stay equal.
-    pub(super) fn forget_starts(&mut self, route: &RouteName, topic: &TopicName) {
-        if self.enabled_format < TARGETS || self.routes[route].recovers.is_some() {
-            return;
-        }
+    /// A recovery keeps its starts, because they are where the stranded records begin.
+    pub(super) fn forget_starts(&mut self, route: &RouteName, topic: &TopicName) -> Result<Effect, Rejection> {
+        self.topic(route, topic)?;
         let late = self.slots_of(route, topic).filter(|(_, row)| row.start != StartPosition::Earliest);
-        for id in Vec::from_iter(late.map(|(id, _)| id.clone())) {
-            self.slots.forget_start(&id);
+        let late = Vec::from_iter(late.map(|(id, _)| id.clone()));
+        if late.is_empty() || self.routes[route].recovers.is_some() {
+            return Ok(Effect::Exists);
         }
+        for id in &late {
+            self.slots.forget_start(id);
+        }
+        Ok(Effect::Done)
     }
 
     /// Deletes the noted offsets of a source topic that was created again or added again, because they belong to the

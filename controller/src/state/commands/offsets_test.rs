@@ -3,6 +3,7 @@ use common::offsets::{NextOffset, StartPosition};
 
 use crate::state::state_test::{done, fleet, id, ready, refused, resume, route, session, step, topic};
 use crate::state::types::command::{Finding, Release};
+use crate::state::types::format::TARGETS;
 use crate::state::*;
 
 fn note(epoch: u64, stored: i64) -> Command {
@@ -96,4 +97,22 @@ fn noted_offsets_are_deleted_with_their_topic() {
     done(&mut state, again);
     done(&mut state, resume(None, false));
     assert_eq!(noted(&state), None);
+}
+
+#[test]
+fn a_late_start_outlasts_its_target_topic_unless_all_is_copied_again() {
+    let mut state = fleet();
+    done(&mut state, Command::EnableFormat { format: TARGETS });
+    let start = StartPosition::Offset(NextOffset(7));
+    let row = PartitionRow { start, ..state.slots[&id(0)].clone() };
+    state.slots.load(id(0), row);
+    done(&mut state, resume(None, true));
+    let mut replaced = found(&state, 1, &[]);
+    let Command::ReportTopics(reports) = &mut replaced else { unreachable!() };
+    let Finding::Ready { facts, .. } = &mut reports[0].finding else { unreachable!() };
+    facts.target_topic_id = TopicId(uuid::Uuid::from_u128(999));
+    done(&mut state, replaced);
+    assert_eq!(state.slots[&id(0)].start, start);
+    done(&mut state, Command::ForgetStarts { route: route(0), topic: topic(0) });
+    assert_eq!(state.slots[&id(0)].start, StartPosition::Earliest);
 }

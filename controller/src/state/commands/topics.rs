@@ -159,9 +159,6 @@ impl State {
                 if before.facts.is_some_and(|before| before.ids() != facts.ids()) {
                     self.release_all(stamp, &route, &name, "its topic was created again");
                 }
-                if before.facts.is_some_and(|before| before.target_topic_id != facts.target_topic_id) {
-                    self.forget_starts(&route, &name);
-                }
                 if before.facts.is_none_or(|before| before.source_topic_id != facts.source_topic_id) {
                     self.forget_offsets(&route, &name, &new_partitions);
                 }

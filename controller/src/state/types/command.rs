@@ -246,6 +246,11 @@ pub enum Command {
         route: RouteName,
         topic: TopicName,
     },
+    /// Records that a topic with a late start is copied again from its first records.
+    ForgetStarts {
+        route: RouteName,
+        topic: TopicName,
+    },
     /// Hands topics over to the route in the opposite direction, which is added if it is missing. Its first offsets are stored already.
     Switch {
         route: RouteName,

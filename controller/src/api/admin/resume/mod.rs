@@ -86,6 +86,13 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
             let leading = api.leading().await?;
             topics.iter().for_each(|topic| leading.handle.forget_lost_records(&route, topic));
             remember(leading.checked.lock().entry(route.clone()).or_default(), &[], &topics);
+            let has_format = leading.handle.state().keeps_target_state();
+            if has_format {
+                let forget = Vec::from_iter(
+                    topics.into_iter().map(|topic| Command::ForgetStarts { route: route.clone(), topic }),
+                );
+                api.change_all(&context, forget).await?;
+            }
             of_topics
         }
         Decision::SkipDeleted => of_partitions(out_of_range::skip_deleted(api, selection).await?),

@@ -71,6 +71,7 @@ choices! {
         UpdateRoute as UpdateRoute { route, from, to, unmatched },
         AddToken as AddToken { name, role, hash, expires_ms },
         RemoveToken as RemoveToken { name },
+        ForgetStarts as ForgetStarts { route, topic },
         ForgetTopic as ForgetTopic { route, topic },
         Stranded as Stranded { route, action },
         Switch as Switch { route, back, settings, topics, named, is_whole, paused, left_out },
