@@ -24,10 +24,12 @@ fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_ol
     }
     let group = "reborn-reader".to_owned();
     (0..2).for_each(|partition| source.commit(&group, narrow, partition, 60, ""));
+    let local = "reborn-local";
     let mut fleet = Fleet::start(1, 1);
-    fleet.add_route("reborn", west, east, &["--include", "reborn-.*", "--groups", &group]);
+    fleet.add_route("reborn", west, east, &["--include", "reborn-.*", "--groups", &group, "--groups", local]);
     fleet.wait_until_caught_up(west.bootstrap(), &topics);
     wait_for_state(&fleet, from_ref(&group), "synced");
+    target.commit(local, narrow, 0, 60, "");
 
     [deleted, narrow, empty].iter().for_each(|topic| source.delete_topic(topic));
     source.create_topic(narrow, 1, &[]);
@@ -53,6 +55,8 @@ fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_ol
     assert_eq!(target.offsets(narrow, 0, false), (0, 120));
     fleet.ok(&["verify", "--route", "reborn"]);
     fleet.ok(&["route", "wait", "reborn"]);
+    let offsets = Vec::from_iter(target.committed(local, narrow).values().map(|committed| committed.offset));
+    assert_eq!(offsets, [60], "a group that reads only the target must skip nothing");
     eprintln!("{}", fleet.ok(&["route", "switch", "reborn"]));
     fleet.wait_for_topic("reborn-back", "reborn-healthy", "replicating", None);
     fleet.wait_for_topic("reborn-back", empty, "replicating", None);

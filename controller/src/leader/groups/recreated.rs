@@ -1,9 +1,10 @@
 //! Moves groups past the copies of a deleted source topic, once a new topic with its name is copied. Blocks.
 //!
 //! Kafka deletes committed offsets with their topic, and then the groups that have no others. So these groups are found
-//! at the target.
+//! at the target. Only an offset that this task has committed is moved: any other may be that of an application which
+//! reads the target, and would lose records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use common::ids::{Partition, TopicPartition};
 use common::offsets::NextOffset;
@@ -12,23 +13,40 @@ use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
 use tracing::{info, warn};
 
+use super::commits::Offsets;
 use super::translate::Translator;
 use super::view::View;
 use crate::leader::clusters::Cluster;
+
+/// About 15 MB. Short-lived groups would fill any list, so the oldest are dropped.
+const ORPHANED_OFFSETS_MAX: usize = 100_000;
 
 #[derive(Default)]
 pub(super) struct RecreatedTopics {
     /// The offsets to which groups were moved. That happens once, so an operator can set a group back afterwards.
     moved_to: BTreeMap<TopicPartition, NextOffset>,
+    /// The last commits for the groups that the source no longer has.
+    orphaned: VecDeque<(String, TopicPartition, NextOffset)>,
 }
 
 impl RecreatedTopics {
+    pub fn note_orphaned(&mut self, group: &str, offsets: Offsets) {
+        for (partition, offset) in offsets {
+            if self.orphaned.len() == ORPHANED_OFFSETS_MAX {
+                self.orphaned.pop_front();
+            }
+            self.orphaned.push_back((group.to_owned(), partition, offset.next_offset));
+        }
+    }
+
+    /// `last_committed` returns this task's commit for a group that is still synced.
     pub fn skip_deleted_topics(
         &mut self,
         view: &View,
         translator: &Translator,
         target: &Cluster,
         is_selected: impl Fn(&str) -> bool,
+        last_committed: impl Fn(&str, &TopicPartition) -> Option<NextOffset>,
     ) -> Result<(), Error> {
         let mut first_copies = first_copies(view, translator);
         first_copies.retain(|partition, first| self.moved_to.get(partition) != Some(&*first));
@@ -36,8 +54,15 @@ impl RecreatedTopics {
             return Ok(());
         }
         let groups = Vec::from_iter(target.empty_groups()?.iter().filter(|name| is_selected(name)).cloned());
-        let advanced = |(partition, committed): &(TopicPartition, GroupOffset)| {
+        let orphaned = BTreeSet::from_iter(self.orphaned.iter());
+        let advanced = |group: &str, (partition, committed): &(TopicPartition, GroupOffset)| {
             let next_offset = *first_copies.get(partition).filter(|first| **first > committed.next_offset)?;
+            let is_ours = last_committed(group, partition) == Some(committed.next_offset)
+                || orphaned.contains(&(group.to_owned(), partition.clone(), committed.next_offset));
+            if !is_ours {
+                warn!(route = %view.route, %group, %partition, "group stays before records of a deleted topic");
+                return None;
+            }
             Some((partition.clone(), GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }))
         };
         let mut commits: Vec<(String, GroupOffsets)> = Vec::new();
@@ -45,7 +70,9 @@ impl RecreatedTopics {
         // This sync may just have committed later offsets.
         for (group, offsets) in groups.iter().zip(target.fresh().offsets_of_groups(&groups)?) {
             match offsets {
-                Ok(offsets) => commits.push((group.clone(), offsets.iter().filter_map(advanced).collect())),
+                Ok(offsets) => {
+                    commits.push((group.clone(), offsets.iter().filter_map(|offset| advanced(group, offset)).collect()))
+                }
                 Err(error) => results.push((group, Err(error))),
             }
         }

@@ -139,7 +139,10 @@ impl Syncer {
         self.commit(view, target, shared, &mut groups)?;
         if let (Some(_), Some(matcher)) = (&view.filter, self.matchers.first()) {
             let is_selected = |name: &str| !name.starts_with(ROUTE_GROUP_PREFIX) && matcher.selects(name) == Ok(true);
-            self.recreated.skip_deleted_topics(view, &self.translator, target, is_selected)?;
+            let tracked = &self.tracked_groups;
+            let last_committed =
+                |group: &str, partition: &TopicPartition| Some(tracked.get(group)?.offsets.get(partition)?.next_offset);
+            self.recreated.skip_deleted_topics(view, &self.translator, target, is_selected, last_committed)?;
         }
         if view.mm2_checkpoints {
             self.write_checkpoints(view, target, &groups)?;
@@ -186,6 +189,9 @@ impl Syncer {
                     group.positions.clear();
                 }
             }
+        }
+        for (name, tracked) in previous_groups {
+            self.recreated.note_orphaned(&name, tracked.offsets);
         }
         Ok(groups)
     }
