@@ -84,7 +84,8 @@ fn recreated_target_topics_have_each_record_once_after_from_start(engine: Engine
     fleet.wait_until_caught_up(west.bootstrap(), &topics);
     for topic in topics {
         target.delete_topic(topic);
-        target.create_topic(topic, 1, &[]);
+        let policy = if topic == quiet { "compact" } else { "delete" };
+        target.create_topic(topic, 1, &[("cleanup.policy", policy)]);
     }
     producer.send_all(quiet, &records("before the next check", 5));
     for topic in topics {
@@ -95,6 +96,14 @@ fn recreated_target_topics_have_each_record_once_after_from_start(engine: Engine
     eprintln!("before the resume: {:?}", target.ends(&topics));
     assert!(target.offsets(quiet, 0, false).1 <= 5, "the old records must not be copied again");
 
+    // The worker may have seen the new id before it wrote.
+    if target.offsets(quiet, 0, false).1 > 0 {
+        let refused = fleet.cli(&["topic", "resume", "--route", route, quiet, "--from-start"]);
+        assert!(refused.code != 0 && refused.stderr.contains("cannot be deleted"), "{refused}");
+    }
+    target.delete_topic(quiet);
+    target.create_topic(quiet, 1, &[]);
+    fleet.wait_for_topic(route, quiet, "waiting", Some("topic-recreated"));
     fleet.follow_remedy(&format!("topic resume --route {route} --cause target-recreated --from-start"));
     fleet.wait_until_copying(2);
     fleet.wait_until_caught_up(west.bootstrap(), &topics);

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use common::identity::CommittedOffset;
 use common::ids::{TopicName, TopicPartition};
+use common::plural::listed;
 use common::reason::Side;
 use kafka::batch::Batch;
 use kafka::client::batches::BatchClient;
@@ -30,7 +31,7 @@ pub(crate) struct Suspect {
 /// Deletes the strays at the beginning of these target partitions. Returns the target topics that still have records.
 ///
 /// # Errors
-/// If another attempt may delete more.
+/// If another attempt may delete more, or if a topic has only strays and keeps them.
 pub(crate) fn delete(
     client: Box<dyn BatchClient>,
     suspects: &BTreeMap<TopicPartition, Suspect>,
@@ -66,8 +67,19 @@ pub(crate) fn delete(
         let text = "the copies that the new target topics already have are not all deleted yet; repeat the command";
         return Err(Error::new(ErrorKind::Unreachable, text));
     }
-    let remaining = ends.filter(|(target, end)| *end < logs[*target].end || errors.contains_key(*target));
-    Ok(remaining.map(|(target, _)| target.topic.clone()).collect())
+    let with_others = ends.filter(|(target, end)| *end < logs[*target].end);
+    let with_others = BTreeSet::from_iter(with_others.map(|(target, _)| target.topic.clone()));
+    let refused = Vec::from_iter(errors.iter().filter(|(target, _)| !with_others.contains(&target.topic)));
+    if let Some((_, error)) = refused.first() {
+        let topics = BTreeSet::from_iter(refused.iter().map(|(target, _)| &target.topic));
+        let text = format!(
+            "these new target topics have copies that would arrive twice and cannot be deleted: {} ({error}); if they \
+             have no other records, delete the topics once more, and repeat the command",
+            listed(topics)
+        );
+        return Err(Error::new(ErrorKind::Config, text));
+    }
+    Ok(with_others)
 }
 
 /// `None` if the batch is damaged.
