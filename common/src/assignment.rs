@@ -13,7 +13,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::batch_filter::BatchFilter;
-use crate::config::RouteConfig;
+use crate::config::{RouteConfig, RouteSettings};
 use crate::ids::{
     ControllerEpoch, Epoch, FleetId, FleetIncarnation, PoolName, Revision, RouteName, RoutePartition, SessionId,
     TopicId, TopicName, TopicPartition, WorkerId,
@@ -22,7 +22,7 @@ use crate::lag::{Basis, Lag};
 use crate::offset_syncs::OffsetSyncs;
 use crate::offsets::{NextOffset, StartPosition};
 use crate::reason::{Reason, Side};
-use crate::route_options::{Provenance, RouteOptions};
+use crate::route_options::Provenance;
 use crate::weight::Weight;
 
 /// The right to copy one partition, under an epoch that fences earlier owners.
@@ -283,6 +283,8 @@ pub struct Abilities {
     pub record_rules: bool,
     /// Whether its engine `batches` applies `compression.type` of the target.
     pub recompression: bool,
+    /// See `RouteSettings::holds_ambiguous_ids`.
+    pub holds_ambiguous_ids: bool,
 }
 
 impl Abilities {
@@ -295,14 +297,17 @@ impl Abilities {
         batch_filters: true,
         record_rules: true,
         recompression: true,
+        holds_ambiguous_ids: true,
     };
 
     /// Returns the flag of a route option that a worker with these abilities would ignore.
-    pub fn unsupported_flag(self, options: &RouteOptions) -> Option<&'static str> {
+    pub fn unsupported_flag(self, settings: &RouteSettings) -> Option<&'static str> {
+        let options = &settings.options;
         let flags = [
             (options.provenance == Provenance::Header && !self.provenance, "--provenance header"),
             (options.keeps_offsets() && !self.identical_offsets, "--offsets identical"),
             (options.rate_limit.is_some() && !self.rate_limits, "--rate-limit"),
+            (settings.holds_ambiguous_ids && !self.holds_ambiguous_ids, "--schemas translate of 0.4.0"),
         ];
         let rule_flag = options.record_rule_flag().filter(|_| !self.record_rules);
         flags.into_iter().find_map(|(lacks, flag)| lacks.then_some(flag)).or(rule_flag)

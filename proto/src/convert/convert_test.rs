@@ -79,6 +79,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
             record_rules: true,
             batch_filters: true,
             recompression: true,
+            holds_ambiguous_ids: true,
         },
     };
     let demand = common::assignment::Demand { used: 7, live: 6, has_waited: true, has_live_waited: false };

@@ -38,6 +38,7 @@ impl From<Up> for v1::WorkerMessage {
                 limits_rates: hello.abilities.rate_limits,
                 filters_batches: hello.abilities.batch_filters,
                 recompresses_batches: hello.abilities.recompression,
+                holds_ambiguous_ids: hello.abilities.holds_ambiguous_ids,
                 applies_record_rules: hello.abilities.record_rules,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
@@ -86,6 +87,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                     rate_limits: hello.limits_rates,
                     batch_filters: hello.filters_batches,
                     recompression: hello.recompresses_batches,
+                    holds_ambiguous_ids: hello.holds_ambiguous_ids,
                     record_rules: hello.applies_record_rules,
                 },
             }),

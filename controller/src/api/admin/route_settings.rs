@@ -234,13 +234,12 @@ fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteS
         to.options.rewind_groups = false;
         to.options.mm2_checkpoints = false;
     }
-    let assumed_schemas = to.assumes_schemas();
     if let Some(schemas) = given.schemas {
         record_options::set_schemas(&mut to.options, schemas);
     }
     to.options = to.options.with(given);
-    let keeps_assuming = assumed_schemas && to.options.schema_topics.is_empty();
-    to.holds_ambiguous_ids = to.options.schemas == Schemas::Translate && !keeps_assuming;
+    to.holds_ambiguous_ids |= !to.options.schema_topics.is_empty();
+    to.holds_ambiguous_ids &= to.options.schemas == Schemas::Translate;
     Ok(to)
 }
 
@@ -322,7 +321,9 @@ pub fn check_new_route(asked: v1::AddRouteRequest) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use common::assignment::Abilities;
     use common::ids::ClusterName;
+    use common::route_options::RouteOptions;
 
     use super::*;
 
@@ -333,6 +334,21 @@ mod tests {
             groups: Some(NameFilter { include, exclude: Vec::new() }),
             ..RouteSettings::new(source, target, "offsets".into())
         }
+    }
+
+    #[test]
+    fn translation_needs_new_workers_once_topics_are_named() {
+        let older = Abilities { holds_ambiguous_ids: false, ..Abilities::ALL };
+        let translate = RouteOptions { schemas: Schemas::Translate, ..RouteOptions::default() };
+        let assuming = with_options(with_groups(&["a"]), translate.clone().into()).unwrap();
+        assert!(assuming.assumes_schemas());
+        assert_eq!(older.unsupported_flag(&assuming), None);
+
+        let named = RouteOptions { schema_topics: vec!["orders".to_owned()], ..translate.clone() };
+        let holding = with_options(assuming, named.into()).unwrap();
+        assert!(older.unsupported_flag(&holding).is_some());
+        assert_eq!(Abilities::ALL.unsupported_flag(&holding), None);
+        assert!(with_options(holding, translate.into()).unwrap().holds_ambiguous_ids);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{PoolName, RouteName, TopicName};
 use common::plural::counted_with;
-use common::route_options::WidenTopics;
+use common::route_options::{Schemas, WidenTopics};
 use common::states::RouteState;
 use kafka::error::Error;
 use proto::v1;
@@ -97,6 +97,7 @@ pub struct NewRoute {
 pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequest) -> Result<NewRoute, ApiError> {
     let wanted = engines::wanted(asked.engine, asked.delivery)?;
     let is_exact = engines::is_exact(asked.delivery);
+    let can_hold_ids = can_hold_ambiguous_ids(api).await?;
     let leading = api.leading().await?;
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
@@ -111,6 +112,8 @@ pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequ
         settings.has_target_defaults = has_target_defaults || settings.options.widen_topics == WidenTopics::On;
         if switched.is_some_and(|switched| switched.settings.assumes_schemas()) {
             settings.holds_ambiguous_ids = false;
+        } else if settings.assumes_schemas() {
+            settings.holds_ambiguous_ids = can_hold_ids;
         }
         record_options::check_paths(&state, route, &settings)?;
         let clusters = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
@@ -138,13 +141,20 @@ pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequ
     Ok(NewRoute { settings, notes, has_responses })
 }
 
+/// Until the fleet can, a route that begins to translate schema ids behaves as in 0.3.0, unless it names its topics.
+async fn can_hold_ambiguous_ids(api: &Api) -> Result<bool, ApiError> {
+    let leading = api.leading().await?;
+    let has_format = leading.handle.state().enabled_format() >= TARGETS;
+    Ok(has_format && leading.handle.workers_without(|worker| worker.holds_ambiguous_ids).is_empty())
+}
+
 /// Refuses settings that the route's engine or a worker does not support.
 async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
     route_settings::check_engine(route, settings)?;
-    let options = settings.options.clone();
-    if let Some(flag) = Abilities::default().unsupported_flag(&options)
+    let settings = settings.clone();
+    if let Some(flag) = Abilities::default().unsupported_flag(&settings)
         && let Some(older) =
-            engines::older_workers(api, move |worker| worker.unsupported_flag(&options).is_none()).await?
+            engines::older_workers(api, move |worker| worker.unsupported_flag(&settings).is_none()).await?
     {
         return Err(ApiError::Conflict(format!("{flag}: {older}")));
     }
@@ -212,6 +222,9 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         let (engine, more) = engines::find(api, wanted, &to, (&clusters.0, &clusters.1), exact).await?;
         to.engine = engine;
         notes.extend(more);
+    }
+    if to.assumes_schemas() && from.options.schemas != Schemas::Translate {
+        to.holds_ambiguous_ids = can_hold_ambiguous_ids(api).await?;
     }
     check_workers(api, &route, &to).await?;
     if (&from.filter, &from.rename, from.has_provenance()) != (&to.filter, &to.rename, to.has_provenance()) {

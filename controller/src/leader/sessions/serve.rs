@@ -247,7 +247,7 @@ async fn register(context: &Context, server: &Server, hello: Hello) -> Result<()
         let filters = (route.recovers.is_some() && !abilities.batch_filters).then_some("route recover --to");
         Some((
             name.clone(),
-            abilities.unsupported_flag(&route.settings.options).or(filters).filter(|_| route.settings.pool == pool)?,
+            abilities.unsupported_flag(&route.settings).or(filters).filter(|_| route.settings.pool == pool)?,
         ))
     };
     let lacking = context.log.read().routes().iter().find_map(lack);
