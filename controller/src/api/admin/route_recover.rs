@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::assignment::Abilities;
 use common::command;
 use common::config::TOPIC;
 use common::ids::{ClusterName, Revision, RouteName, TopicName};
@@ -37,7 +38,13 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
     if sources.is_empty() {
         return Ok(v1::ChangeReply { revision: handle.state().revision().0, existed: true, notes: Vec::new() });
     }
-    if let Some(older) = engines::older_workers(api, |worker| worker.batch_filters).await? {
+    let holds_ids = {
+        let state = handle.state();
+        let settings = &lookup::route(&state, &route)?.settings;
+        active != settings.source && state.recovery_holds_ambiguous_ids(settings)
+    };
+    let is_able = move |worker: Abilities| worker.batch_filters && (worker.holds_ambiguous_ids || !holds_ids);
+    if let Some(older) = engines::older_workers(api, is_able).await? {
         return Err(ApiError::Conflict(format!("--to: {older}")));
     }
     let cluster = lookup::cluster(&handle.state(), &active)?;

@@ -20,6 +20,9 @@ use crate::state::types::handover::{
 };
 use crate::state::types::outcome::{Effect, Rejection};
 
+/// The subjects of `RecordNameStrategy`. Those of the other strategies have a hyphen after the topic.
+const RECORD_NAMES: &str = "[^-]+";
+
 impl State {
     /// Starts the account of a switch of these topics, or of the whole route. Call it before the routes change.
     pub(super) fn begin_handover(
@@ -141,6 +144,14 @@ impl State {
         Ok(Effect::Done)
     }
 
+    /// `RouteSettings::holds_ambiguous_ids` for a recovery of the stranded records of this route.
+    pub fn recovery_holds_ambiguous_ids(&self, route: &RouteSettings) -> bool {
+        match route.options.schemas {
+            Schemas::Copy => self.enabled_format >= TARGETS || !route.options.schema_topics.is_empty(),
+            _ => route.holds_ambiguous_ids,
+        }
+    }
+
     /// `None` unless the topics belong to the handover, and are active on the same cluster.
     fn recovery_settings(
         &self,
@@ -158,10 +169,13 @@ impl State {
         settings.pool = running.settings.pool.clone();
         settings.engine = route.settings.engine;
         settings.options = recovery_options(&route.settings.options, *active != route.settings.source);
-        settings.holds_ambiguous_ids = match route.settings.options.schemas {
-            Schemas::Copy => self.enabled_format >= TARGETS,
-            _ => route.settings.holds_ambiguous_ids,
-        };
+        if settings.assumes_schemas() && self.recovery_holds_ambiguous_ids(&route.settings) {
+            settings.holds_ambiguous_ids = true;
+            // With `copy`, the route has imported the subjects of record names without being given them.
+            if route.settings.options.schemas == Schemas::Copy && settings.options.schema_topics.is_empty() {
+                settings.options.subjects.push(RECORD_NAMES.to_owned());
+            }
+        }
         for topic in sources.values() {
             let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
             if stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {

@@ -223,12 +223,21 @@ fn stranded_records_are_recovered_with_their_schema_although_its_id_is_taken() {
     let setup = Setup::start("schemas-stranded");
     let Setup { topic, fleet, west, east, .. } = &setup;
     setup.evolve(west, "Copied");
+    let buyers = &format!("{topic}.buyers");
+    west.admin().create_topic(buyers, 1, &[]);
+    let buyer = |name: &str| {
+        let id = west.registry.register(&format!("shop.{name}"), &avro(name));
+        west.send(buyers, &[NewRecord::new(0, "key", framed(id, b"no integer"))]);
+    };
+    buyer("Early");
     setup.add_route("copy", &[]);
     setup.wait_until_copied();
     fleet.ok(&["route", "switch", topic, "--now"]);
     assert_eq!(setup.evolve(west, "Stranded"), east.registry.register("unrelated-value", &avro("Unrelated")));
+    buyer("Late");
 
     fleet.ok(&["route", "recover", topic, "--to", "{topic}.recovered"]);
     let values = |records: Vec<Record>| Vec::from_iter(records.into_iter().map(|record| record.value));
     assert_eq!(values(east.decode(&format!("{topic}.recovered"))), values(west.decode(topic))[10..]);
+    assert_eq!(values(east.decode(&format!("{buyers}.recovered"))), values(west.decode(buyers))[1..]);
 }
