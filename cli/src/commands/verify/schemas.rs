@@ -3,14 +3,17 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use common::ids::TopicName;
+use common::route_options::RouteOptions;
 use controller::compare::CopiedPartition;
 use kafka::client::Clients;
 use kafka::client::schemas::{SchemaResolver, TopicPair};
 use kafka::clients::KafkaClients;
 use kafka::error::Error;
-use kafka::transform::{SchemaId, SchemaUse};
+use kafka::transform::{SchemaId, SchemaUse, is_schemaless};
 
 use super::plan::Plan;
+use crate::output;
 
 /// With more ids in one partition, all are forgotten.
 const KNOWN_MAX: usize = 100_000;
@@ -20,10 +23,19 @@ pub struct ExpectedIds(RefCell<State>);
 
 #[derive(Default)]
 struct State {
-    /// Only a translated id needs it.
-    resolver: Option<Box<dyn SchemaResolver>>,
+    /// Only a translated id needs them.
+    resolvers: Option<Resolvers>,
+    /// The last topic with a note on ambiguous ids.
+    noted_topic: Option<TopicName>,
     known: BTreeMap<SchemaUse, Option<SchemaId>>,
     error: Option<Error>,
+}
+
+struct Resolvers {
+    /// Finds ids only in topics that are known to have schemas.
+    strict: Box<dyn SchemaResolver>,
+    /// Finds what a route of 0.3.0 takes for an id.
+    assuming: Box<dyn SchemaResolver>,
 }
 
 impl ExpectedIds {
@@ -46,21 +58,42 @@ impl ExpectedIds {
 
 impl State {
     fn look_up(&mut self, plan: &Plan, partition: &CopiedPartition, schema: SchemaUse) -> Result<(), Error> {
-        let resolver = match &mut self.resolver {
-            Some(resolver) => resolver,
-            none => {
-                // The route may have named other topics when it made the copies.
-                let options = plan.options.clone().assuming_schemas();
-                none.insert(KafkaClients.schema_resolver(&plan.source, &plan.target, &options)?)
-            }
-        };
         let topics = TopicPair { source: partition.source.topic.clone(), target: partition.target.topic.clone() };
         let was_ignored = plan.ids_ignored_before_switch.contains(&schema.id.to_string());
-        let target_id = resolver.find(&topics, schema)?.or(was_ignored.then_some(schema.id));
+        let target_id = self.find(plan, &topics, schema)?.or(was_ignored.then_some(schema.id));
         if self.known.len() >= KNOWN_MAX {
             self.known.clear();
         }
         self.known.insert(schema, target_id);
         Ok(())
     }
+
+    fn find(&mut self, plan: &Plan, topics: &TopicPair, schema: SchemaUse) -> Result<Option<SchemaId>, Error> {
+        let resolver = |options: &RouteOptions| KafkaClients.schema_resolver(&plan.source, &plan.target, options);
+        let resolvers = match &mut self.resolvers {
+            Some(resolvers) => resolvers,
+            none => none.insert(Resolvers {
+                strict: resolver(&plan.options)?,
+                assuming: resolver(&plan.options.clone().assuming_schemas())?,
+            }),
+        };
+        if let Some(id) = resolvers.strict.find(topics, schema)? {
+            return Ok(Some(id));
+        }
+        let Some(assumed) = resolvers.assuming.find(topics, schema)? else { return Ok(None) };
+        let topic = &topics.source;
+        if assumed != schema.id && self.noted_topic.as_ref() != Some(topic) {
+            output::note(format!(
+                "note: topic {topic} has no subject, but data that looks like schema ids; if it has schemas, give it to \
+                 the route's --schema-topics; otherwise, copies with a translated id are damaged"
+            ));
+            self.noted_topic = Some(topic.clone());
+        }
+        Ok(Some(if must_stay_equal(&plan.options, topic, schema) { schema.id } else { assumed }))
+    }
+}
+
+/// Whether an ambiguous id counts as data: it can be part of a number, or the options say that the topic has no schemas.
+fn must_stay_equal(options: &RouteOptions, topic: &TopicName, schema: SchemaUse) -> bool {
+    schema.may_be_integer || !options.schema_topics.is_empty() || is_schemaless(options, topic).unwrap_or(true)
 }

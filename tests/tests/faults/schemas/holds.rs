@@ -106,6 +106,10 @@ fn numbers_keep_their_values_beside_subjects_of_record_names() {
     setup.assert_same_meaning(topic);
     setup.assert_same_meaning(&buyers);
     setup.assert_verified();
+
+    // Once the topic is not known to have schemas, its value of 8 bytes is a changed number.
+    fleet.ok(&["route", "update", topic, "--schema-topics", "other"]);
+    fleet.cli(&["verify", "--route", topic]).expect(1, &[buyers.as_str(), "--schema-topics"]);
 }
 
 #[test]
