@@ -14,7 +14,7 @@ use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
 use kafka::client::source::SourceBounds;
 use kafka::clients::KafkaClients;
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 
 /// The maximum size of a Fetch response.
 const READ_BYTES: usize = 4 << 20;
@@ -66,21 +66,22 @@ struct ClusterReader {
 
 impl ClusterReader {
     fn new(cluster: &ClusterConfig, timeout: Duration) -> Result<Self, Error> {
-        let client = KafkaClients
-            .batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })
-            .map_err(|error| with_cluster_name(&cluster.name, error))?;
+        let client = KafkaClients.batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES }).map_err(
+            |error| match error.kind {
+                // Errors in client properties name their cluster.
+                ErrorKind::Config => error,
+                _ => error.context(format!("cluster {}", cluster.name)),
+            },
+        )?;
         Ok(Self { name: cluster.name.clone(), reader: Reader::new(Box::new(client), timeout) })
     }
 
     fn read(&mut self, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         // Each cluster is the source of its client, because only a source is read with `read_committed`.
-        self.reader.read(Side::Source, partition, offset).map_err(|error| with_cluster_name(&self.name, error))
+        self.reader
+            .read(Side::Source, partition, offset)
+            .map_err(|error| error.context(format!("cluster {}", self.name)))
     }
-}
-
-/// Prefixes an error with its cluster. Errors in client properties already have that prefix.
-fn with_cluster_name(name: &ClusterName, error: Error) -> Error {
-    if error.text.starts_with(&format!("cluster {name}:")) { error } else { error.context(format!("cluster {name}")) }
 }
 
 /// A partition from an offset up to another.
@@ -137,7 +138,7 @@ mod tests {
         for (side, name) in [(Side::Source, "west"), (Side::Target, "east")] {
             let error = throttled.read(side, &partition, 0).unwrap_err();
             assert!(error.text.starts_with(&format!("cluster {name}: reading ")), "{error}");
-            assert_eq!(with_cluster_name(&ClusterName::new(name).unwrap(), error.clone()), error);
+            assert_eq!(error.text.matches(&format!("cluster {name}:")).count(), 1, "{error}");
         }
     }
 }

@@ -73,11 +73,16 @@ struct Extent {
     target_unstable: u64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum TopicKind {
-    Plain,
-    Compacted,
-    Deleted,
+/// The settings of a topic and of its copy.
+struct TopicSettings {
+    source: TopicConfigs,
+    target: TopicConfigs,
+}
+
+impl TopicSettings {
+    fn is_compacted(&self) -> bool {
+        is_compacted(&self.source) || is_compacted(&self.target)
+    }
 }
 
 impl<'a> Verifier<'a> {
@@ -112,7 +117,7 @@ impl<'a> Verifier<'a> {
     pub fn run(mut self) -> Result<Report, Failure> {
         let plan = self.plan;
         let mut report = Report { left_out: plan.left_out.clone(), ..Report::default() };
-        let mut kind = TopicKind::Plain;
+        let mut topic_settings: Option<TopicSettings> = None;
         let mut source_blocked = BTreeMap::new();
         let mut target_blocked = BTreeMap::new();
         for assignment in &plan.partitions {
@@ -121,11 +126,11 @@ impl<'a> Verifier<'a> {
             let name = format!("{topic}-{}", partition.source.partition);
             let failed = |error: Error| Failure::failed(format!("{name}: {error}"));
             if partition.source.partition.0 == 0 && !report.left_out.contains_key(topic) {
-                kind = self.kind_of(&partition).map_err(failed)?;
-                match kind {
-                    TopicKind::Plain => {}
-                    TopicKind::Compacted => self.connect_other_sources(topic),
-                    TopicKind::Deleted => {
+                topic_settings = self.settings_of(&partition).map_err(failed)?;
+                match &topic_settings {
+                    Some(settings) if settings.is_compacted() => self.connect_other_sources(topic),
+                    Some(_) => {}
+                    None => {
                         report.left_out.insert(topic.to_owned(), "the source has deleted it".to_owned());
                     }
                 }
@@ -134,6 +139,9 @@ impl<'a> Verifier<'a> {
                 self.progress.get_mut().skip();
                 continue;
             }
+            let Some(settings) = &topic_settings else {
+                return Err(Failure::failed(format!("{name}: the fleet lists no partition 0; repeat the command")));
+            };
             // After one hidden partition, waiting cannot make the result complete.
             let may_wait = report.hidden_partitions == 0;
             let extent = self.extent(&partition, may_wait).map_err(failed)?;
@@ -151,7 +159,7 @@ impl<'a> Verifier<'a> {
                 target_blocked.insert(partition.target.clone(), blocked);
                 partition.copied_until = copied_before(&partition, extent.target.end);
             }
-            let lag = self.verify(&partition, extent, kind == TopicKind::Compacted, &mut report).map_err(failed)?;
+            let lag = self.verify(&partition, extent, settings, &mut report).map_err(failed)?;
             self.expected_ids.finish_partition().map_err(failed)?;
             self.progress.get_mut().finish();
             if !is_position_known && lag > 0 {
@@ -204,22 +212,26 @@ impl<'a> Verifier<'a> {
         Ok((partition, copied_until.is_some()))
     }
 
-    fn kind_of(&self, partition: &CopiedPartition) -> Result<TopicKind, Error> {
+    /// `None` if the source has deleted the topic.
+    fn settings_of(&self, partition: &CopiedPartition) -> Result<Option<TopicSettings>, Error> {
         let source = match configs(&*self.source, &partition.source) {
-            Err(error) if error.kind == ErrorKind::UnknownTopic => return Ok(TopicKind::Deleted),
+            Err(error) if error.kind == ErrorKind::UnknownTopic => return Ok(None),
             source => source?,
         };
-        let is_either = is_compacted(&source) || is_compacted(&configs(&*self.target, &partition.target)?);
-        Ok(if is_either { TopicKind::Compacted } else { TopicKind::Plain })
+        Ok(Some(TopicSettings { source, target: configs(&*self.target, &partition.target)? }))
     }
 
     /// Two topics with the same retention delete a record at different times, which is no loss.
-    fn is_deletion_a_loss(&self, partition: &CopiedPartition, deleted: Deleted) -> Result<bool, Error> {
+    fn is_deletion_a_loss(
+        &self,
+        partition: &CopiedPartition,
+        settings: &TopicSettings,
+        deleted: Deleted,
+    ) -> Result<bool, Error> {
         if shorter_retention(&self.plan.options).is_ok_and(|topics| topics.matches(&partition.source.topic)) {
             return Ok(false);
         }
-        let source = &configs(&*self.source, &partition.source)?;
-        let target = &configs(&*self.target, &partition.target)?;
+        let TopicSettings { source, target } = settings;
         // An original may keep the defaults of its own cluster.
         let has_own_limit = target.0.iter().any(|(key, config)| key.starts_with("retention.") && config.is_override);
         let original = (self.plan.is_reverse && !has_own_limit).then(BTreeMap::new);
@@ -264,16 +276,17 @@ impl<'a> Verifier<'a> {
         &self,
         partition: &CopiedPartition,
         mut extent: Extent,
-        is_compacted: bool,
+        settings: &TopicSettings,
         report: &mut Report,
     ) -> Result<u64, Error> {
+        let is_compacted = settings.is_compacted();
         let deleted = self.count_deleted(partition, &extent, is_compacted)?;
         report.deleted += deleted.map_or(0, |deleted| deleted.records);
         report.deleted_is_estimate |= deleted.is_none_or(|deleted| deleted.is_estimate);
         if let Some(deleted) = deleted
             && deleted.records > 0
             && self.since_ms.is_none()
-            && self.is_deletion_a_loss(partition, deleted)?
+            && self.is_deletion_a_loss(partition, settings, deleted)?
         {
             report.add_lost(partition, extent.source.start, deleted.records);
         }
