@@ -102,6 +102,8 @@ pub struct RouteSettings {
     /// Whether ids are translated only in topics that are known to have schemas. Routes of 0.3.0 did not have to name
     /// such topics.
     pub holds_ambiguous_ids: bool,
+    /// Whether the engine `batches` applies `compression.type` of the target. In 0.3.0, it ignored that property.
+    pub recompresses: bool,
 }
 
 /// The place of the name in `RouteSettings::rename`.
@@ -133,6 +135,7 @@ impl RouteSettings {
             translates_since_update: false,
             has_target_defaults: false,
             holds_ambiguous_ids: false,
+            recompresses: false,
         }
     }
 
@@ -149,6 +152,11 @@ impl RouteSettings {
     /// Whether the route translates what looks like the id of a record name, in any topic.
     pub fn assumes_schemas(&self) -> bool {
         self.options.schemas == Schemas::Translate && !self.holds_ambiguous_ids
+    }
+
+    /// Whether copies keep the codec of their producers, whatever the properties of the target say.
+    pub fn ignores_target_codec(&self) -> bool {
+        self.engine == Engine::Batches && !self.recompresses
     }
 
     /// The options as workers apply them.

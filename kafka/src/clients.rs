@@ -16,7 +16,7 @@ use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
 use crate::error::Error;
 use crate::librdkafka::{LibrdkafkaSink, LibrdkafkaSource};
-use crate::properties::{Role, client_config, has_references, named_files};
+use crate::properties::{Role, client_config, codec, has_references, named_files};
 use crate::registry::{HttpTransport, Registries, Registry, Resolver};
 use crate::settings::Settings;
 use crate::wire::WireBatchClient;
@@ -48,9 +48,10 @@ impl Clients for KafkaClients {
         bounds: SourceBounds,
     ) -> Result<WireBatchClient, Error> {
         let mut source = Settings::of(source, Role::Consumer)?;
+        let target_codec = codec(&target.properties);
         let target = Settings::of(target, Role::Producer)?;
         source.fetching(bounds);
-        WireBatchClient::new(source, target)
+        Ok(WireBatchClient::new(source, target)?.with_target_codec(target_codec))
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common::config::{ClientProperties, ClusterConfig, Engine};
+use common::config::{ClusterConfig, Engine};
 use common::route_options::EngineChoice;
 
 use crate::error::{Error, ErrorKind};
@@ -119,13 +119,6 @@ pub fn cluster_obstacle(cluster: &str, check: Result<(), Error>) -> Result<Optio
     }
 }
 
-/// Whether the properties of a target ask for compression.
-pub fn sets_codec(target: &ClientProperties) -> bool {
-    let codec =
-        ["compression.type", "compression.codec"].into_iter().find_map(|key| properties::value(target, key).ok()?);
-    codec.is_some_and(|codec| !["none", "0", "uncompressed"].contains(&codec.to_lowercase().as_str()))
-}
-
 /// Returns the greatest record age at which a target with this `producer.id.expiration.ms` certainly still has the
 /// producer's state. Brokers count the expiry from the timestamp of the producer's last record.
 pub fn producer_state_retention(producer_expiry: Option<Duration>) -> Duration {
@@ -201,7 +194,7 @@ mod tests {
             ("compression.type", "none", false),
             ("linger.ms", "5", false),
         ] {
-            assert_eq!(sets_codec(&[(key, value)].into_iter().collect()), is_set, "{key}={value}");
+            assert_eq!(properties::codec(&[(key, value)].into_iter().collect()).is_some(), is_set, "{key}={value}");
         }
     }
 }

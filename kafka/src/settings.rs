@@ -8,7 +8,6 @@ use common::file::{self, VALUE_MIB_MAX};
 
 use crate::auth::kerberos;
 use crate::auth::tls::{self, LocalCertificates};
-use crate::batch::Codec;
 use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
 use crate::properties::{Role, client_config, client_tls};
@@ -74,12 +73,6 @@ impl Settings {
         settings.default("socket.keepalive.enable", true).default("connections.max.idle.ms", 180_000);
         settings.set("allow.auto.create.topics", false);
         Ok(settings)
-    }
-
-    /// The codec in `compression.type`. `none` is the default of producers, so it does not ask for decompression.
-    pub fn codec(&self) -> Option<Codec> {
-        let name = self.values.get("compression.type")?;
-        Codec::ALL.into_iter().find(|codec| *codec != Codec::None && codec.name() == name)
     }
 
     /// Sets a property that correctness depends on. `properties/table.rs` prevents users from setting it.

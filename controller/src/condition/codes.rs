@@ -98,6 +98,8 @@ codes! {
     OffsetsNotDeleted = "offsets-not-deleted" => Rule::new(Routes, Warning),
     /// The target does not return producer ids, so records can be repeated after a failure.
     AtLeastOnce = "at-least-once" => Rule::new(Routes, Info),
+    /// A route of 0.3.0 copies whole batches without the codec in the properties of its target.
+    CodecIgnored = "codec-ignored" => Rule::new(Routes, Info),
     /// Topics or partitions are not copied until an operator decides.
     CopyingFailed = "copying-failed" => Rule::new(Partitions, Critical).waits("records"),
     /// Topics or partitions are not copied until the cause ends.

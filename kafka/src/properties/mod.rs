@@ -40,6 +40,7 @@ use std::fmt;
 
 use common::config::{ClientProperties, ClusterConfig};
 
+use crate::batch::Codec;
 use crate::error::{Error, ErrorKind};
 use kind::Kind;
 use table::Action;
@@ -171,6 +172,13 @@ pub fn may_be_shown(key: &str) -> bool {
 /// A reference that cannot be followed.
 pub fn value(properties: &ClientProperties, key: &str) -> Result<Option<String>, String> {
     Given { properties, follows: true }.value(key)
+}
+
+/// The codec in `compression.type`. `none` is the default of producers, so it does not ask for decompression.
+pub fn codec(properties: &ClientProperties) -> Option<Codec> {
+    let given = ["compression.type", "compression.codec"].into_iter().find_map(|key| value(properties, key).ok()?)?;
+    let (_, name) = table::CODECS.iter().find(|(alias, _)| alias.eq_ignore_ascii_case(&given))?;
+    Codec::ALL.into_iter().find(|codec| *codec != Codec::None && codec.name() == *name)
 }
 
 /// Whether clients authenticate with Kerberos. Follows references; `false` if they lead nowhere.

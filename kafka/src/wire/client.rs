@@ -63,19 +63,22 @@ impl WireBatchClient {
         };
         // Only committed records are replicated.
         let source = cluster(Side::Source, IsolationLevel::ReadCommitted, source.into())?;
-        let target: ClientSettings = target.into();
-        let target_codec = target.codec();
         // The target is read to find out what was written. Another producer's open transaction must not hide that.
-        let target = cluster(Side::Target, IsolationLevel::ReadUncommitted, target)?;
+        let target = cluster(Side::Target, IsolationLevel::ReadUncommitted, target.into())?;
         Ok(Self {
             source,
             target,
-            target_codec,
+            target_codec: None,
             connection_events,
             events: VecDeque::new(),
             last_run_at: Instant::now(),
             runtime: Some(runtime),
         })
+    }
+
+    pub(crate) fn with_target_codec(mut self, codec: Option<Codec>) -> Self {
+        self.target_codec = codec;
+        self
     }
 
     fn cluster(&mut self, side: Side) -> &mut Cluster {

@@ -9,8 +9,9 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
 use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
-use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches, sets_codec};
+use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches};
 use kafka::error::{Error, ErrorKind};
+use kafka::properties;
 use proto::v1;
 
 use crate::api::base::errors::ApiError;
@@ -18,7 +19,7 @@ use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::delivery::needs_sequences;
 use crate::leader::topics::NameMatcher;
-use crate::state::stored::MESSAGES;
+use crate::state::stored::{MESSAGES, TARGETS};
 
 /// What a request asks for.
 pub fn wanted(engine: i32, delivery: i32) -> Result<Wanted, ApiError> {
@@ -185,10 +186,10 @@ async fn obstacles(
     timeout: Duration,
 ) -> Result<Obstacles, ApiError> {
     let mut obstacles = support(api, source, target, timeout).await;
-    if sets_codec(&target.properties)
-        && let Some(older) = older_workers(api, |worker| worker.recompression).await?
+    if properties::codec(&target.properties).is_some()
+        && let Some(why) = recompression_obstacle(api).await?
     {
-        obstacles.known.push(format!("compression.type of cluster {}: {older}", target.name));
+        obstacles.known.push(format!("compression.type of cluster {}: {why}", target.name));
     }
     obstacles.known.extend(older_workers(api, |worker| worker.copies_batches).await?);
     let behind = api.controllers_before(MESSAGES).await;
@@ -197,6 +198,16 @@ async fn obstacles(
         obstacles.known.push(format!("these controllers have an older release, upgrade them first: {behind}"));
     }
     Ok(obstacles)
+}
+
+/// Why this fleet cannot give whole batches another codec.
+async fn recompression_obstacle(api: &Api) -> Result<Option<String>, ApiError> {
+    let leading = api.leading().await?;
+    let format = leading.handle.state().enabled_format();
+    if format < TARGETS {
+        return Ok(Some("whole batches get that codec only after `replisome controller upgrade-format`".to_owned()));
+    }
+    older_workers(api, |worker| worker.recompression).await
 }
 
 /// Asks both clusters whether they have the requests for whole batches.

@@ -110,6 +110,7 @@ pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequ
         }
         let mut settings = route_settings::added(route, state.fleet(), asked)?;
         settings.has_target_defaults = has_target_defaults || settings.options.widen_topics == WidenTopics::On;
+        settings.recompresses = state.enabled_format() >= TARGETS;
         if switched.is_some_and(|switched| switched.settings.assumes_schemas()) {
             settings.holds_ambiguous_ids = false;
         } else if settings.assumes_schemas() {
@@ -221,6 +222,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         let exact = is_exact.then(|| TargetTopics::new(&to, targets)).transpose()?;
         let (engine, more) = engines::find(api, wanted, &to, (&clusters.0, &clusters.1), exact).await?;
         to.engine = engine;
+        to.recompresses |= engine == Engine::Batches && kafka::properties::codec(&clusters.1.properties).is_some();
         notes.extend(more);
     }
     if to.assumes_schemas() && from.options.schemas != Schemas::Translate {

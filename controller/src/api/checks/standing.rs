@@ -20,6 +20,7 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     conditions.extend(of_last_checks(leading, state));
     conditions.extend(handle.purge_conditions());
     conditions.extend(state.routes().keys().flat_map(|route| deleted_topics::of_route(state, handle, route)));
+    conditions.extend(of_ignored_codecs(state));
     conditions.extend(tombstones::standing(state, handle));
     conditions.extend(stranded::standing(state, handle.stranded()));
     conditions.extend(schemas::standing(state, handle.schemas()));
@@ -37,6 +38,25 @@ pub fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
         };
         if is_active {
             conditions.extend(checked.iter().filter(|condition| condition.scope.topics.iter().any(is_copied)).cloned());
+        }
+    }
+    conditions
+}
+
+/// Routes of 0.3.0 whose target asks for a codec.
+fn of_ignored_codecs(state: &State) -> Vec<Condition> {
+    let mut conditions = Vec::new();
+    for (name, route) in state.routes() {
+        let is_active = !route.switched && !route.leaving && route.recovers.is_none();
+        if is_active
+            && route.settings.ignores_target_codec()
+            && let Some(target) = state.clusters().get(&route.settings.target)
+            && let Some(codec) = kafka::properties::codec(&target.properties)
+        {
+            let detail = format!("it ignores compression.type={} of cluster {}", codec.name(), target.name);
+            let adopt = command!("replisome route update {} --engine batches", name);
+            let remedy = format!("remove the property, or apply it: {adopt}");
+            conditions.push(Condition::failed(Code::CodecIgnored, detail, remedy).on_route(name));
         }
     }
     conditions

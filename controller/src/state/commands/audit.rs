@@ -167,6 +167,7 @@ fn settings(settings: &RouteSettings) -> Value {
         translates_since_update: _,
         has_target_defaults: _,
         holds_ambiguous_ids: _,
+        recompresses: _,
     } = settings;
     let mut audited = json!({
         "source": source.as_str(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common::config::RouteSettings;
+use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::offsets::StartPosition;
 use common::route_options::{EXTENDED_OPTIONS, GivenSpec, Kind, Provenance, Rate, RouteOption, RouteOptions, Value};
 
@@ -42,6 +42,23 @@ fn each_option_is_stored_in_its_format_and_reaches_workers() {
         assert_eq!(bytes[0], option.format, "{}", option.name);
         let options = State::from_bytes(&bytes).unwrap().route_config(&route(1)).unwrap().options;
         assert_eq!(options.changed().map(|(option, _)| option.name).collect::<Vec<_>>(), [option.name]);
+    }
+}
+
+#[test]
+fn an_older_route_with_whole_batches_does_not_get_the_codec_of_its_target() {
+    for (engine, recompresses, has_codec) in
+        [(Engine::Batches, false, false), (Engine::Batches, true, true), (Engine::Records, false, true)]
+    {
+        let mut state = fleet();
+        let properties = [("bootstrap.servers", "packed:9092"), ("compression.type", "zstd")].into_iter().collect();
+        let cluster = ClusterConfig { name: "packed".parse().unwrap(), properties };
+        let target = cluster.name.clone();
+        done(&mut state, Command::AddCluster(cluster));
+        let settings = RouteSettings { group: "other".into(), target, engine, recompresses, ..settings() };
+        done(&mut state, Command::AddRoute { route: route(1), settings });
+        let config = State::from_bytes(&state.to_bytes()).unwrap().route_config(&route(1)).unwrap();
+        assert_eq!(config.target.properties.0.contains_key("compression.type"), has_codec, "{engine:?}");
     }
 }
 

@@ -168,6 +168,7 @@ impl State {
         let running = self.routes.get(&handover.reverse).filter(|_| route.switched).unwrap_or(route);
         settings.pool = running.settings.pool.clone();
         settings.engine = route.settings.engine;
+        settings.recompresses = route.settings.recompresses;
         settings.options = recovery_options(&route.settings.options, *active != route.settings.source);
         if settings.assumes_schemas() && self.recovery_holds_ambiguous_ids(&route.settings) {
             settings.holds_ambiguous_ids = true;

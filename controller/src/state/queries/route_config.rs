@@ -10,13 +10,17 @@ impl State {
     pub fn route_config(&self, name: &RouteName) -> Option<RouteConfig> {
         let route = self.routes.get(name)?;
         let settings = &route.settings;
+        let mut target = self.clusters.get(&settings.target)?.clone();
+        if settings.ignores_target_codec() {
+            target.properties.0.retain(|key, _| !key.starts_with("compression."));
+        }
         Some(RouteConfig {
             name: name.clone(),
             fleet: self.fleet.clone(),
             incarnation: route.incarnation,
             offsets_since: route.offsets_since,
             source: self.clusters.get(&settings.source)?.clone(),
-            target: self.clusters.get(&settings.target)?.clone(),
+            target,
             group: settings.group.clone(),
             engine: settings.engine,
             accept_foreign_offsets: settings.accept_foreign_offsets,

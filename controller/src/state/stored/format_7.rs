@@ -96,7 +96,7 @@ frozen! {
         commit_interval: Duration,
     } new {
         engine, groups, rename, options, way_back_of, had_record_filter, translates_since_update, has_target_defaults,
-        holds_ambiguous_ids
+        holds_ambiguous_ids, recompresses
     };
 
     enum Side { Source, Target };

@@ -95,7 +95,8 @@ fn format_of_settings(settings: &RouteSettings) -> u8 {
     let RouteSettings { groups, rename, way_back_of, had_record_filter, options, .. } = settings;
     let least = if groups.is_some() || rename.is_some() || way_back_of.is_some() { GROUPS } else { OLDEST };
     let least = if *had_record_filter { RECORD_RULES } else { least };
-    let least = if settings.has_target_defaults || settings.holds_ambiguous_ids { TARGETS } else { least };
+    let has_new_defaults = settings.has_target_defaults || settings.holds_ambiguous_ids || settings.recompresses;
+    let least = if has_new_defaults { TARGETS } else { least };
     options.changed().map(|(option, _)| option.format).fold(least, u8::max)
 }
 

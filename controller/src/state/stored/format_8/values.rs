@@ -75,6 +75,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             translates_since_update,
             has_target_defaults,
             holds_ambiguous_ids,
+            recompresses,
         } = self;
         let RouteOptions {
             provenance,
@@ -121,6 +122,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             had_record_filter: *had_record_filter,
             translates_since_update: *translates_since_update,
             holds_ambiguous_ids: *holds_ambiguous_ids,
+            recompresses: *recompresses,
             provenance: provenance == Provenance::Header,
             on_delete: on_delete.store(),
             on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
@@ -175,6 +177,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             translates_since_update: message.translates_since_update,
             has_target_defaults: message.has_target_defaults,
             holds_ambiguous_ids: message.holds_ambiguous_ids,
+            recompresses: message.recompresses,
             options: RouteOptions::default().with(GivenOptions {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
