@@ -33,7 +33,7 @@ use body::Body;
 use filter::Filter;
 pub use filter::InvalidRule;
 pub(crate) use filter::whole_match;
-pub use options::{check_options, rules_of};
+pub use options::{check_options, is_schemaless, rules_of};
 pub use provenance::{Provenance, ProvenanceHeader};
 pub use schema_id::{Field, SchemaId, SchemaUse};
 

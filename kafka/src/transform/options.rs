@@ -40,7 +40,7 @@ pub fn check_options(options: &RouteOptions) -> Result<(), InvalidRule> {
 ///
 /// # Errors
 /// If the options have not passed `check_options`.
-fn is_schemaless(options: &RouteOptions, topic: &TopicName) -> Result<bool, InvalidRule> {
+pub fn is_schemaless(options: &RouteOptions, topic: &TopicName) -> Result<bool, InvalidRule> {
     let topic = topic.as_str();
     // The records of Kafka and MirrorMaker 2 begin with a version number of two bytes.
     let is_internal = ["__consumer_offsets", "__transaction_state"].contains(&topic)
