@@ -249,7 +249,12 @@ impl LeaderHandle {
 
     /// The target topics that keep records which their sources have purged.
     pub fn purge_conditions(&self) -> Vec<Condition> {
-        self.purges.lock().values().flatten().cloned().collect()
+        self.purges.conditions.lock().values().flatten().cloned().collect()
+    }
+
+    /// The current error of each route that cannot look for purges.
+    pub fn purge_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+        self.purges.errors.all()
     }
 
     /// The last scans for stranded records.

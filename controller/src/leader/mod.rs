@@ -108,7 +108,12 @@ impl Leader {
         tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
         // A mirror has neither the option nor a status.
         if !config.may_have_rival {
-            tasks.spawn(purges::run(context.clone(), kafka.pools(), handle.purges.clone()));
+            tasks.spawn(purges::run(
+                context.clone(),
+                kafka.pools(),
+                handle.topics.errors.clone(),
+                handle.purges.clone(),
+            ));
         }
         tasks.spawn(stranded::run(context.clone(), kafka.pools(), handle.stranded.clone()));
         let inputs = tombstones::Inputs {

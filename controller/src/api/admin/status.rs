@@ -118,6 +118,7 @@ pub fn survey(leading: &Leadership) -> Survey {
     conditions.extend(task_errors::of_retired(&state, &troubles));
     conditions.extend(members::of_balance(state.balance()));
     conditions.extend(task_errors::of_claims(&state, &outages.unexplained(leading.handle.claim_errors())));
+    conditions.extend(task_errors::of_purges(&state, &outages.unexplained(leading.handle.purge_errors())));
     conditions.extend(task_errors::of_groups(&outages.unexplained(leading.handle.group_errors())));
     let count =
         |condition: PartitionState| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use common::ids::RouteName;
 use common::plural::counted_with;
+use common::route_options::OnPurge;
 use kafka::error::{Error, ErrorKind};
 
 use crate::condition::{Code, Condition};
@@ -86,6 +87,20 @@ pub fn of_groups(troubles: &RouteErrors) -> impl Iterator<Item = Condition> {
         )
         .on_route(route)
     })
+}
+
+/// Routes that cannot find out what their sources have purged.
+pub fn of_purges(state: &State, errors: &RouteErrors) -> Vec<Condition> {
+    let describe = |(route, error): (&RouteName, &Error)| {
+        let settings = &state.routes().get(route)?.settings;
+        let (code, what) = match settings.options.on_purge {
+            OnPurge::Keep => (Code::TargetGrows, "it is not known whether copies of purged topics grow for ever"),
+            OnPurge::Delete => (Code::PurgeBlocked, "purges of the source are not followed"),
+        };
+        let remedy = format!("correct the cause on cluster {} or {}", settings.source, settings.target);
+        Some(Condition::unknown(code, format!("{what}: {error}")).with_remedy(remedy).on_route(route))
+    };
+    errors.iter().filter_map(describe).collect()
 }
 
 /// Removed routes whose offsets cannot be deleted.

@@ -24,11 +24,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
-use tracing::debug;
 
 use crate::condition::Condition;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools};
 use follower::Follower;
@@ -36,27 +36,55 @@ use view::View;
 
 /// Kafka Streams purges every 30 s.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// So many rounds in a row may fail without a report, as they do while a broker restarts.
+const TOLERATED_FAILURES: u64 = 2;
 
-/// The conditions of the last round of each route.
-pub(crate) type Results = Mutex<BTreeMap<Incarnation, Vec<Condition>>>;
-
-pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>) -> Option<End> {
-    each_route(&context, each_route::all, |route| run_route(context.clone(), pools.clone(), results.clone(), route))
-        .await
+#[derive(Default)]
+pub(crate) struct Results {
+    /// Those of the last successful round of each route.
+    pub conditions: Mutex<BTreeMap<Incarnation, Vec<Condition>>>,
+    /// Why the rounds since then have failed.
+    pub errors: RouteErrors,
 }
 
-async fn run_route(context: Context, mut pools: Pools<2>, results: Arc<Results>, route: Incarnation) -> Option<End> {
+impl Results {
+    fn clear(&self, route: &Incarnation) {
+        self.conditions.lock().remove(route);
+        self.errors.clear(&route.0);
+    }
+}
+
+pub(crate) async fn run(
+    context: Context,
+    pools: Pools<2>,
+    topic_errors: Arc<RouteErrors>,
+    results: Arc<Results>,
+) -> Option<End> {
+    each_route(&context, each_route::all, |route| {
+        run_route(context.clone(), pools.clone(), topic_errors.clone(), results.clone(), route)
+    })
+    .await
+}
+
+async fn run_route(
+    context: Context,
+    mut pools: Pools<2>,
+    topic_errors: Arc<RouteErrors>,
+    results: Arc<Results>,
+    route: Incarnation,
+) -> Option<End> {
     let name = &route.0;
     let follower = Arc::new(OffRuntime::new(pools.access(), Mutex::new(Follower::default())));
     let mut rest = Duration::ZERO;
+    let mut failures = 0;
     loop {
         sleep_until(pools.next_tick(INTERVAL, rest)).await;
         let Some(configs) = view::clusters(&context.log.read(), &route) else {
-            results.lock().remove(&route);
+            results.clear(&route);
             return None;
         };
         if !follower.lock().has_work(&context.log.read(), name) {
-            results.lock().remove(&route);
+            results.clear(&route);
             pools.release();
             continue;
         }
@@ -73,10 +101,17 @@ async fn run_route(context: Context, mut pools: Pools<2>, results: Arc<Results>,
                 view.map_or(Ok(Vec::new()), |view| follower.lock().round(&view, clusters))
             },
         );
-        match round.await {
-            Ok(conditions) => drop(results.lock().insert(route.clone(), conditions)),
-            // The inspection of the topics reports a cluster that fails.
-            Err(error) => debug!(route = %name, %error, "could not compare the log start offsets"),
+        let outcome = round.await;
+        // The inspection of the topics reports a cluster that fails as a whole.
+        failures = if outcome.is_err() && !topic_errors.has(name) { failures + 1 } else { 0 };
+        match &outcome {
+            Err(error) if failures > TOLERATED_FAILURES => {
+                results.errors.note(name, "looking for purges", error.clone())
+            }
+            _ => results.errors.clear(name),
+        }
+        if let Ok(conditions) = outcome {
+            results.conditions.lock().insert(route.clone(), conditions);
         }
         rest = started_at.elapsed();
     }
