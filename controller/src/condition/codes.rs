@@ -211,7 +211,7 @@ codes! {
 
     // Purged and deleted topics
 
-    /// The source purges a topic without a retention, as Kafka Streams does. Nothing ever deletes the copies.
+    /// The source regularly purges a topic without a retention, as Kafka Streams does. Nothing ever deletes the copies.
     TargetGrows = "target-grows" => Rule::new(Topics, Warning),
     /// With `--on-purge delete`, the target still has purged records: it refuses to delete them, or other records
     /// precede them.

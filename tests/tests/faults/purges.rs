@@ -22,7 +22,7 @@ fn groups_skip_purged_records_and_the_target_deletes_only_their_copies() {
     let source = Admin::new(west.bootstrap());
     let target = Admin::new(east.bootstrap());
     let producer = Producer::new(west.bootstrap());
-    let topics @ [plain, ledger, mixed, gap] = ["purged-plain", "purged-ledger", "purged-mixed", "purged-gap"];
+    let topics @ [plain, ledger, mixed, gap] = ["purged-plain", "purged-repartition", "purged-mixed", "purged-gap"];
     for topic in topics {
         source.create_topic(topic, 1, FOR_EVER);
         producer.send_all(topic, &records("bad", 100));

@@ -12,13 +12,13 @@ use crate::condition::{Code, Condition};
 use crate::leader::groups::translate::TranslationRequest;
 
 pub(super) fn grows(view: &View, topic: &TopicName) -> Condition {
-    let detail = format!("the source purges topic {topic}, but its copy has no retention and grows for ever");
+    let detail = format!("the source purges topic {topic} regularly, but its copy has no retention and grows for ever");
     let engine = (view.settings.engine == Engine::Records).then_some("batches");
     let follow = command!("replisome route update {} --on-purge delete", view.route).with("--engine", engine);
-    let mut remedy = "set retention.ms on the copy".to_owned();
+    let mut remedy = "add the topic to --shorter-retention of the route, and set retention.ms on the copy".to_owned();
     if !view.settings.has_provenance() {
         remedy += &format!(
-            "; or, unless the purge was a mistake, delete now and from now on what the source has deleted, in all \
+            "; or, unless a purge was a mistake, delete now and from now on what the source has deleted, in all \
              topics of the route: {follow}"
         );
     }

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::conditions;
 use super::ownership::Ownership;
 use super::prefix::{Obstacle, Prefix, PrefixClient, TIMEOUT};
+use super::recurrence::Recurrence;
 use super::view::{View, running_topics};
 use crate::condition::Condition;
 use crate::leader::clusters::Cluster;
@@ -35,6 +36,7 @@ pub(super) struct Follower {
     is_watched: BTreeMap<TopicName, bool>,
     settings_read_at: Option<Instant>,
     translator: Translator,
+    recurrence: Recurrence,
     /// The purges that need no further request until a log start offset moves, with their conditions.
     settled: BTreeMap<TranslationRequest, Option<Condition>>,
 }
@@ -138,18 +140,18 @@ impl Follower {
         Ok(purges.collect())
     }
 
-    /// Finds the topics whose target has purged records, without reading any record.
+    /// Finds the topics whose target keeps the records of regular purges, without reading any record.
     fn find_growth(
-        &self,
+        &mut self,
         view: &View,
         [source, target]: &[Cluster; 2],
         purges: &[Purge],
     ) -> Result<Vec<Condition>, Error> {
-        let mut growing = BTreeSet::new();
+        let mut kept = Vec::new();
         if view.settings.engine == Engine::Batches {
             for purge in purges {
                 if self.translator.lower_bound(&purge.starts).is_some_and(|end| purge.has_copies_before(view, end)) {
-                    growing.insert(&purge.starts.source.topic);
+                    kept.push(&purge.starts);
                 }
             }
         } else {
@@ -162,8 +164,17 @@ impl Follower {
                     && target_end.0 - starts.target_start > source_end.0 - starts.source_offset
                     && !view.shared.contains(&starts.source.topic)
                 {
-                    growing.insert(&starts.source.topic);
+                    kept.push(starts);
                 }
+            }
+        }
+        let now = Instant::now();
+        let mut growing = BTreeSet::new();
+        self.recurrence.retain(|topic| view.topics.contains_key(topic));
+        for starts in kept {
+            self.recurrence.observe(&starts.source, starts.source_offset, now);
+            if self.recurrence.is_regular(&starts.source, now) {
+                growing.insert(&starts.source.topic);
             }
         }
         Ok(growing.into_iter().map(|topic| conditions::grows(view, topic)).collect())

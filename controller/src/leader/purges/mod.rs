@@ -15,6 +15,7 @@ mod conditions;
 mod follower;
 mod ownership;
 mod prefix;
+mod recurrence;
 pub(crate) mod strays;
 mod view;
 

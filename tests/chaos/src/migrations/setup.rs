@@ -36,12 +36,17 @@ impl Choices {
     }
 
     pub fn topic(&self, site: Site) -> String {
-        self.prefix() + if site == East && self.has(Renamed) { "new-orders" } else { "orders" }
+        self.prefix() + if site == East && self.has(Renamed) { "new-" } else { "" } + self.base_name()
+    }
+
+    /// One purge stands for the regular ones of Kafka Streams.
+    fn base_name(&self) -> &'static str {
+        if self.has_any(super::choices::PURGES) { "orders-repartition" } else { "orders" }
     }
 
     /// The topic of `OwnTopic` and `DeletedTopic`. Only the patterns of the main route match it.
     pub fn other_topic(&self, site: Site) -> String {
-        self.topic(site).replace("orders", "audit")
+        self.topic(site).replace(self.base_name(), "audit")
     }
 
     pub fn value_subject(&self, site: Site) -> String {
@@ -169,7 +174,7 @@ impl Choices {
             flags.push(format!("--exclude {}", self.other_topic(source)));
         }
         if self.topic(source) != self.topic(target) {
-            flags.push(format!("--rename {}", self.topic(target).replace("orders", "{1}")));
+            flags.push(format!("--rename {}", self.topic(target).replace(self.base_name(), "{1}")));
         }
         if !self.has(NoGroups) {
             flags.push(format!("--groups {prefix}.+ --exclude-groups {}", self.mirror_group()));
