@@ -196,7 +196,10 @@ fn findings(group: &Group, outage: Option<&str>, unread_bound: &str) -> Vec<Cond
     } else if group.is_behind() {
         conditions.push(Condition::failed(Code::GroupsBehind, "behind: the offsets are not at the target yet", ""));
     }
-    if !is_in_use && let Some(offset) = group.offsets.iter().find(|offset| !offset.repeats.is_empty()) {
+    let can_repeat = |offset: &&GroupOffset| {
+        !offset.repeats.is_empty() && (!is_in_use || offset.stored_offset < offset.target_offset)
+    };
+    if let Some(offset) = group.offsets.iter().find(can_repeat) {
         conditions.push(Condition::failed(
             Code::GroupsRepeat,
             format!("can read records again: {}", offset.repeats),

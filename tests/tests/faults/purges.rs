@@ -48,6 +48,9 @@ fn groups_skip_purged_records_and_the_target_deletes_only_their_copies() {
     wait::until_true("the group gets 5 records", TIMEOUT, || target.committed(stopped, plain)[&0].offset == 100);
     wait_for_state(&fleet, &groups[1..], "in-use");
     assert_eq!(target.committed(moved, plain)[&0].offset, 70, "it reads at the target");
+    assert_eq!(target.committed(stopped, plain)[&0].metadata, "replisome: purged before 100");
+    let group = fleet.json(&["group", "describe", "--route", "purged", moved]);
+    assert!(group["trouble"].to_string().contains("the source has purged"), "{group:#}");
 
     let resume = ["topic", "resume", "--route", "purged", gap];
     fleet.cli(&[&resume[..], &["--skip-deleted"]].concat()).expect(4, &["no selected partition"]);

@@ -109,7 +109,10 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
             let repeats = group.positions.iter().find_map(|position| position.reread_reason.as_ref());
             repeats.map(|why| format!("can read records again: {why}")).unwrap_or_default()
         }
-        (None, GroupState::InUse | GroupState::Ahead) => String::new(),
+        (None, GroupState::InUse | GroupState::Ahead) => {
+            let mut reasons = group.positions.iter().filter_map(|position| position.reread_reason.as_ref());
+            reasons.find(|why| **why == RereadReason::Purged).map(ToString::to_string).unwrap_or_default()
+        }
     };
     let offset = |position: &Position| v1::GroupOffset {
         topic: position.source.topic.to_string(),

@@ -12,6 +12,10 @@ use kafka::client::offsets::GroupOffset;
 
 use super::status::{GroupState, Position};
 
+/// With the offset appended, the metadata of a commit that skips purged records and has no other metadata. No later
+/// leader can translate that offset again, so only this tells it from the progress of a consumer at the target.
+const PURGE_NOTE: &str = "replisome: purged before ";
+
 pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
 
 /// A group's offsets at the target, and the rules for replacing them.
@@ -47,16 +51,19 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
         // The metadata describes all records before the exact offset. If Kafka Streams got it with an earlier offset,
         // it would drop records as late.
         let metadata = match current {
-            _ if position.is_exact => position.metadata.clone(),
-            Some(current) => current.metadata.clone(),
-            None => String::new(),
+            _ if position.is_exact => without_note(&position.metadata),
+            Some(current) => without_note(&current.metadata),
+            None => "",
         };
-        let new_offset = GroupOffset { next_offset, leader_epoch: None, metadata };
+        let mut new_offset = GroupOffset { next_offset, leader_epoch: None, metadata: metadata.to_owned() };
+        if metadata.is_empty() && position.purged_from.is_some() {
+            new_offset.metadata = purge_note(next_offset);
+        }
         let Some(current) = current else {
             commits.push((position.target.clone(), new_offset));
             continue;
         };
-        let is_up_to_date = current.next_offset == next_offset && current.metadata == new_offset.metadata;
+        let is_up_to_date = current.next_offset == next_offset && without_note(&current.metadata) == metadata;
         if is_up_to_date {
             if target.recommits_unchanged {
                 commits.push((position.target.clone(), new_offset));
@@ -68,7 +75,8 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
         // A group that has moved must not lose records because the source's retention passes its old offset there.
         let reads_purged =
             position.purged_from.is_some_and(|from| (from + 1..next_offset.0).contains(&current.next_offset.0))
-                && last_committed.is_none_or(|last| last.next_offset != current.next_offset);
+                && last_committed.is_none_or(|last| last.next_offset != current.next_offset)
+                && current.metadata != purge_note(current.next_offset);
         // A source also returns no offset while its share coordinator is unavailable.
         let may_rewind = target.may_rewind && !position.is_assumed;
         if !may_rewind && current.next_offset > next_offset {
@@ -89,6 +97,14 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
     CommitPlan { offsets: commits, state, recommits_unchanged: target.recommits_unchanged }
 }
 
+fn purge_note(offset: NextOffset) -> String {
+    format!("{PURGE_NOTE}{}", offset.0)
+}
+
+fn without_note(metadata: &str) -> &str {
+    if metadata.starts_with(PURGE_NOTE) { "" } else { metadata }
+}
+
 #[cfg(test)]
 mod tests {
     use common::ids::{Partition, TopicName};
@@ -104,6 +120,15 @@ mod tests {
         last_committed: Commit,
         may_rewind: bool,
     ) -> (Option<(i64, String)>, GroupState) {
+        planned_with(|position| position.is_exact = is_exact, current, last_committed, may_rewind)
+    }
+
+    fn planned_with(
+        change: impl Fn(&mut Position),
+        current: Commit,
+        last_committed: Commit,
+        may_rewind: bool,
+    ) -> (Option<(i64, String)>, GroupState) {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
         let offsets = |commit: Commit| {
             let offset = |(next, metadata): (i64, &str)| GroupOffset {
@@ -113,7 +138,7 @@ mod tests {
             };
             Offsets::from_iter(commit.map(|commit| (partition.clone(), offset(commit))))
         };
-        let position = Position {
+        let mut position = Position {
             source: partition.clone(),
             target: partition.clone(),
             next_at_source: 70,
@@ -121,7 +146,7 @@ mod tests {
             metadata: "new".to_owned(),
             next_at_target: Some(50),
             is_copied: true,
-            is_exact,
+            is_exact: true,
             committed_at_target: None,
             missing: 0,
             target_start: 0,
@@ -129,6 +154,7 @@ mod tests {
             waits_for: None,
             reread_reason: None,
         };
+        change(&mut position);
         let target = TargetState {
             current: &offsets(current),
             last_committed: &offsets(last_committed),
@@ -153,6 +179,22 @@ mod tests {
             let expected = (expected.map(|metadata| (50, metadata.to_owned())), GroupState::Synced);
             assert_eq!(planned(is_exact, current, current, false), expected, "{is_exact} {current:?}");
         }
+    }
+
+    #[test]
+    fn a_new_leader_moves_a_group_past_a_second_purge_unless_it_has_read_at_the_target() {
+        let purge = |position: &mut Position| {
+            position.purged_from = Some(10);
+            position.metadata.clear();
+        };
+        let plan = |current| planned_with(purge, Some(current), None, false);
+        let moved = (Some((50, "replisome: purged before 50".to_owned())), GroupState::Synced);
+        assert_eq!(plan((10, "")), moved);
+        assert_eq!(plan((30, "replisome: purged before 30")), moved);
+        assert_eq!(plan((31, "replisome: purged before 30")), (None, GroupState::InUse));
+        assert_eq!(plan((30, "")), (None, GroupState::InUse));
+        assert_eq!(plan((50, "replisome: purged before 50")), (None, GroupState::Synced));
+        assert_eq!(plan((50, "")), (None, GroupState::Synced), "share groups have no metadata");
     }
 
     #[test]

@@ -82,13 +82,15 @@ pub struct Position {
     pub reread_reason: Option<RereadReason>,
 }
 
-/// Why a group can get records at the target that it has already processed at the source.
+/// Why a group can get records at the target that it would not get at the source.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RereadReason {
     #[error("several routes write one topic, and the group must not skip the unread records of route {0}")]
     HeldBy(RouteName),
     #[error("the share group may have processed records after its start offset")]
     StartOffset,
+    #[error("its offset at the target is before records that the source has purged")]
+    Purged,
 }
 
 impl GroupState {

@@ -397,6 +397,12 @@ impl Syncer {
             }
         }
         drop(shared);
+        for position in groups.iter_mut().flat_map(|group| &mut group.positions) {
+            let offsets = position.committed_at_target.zip(position.next_at_target);
+            if position.purged_from.is_some() && offsets.is_some_and(|(committed, next)| committed < next) {
+                position.reread_reason = Some(RereadReason::Purged);
+            }
+        }
         detect_groups_active_at_target(target, groups);
         Ok(())
     }
