@@ -348,6 +348,8 @@ pub struct StartOffset {
     pub offset: Option<NextOffset>,
     /// False if the group has finished records after `offset` out of order, or if that is unknown.
     pub is_exact: bool,
+    /// Whether `offset` may be `None` only because the share coordinator has failed.
+    pub is_unknown: bool,
 }
 
 /// A producer with an open transaction in a partition.

@@ -9,6 +9,7 @@ use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use kafka::client::admin::GroupOffsets;
 use kafka::client::offsets::GroupOffset;
+use kafka::error::{Error, ErrorKind};
 
 use super::status::{GroupState, Position};
 
@@ -18,10 +19,18 @@ const PURGE_NOTE: &str = "replisome: purged before ";
 
 pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
 
+/// What the target has returned for the positions of a group.
+#[derive(Default)]
+pub(super) struct TargetOffsets {
+    pub known: Offsets,
+    /// The partitions in which a share group may have any offset, with their high watermarks.
+    pub unknown: BTreeMap<TopicPartition, NextOffset>,
+}
+
 /// A group's offsets at the target, and the rules for replacing them.
 pub(super) struct TargetState<'a> {
     /// The committed offsets that the target has now.
-    pub current: &'a Offsets,
+    pub current: &'a TargetOffsets,
     /// The offsets that this controller has committed last. A difference from `current` shows a commit by someone else.
     pub last_committed: &'a Offsets,
     /// Whether offsets may go back, and replace what others have committed.
@@ -43,10 +52,17 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
     let mut commits = Vec::new();
     let mut is_ahead = false;
     let mut is_in_use = false;
+    let mut unknown = None;
     for position in positions {
         let Some(next_offset) = position.next_at_target else { continue };
         let next_offset = NextOffset(next_offset + i64::from(bug::is(Bug::GroupAhead)));
-        let current = target.current.get(&position.target);
+        // A source also returns no offset while its share coordinator is unavailable.
+        let may_rewind = target.may_rewind && !position.is_assumed;
+        if !may_rewind && target.current.unknown.get(&position.target).is_some_and(|end| next_offset < *end) {
+            unknown = Some(&position.target);
+            continue;
+        }
+        let current = target.current.known.get(&position.target);
         let last_committed = target.last_committed.get(&position.target);
         // The metadata describes all records before the exact offset. If Kafka Streams got it with an earlier offset,
         // it would drop records as late.
@@ -77,8 +93,6 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
             position.purged_from.is_some_and(|from| (from + 1..next_offset.0).contains(&current.next_offset.0))
                 && last_committed.is_none_or(|last| last.next_offset != current.next_offset)
                 && current.metadata != purge_note(current.next_offset);
-        // A source also returns no offset while its share coordinator is unavailable.
-        let may_rewind = target.may_rewind && !position.is_assumed;
         if !may_rewind && current.next_offset > next_offset {
             is_ahead = true;
         } else if !may_rewind && (was_reset || was_metadata_replaced || reads_purged) {
@@ -87,7 +101,9 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
             commits.push((position.target.clone(), new_offset));
         }
     }
-    let state = if is_ahead {
+    let state = if let Some(partition) = unknown {
+        GroupState::Failing(unknown_offset_error(partition))
+    } else if is_ahead {
         GroupState::Ahead
     } else if is_in_use {
         GroupState::InUse
@@ -95,6 +111,15 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
         GroupState::Synced
     };
     CommitPlan { offsets: commits, state, recommits_unchanged: target.recommits_unchanged }
+}
+
+fn unknown_offset_error(partition: &TopicPartition) -> Error {
+    let text = format!(
+        "the target returns no start offset in {partition}, as it also does while a share coordinator is unavailable, \
+         so a new one could set the group back; if this lasts, grant ClusterAction at the target, or give the group \
+         a start offset there with kafka-share-groups"
+    );
+    Error::new(ErrorKind::ClusterDenied, text)
 }
 
 fn purge_note(offset: NextOffset) -> String {
@@ -112,6 +137,11 @@ mod tests {
     use super::*;
 
     type Commit = Option<(i64, &'static str)>;
+
+    /// A target partition that ends at 60, and in which the group's offset is unknown.
+    fn unknown_partition() -> TopicPartition {
+        TopicPartition::new(TopicName::new("t").unwrap(), Partition(1))
+    }
 
     /// The plan for a group whose translated offset is 50, with the metadata `new`.
     fn planned(
@@ -156,7 +186,10 @@ mod tests {
         };
         change(&mut position);
         let target = TargetState {
-            current: &offsets(current),
+            current: &TargetOffsets {
+                known: offsets(current),
+                unknown: [(unknown_partition(), NextOffset(60))].into(),
+            },
             last_committed: &offsets(last_committed),
             may_rewind,
             recommits_unchanged: false,
@@ -195,6 +228,19 @@ mod tests {
         assert_eq!(plan((30, "")), (None, GroupState::InUse));
         assert_eq!(plan((50, "replisome: purged before 50")), (None, GroupState::Synced));
         assert_eq!(plan((50, "")), (None, GroupState::Synced), "share groups have no metadata");
+    }
+
+    #[test]
+    fn an_unknown_offset_is_replaced_only_by_the_end_or_on_request() {
+        for (next, may_rewind, is_committed) in [(50, false, false), (60, false, true), (50, true, true)] {
+            let change = |position: &mut Position| {
+                position.target = unknown_partition();
+                position.next_at_target = Some(next);
+            };
+            let (commit, state) = planned_with(change, None, None, may_rewind);
+            assert_eq!(commit.is_some(), is_committed, "{next} {may_rewind}");
+            assert_eq!(matches!(state, GroupState::Failing(_)), !is_committed, "{state:?}");
+        }
     }
 
     #[test]

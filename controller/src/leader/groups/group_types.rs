@@ -22,6 +22,8 @@ pub(super) struct CommittedOffsets {
     pub inexact: BTreeSet<TopicPartition>,
     /// The partitions whose offset is assumed to be 0, because a share group has none.
     pub assumed: BTreeSet<TopicPartition>,
+    /// The partitions in which a share group may have an offset that the cluster has not returned.
+    pub unknown: BTreeSet<TopicPartition>,
 }
 
 /// Reads the offsets of groups with distinct names. Returns one result for each group, in the same order.
@@ -76,7 +78,11 @@ fn share_group_offsets(starts: StartOffsets, side: Side) -> CommittedOffsets {
     let mut offsets = GroupOffsets::new();
     let mut inexact = BTreeSet::new();
     let mut assumed = BTreeSet::new();
+    let mut unknown = BTreeSet::new();
     for (partition, start) in starts {
+        if start.is_unknown {
+            unknown.insert(partition.clone());
+        }
         // Until the first acknowledgement, only the partition leader knows where the group has started. The source
         // offset then counts as 0, because a group without an offset would start at the end of the target.
         let Some(next_offset) = start.offset.or((side == Side::Source).then_some(NextOffset::ZERO)) else { continue };
@@ -88,7 +94,7 @@ fn share_group_offsets(starts: StartOffsets, side: Side) -> CommittedOffsets {
         }
         offsets.push((partition, GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }));
     }
-    CommittedOffsets { offsets: Arc::new(offsets), inexact, assumed }
+    CommittedOffsets { offsets: Arc::new(offsets), inexact, assumed, unknown }
 }
 
 fn unknown_type_error(group_type: &GroupType) -> Error {

@@ -19,7 +19,7 @@ use kafka::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
-use super::commits::{self, CommitPlan, Offsets, TargetState};
+use super::commits::{self, CommitPlan, Offsets, TargetOffsets, TargetState};
 use super::group_types::{self, CommittedOffsets};
 use super::recreated::RecreatedTopics;
 use super::route_limits::SharedLogs;
@@ -302,11 +302,11 @@ impl Syncer {
         target: &Cluster,
         groups: &[GroupStatus],
         now: Instant,
-    ) -> Result<Vec<Result<Offsets, Error>>, Error> {
+    ) -> Result<Vec<Result<TargetOffsets, Error>>, Error> {
         let read = |target: &Cluster, groups: Vec<&GroupStatus>| {
             let names: Vec<_> = groups.iter().map(|group| (&group.name, &group.group_type)).collect();
             let responses = groups.iter().zip(group_types::read(target, Side::Target, &names)?);
-            Ok::<Vec<_>, Error>(responses.map(|(group, all)| Ok(offsets_of_positions(group, &all?.offsets))).collect())
+            Ok::<Vec<_>, Error>(responses.map(|(group, all)| offsets_of_positions(target, group, &all?)).collect())
         };
         if !view.shared.is_empty() {
             // Another route may have committed during this round.
@@ -327,7 +327,7 @@ impl Syncer {
     }
 
     /// Decides which offsets of a group to commit.
-    fn plan(&self, view: &View, group: &GroupStatus, current: &Offsets, now: Instant) -> CommitPlan {
+    fn plan(&self, view: &View, group: &GroupStatus, current: &TargetOffsets, now: Instant) -> CommitPlan {
         let may_rewind = view.rewinds && group.positions.iter().all(|position| position.is_exact);
         let tracked = &self.tracked_groups[&group.name];
         // The start offsets of a share group do not expire, and setting one drops the acknowledgements after it.
@@ -353,7 +353,7 @@ impl Syncer {
         let current = self.read_target_offsets(view, target, groups, now)?;
         for (group, current) in groups.iter_mut().zip(current) {
             let last_committed = &mut self.tracked_groups.entry(group.name.clone()).or_default().offsets;
-            shared.restrict(group, current.as_ref().unwrap_or(&Offsets::new()), last_committed);
+            shared.restrict(group, &current.as_ref().unwrap_or(&TargetOffsets::default()).known, last_committed);
             let current = match current {
                 Ok(current) => current,
                 Err(error) => {
@@ -362,7 +362,7 @@ impl Syncer {
                 }
             };
             for position in &mut group.positions {
-                position.committed_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
+                position.committed_at_target = current.known.get(&position.target).map(|offset| offset.next_offset.0);
             }
             let CommitPlan { offsets, state, recommits_unchanged } = self.plan(view, group, &current, now);
             group.escalate_state(state);
@@ -446,9 +446,17 @@ fn detect_groups_active_at_target(target: &Cluster, groups: &mut [GroupStatus]) 
 }
 
 /// The offsets at the target that belong to the positions of a group.
-fn offsets_of_positions(group: &GroupStatus, all: &GroupOffsets) -> Offsets {
+fn offsets_of_positions(target: &Cluster, group: &GroupStatus, all: &CommittedOffsets) -> Result<TargetOffsets, Error> {
     let targets: BTreeSet<&TopicPartition> = group.positions.iter().map(|position| &position.target).collect();
-    all.iter().filter(|(partition, _)| targets.contains(partition)).cloned().collect()
+    let known = all.offsets.iter().filter(|(partition, _)| targets.contains(partition)).cloned().collect();
+    let partitions = Vec::from_iter(all.unknown.iter().filter(|partition| targets.contains(*partition)).cloned());
+    let mut unknown = BTreeMap::new();
+    if !partitions.is_empty() {
+        for (partition, end) in partitions.iter().zip(target.ends(&partitions)?) {
+            unknown.insert(partition.clone(), end?);
+        }
+    }
+    Ok(TargetOffsets { known, unknown })
 }
 
 /// A group with its offsets at the source. `None` if it does not concern the route.

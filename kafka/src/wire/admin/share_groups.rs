@@ -92,7 +92,7 @@ fn start_offsets(
                      does while a share coordinator is unavailable"
                 )));
             }
-            _ => StartOffset { offset: *start_offset, is_exact: false },
+            _ => StartOffset { offset: *start_offset, is_exact: false, is_unknown: start_offset.is_none() },
         };
         if start.offset.is_some() {
             started.insert(id);
@@ -239,7 +239,7 @@ fn effective_start_offset(mut offset: i64, mut batches: Vec<StateBatch>) -> Star
         }
         offset = offset.max(batch.last_offset.saturating_add(1));
     }
-    StartOffset { offset: (offset >= 0).then_some(NextOffset(offset)), is_exact }
+    StartOffset { offset: (offset >= 0).then_some(NextOffset(offset)), is_exact, is_unknown: false }
 }
 
 struct AlterOffsets<'a> {
