@@ -7,16 +7,19 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use common::command;
-use common::ids::TopicPartition;
+use common::ids::{ClusterName, TopicPartition};
 use common::plural::counted;
 use kafka::client::admin::{ActiveProducer, ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
 
 /// A transaction that ends or grows within this time is an ordinary one. Its age alone does not tell, because
 /// producers choose their timestamps.
 pub const WATCH_TIME: Duration = Duration::from_secs(2);
 /// Half of the default `transaction.timeout.ms`, and of the time that a switch waits.
 const IDLE_MAX: Duration = Duration::from_secs(30);
+/// A transaction is forgotten if no check has seen it for this time.
+const UNSEEN_MAX: Duration = Duration::from_secs(600);
 /// The number of partitions in one request.
 const PARTITIONS_MAX: usize = 10_000;
 
@@ -28,12 +31,48 @@ pub struct OpenTransaction {
     pub offset: i64,
     /// `None` if the cluster does not tell.
     pub producer: Option<ActiveProducer>,
+    /// For how long its producer is known to have written nothing. `TransactionWatch` sets it.
+    pub idle_time: Duration,
+}
+
+/// Measures idle times with our own clock, because the timestamps of records can be event times.
+#[derive(Default)]
+pub struct TransactionWatch(BTreeMap<(ClusterName, TopicPartition), WatchedProducer>);
+
+struct WatchedProducer {
+    producer: ActiveProducer,
+    unchanged_since: Instant,
+    seen_at: Instant,
+}
+
+impl TransactionWatch {
+    /// Sets the idle times of transactions that are open now.
+    pub fn measure<'a>(
+        &mut self,
+        cluster: &ClusterName,
+        open: impl Iterator<Item = &'a mut OpenTransaction>,
+        now: Instant,
+    ) {
+        self.0.retain(|_, watched| now - watched.seen_at < UNSEEN_MAX);
+        for open in open {
+            let Some(producer) = open.producer else { continue };
+            let key = (cluster.clone(), open.partition.clone());
+            let unchanged = self.0.get(&key).filter(|watched| watched.producer == producer);
+            let unchanged_since = unchanged.map_or(now, |watched| watched.unchanged_since);
+            open.idle_time = now - unchanged_since;
+            self.0.insert(key, WatchedProducer { producer, unchanged_since, seen_at: now });
+        }
+    }
 }
 
 impl OpenTransaction {
+    pub fn new(partition: TopicPartition, offset: i64) -> Self {
+        Self { partition, offset, producer: None, idle_time: Duration::ZERO }
+    }
+
     /// Whether its producer is known to have written nothing for long.
-    pub fn is_abandoned(&self, now_ms: i64) -> bool {
-        self.idle_time(now_ms).is_some_and(|idle| idle >= IDLE_MAX)
+    pub fn is_abandoned(&self) -> bool {
+        self.idle_time >= IDLE_MAX
     }
 
     pub fn describe(&self, now_ms: i64) -> String {
@@ -41,8 +80,8 @@ impl OpenTransaction {
         if let Some(producer) = self.producer {
             text += &format!(" of producer {}", producer.id);
         }
-        if let Some(idle) = self.idle_time(now_ms) {
-            text += &format!(", whose last record is {} old", age(idle));
+        if let Some(time) = self.timestamp_age(now_ms) {
+            text += &format!(", whose last timestamp is {} old", age(time));
         }
         text
     }
@@ -59,7 +98,7 @@ impl OpenTransaction {
         )
     }
 
-    fn idle_time(&self, now_ms: i64) -> Option<Duration> {
+    fn timestamp_age(&self, now_ms: i64) -> Option<Duration> {
         let last_ms = u64::try_from(self.producer?.last_timestamp_ms).ok()?;
         now_ms.unsigned_abs().checked_sub(last_ms).map(Duration::from_millis)
     }
@@ -77,7 +116,7 @@ pub fn find(admin: &dyn ClusterAdmin, partitions: &[TopicPartition]) -> Result<V
         for (partition, ends) in partitions.iter().zip(last_stable.into_iter().zip(high_watermarks)) {
             match ends {
                 (Ok(stable), Ok(end)) if stable < end => {
-                    open.push(OpenTransaction { partition: partition.clone(), offset: stable.0, producer: None });
+                    open.push(OpenTransaction::new(partition.clone(), stable.0));
                 }
                 (Err(error), _) | (_, Err(error)) if error.kind != ErrorKind::UnknownTopic => return Err(error),
                 _ => {}
@@ -115,5 +154,28 @@ fn age(time: Duration) -> String {
         seconds @ ..120 => counted(seconds, "second"),
         seconds @ 120..7_200 => counted(seconds / 60, "minute"),
         seconds => counted(seconds / 3_600, "hour"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::{Partition, TopicName};
+
+    use super::*;
+
+    #[test]
+    fn a_transaction_is_abandoned_by_our_clock_and_not_by_its_timestamps() {
+        let cluster: ClusterName = "east".parse().unwrap();
+        let mut open = OpenTransaction::new(TopicPartition::new(TopicName::new("t").unwrap(), Partition(0)), 5);
+        let mut watch = TransactionWatch::default();
+        let started_at = Instant::now();
+        for (second, last_sequence, is_abandoned) in
+            [(0, 0, false), (20, 1, false), (49, 1, false), (50, 1, true), (51, 2, false)]
+        {
+            open.producer =
+                Some(ActiveProducer { id: 7, transaction_start_offset: 5, last_sequence, last_timestamp_ms: 1 });
+            watch.measure(&cluster, std::iter::once(&mut open), started_at + Duration::from_secs(second));
+            assert_eq!(open.is_abandoned(), is_abandoned, "after {second} s");
+        }
     }
 }

@@ -8,7 +8,7 @@ use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::plural::{counted, listed};
 use kafka::error::Error;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -25,10 +25,14 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let (target, partitions) =
         api.look(move |leading| target_partitions(&leading.handle.state(), &route, &moving)).await??;
     let cluster = &target.name;
-    let can_accept = api.leading().await?.handle.state().keeps_target_state();
+    let handle = api.leading().await?.handle;
+    let can_accept = handle.state().keeps_target_state();
     Ok(match without_progress(api, &target, partitions).await {
-        Ok(open) if can_accept => condition(cluster, open.iter()),
-        Ok(open) => condition(cluster, open.iter()).map(with_upgrade_hint),
+        Ok(mut open) => {
+            handle.stranded().transactions.lock().measure(cluster, open.iter_mut(), Instant::now());
+            let blocked = condition(cluster, open.iter());
+            if can_accept { blocked } else { blocked.map(with_upgrade_hint) }
+        }
         Err(error) => {
             let detail = format!("cluster {cluster} may have open transactions: {error}");
             Some(Condition::unknown(Code::BlockingTransaction, detail))
@@ -40,16 +44,17 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
 pub fn condition<'a>(cluster: &impl Display, open: impl Iterator<Item = &'a OpenTransaction>) -> Option<Condition> {
     let now_ms = now_ms();
     let mut open = Vec::from_iter(open);
-    open.sort_by_key(|open| !open.is_abandoned(now_ms));
+    open.sort_by_key(|open| !open.is_abandoned());
     let (first, others) = open.split_first()?;
+    let verb = if first.is_abandoned() { "are" } else { "may be" };
     let mut detail =
-        format!("consumers with read_committed are blocked on cluster {cluster}: {}", first.describe(now_ms));
+        format!("consumers with read_committed {verb} blocked on cluster {cluster}: {}", first.describe(now_ms));
     if !others.is_empty() {
         let names = listed(others.iter().map(|open| &open.partition));
         detail += &format!(" (likewise {}: {names})", counted(others.len(), "other partition"));
     }
     let remedy = first.remedy(cluster);
-    Some(if first.is_abandoned(now_ms) {
+    Some(if first.is_abandoned() {
         Condition::failed(Code::BlockingTransaction, detail, remedy)
     } else {
         Condition::unknown(Code::BlockingTransaction, detail).with_remedy(remedy)

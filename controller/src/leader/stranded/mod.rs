@@ -80,7 +80,11 @@ impl RouteTask {
             let Some(view) = work.run(move || View::of(&log.read(), &name).map(Arc::new)).await else { continue };
             let scanned = view.route.handovers_changed();
             self.cursors_written = 0;
-            let findings = self.scan(&view).await;
+            let mut findings = self.scan(&view).await;
+            if let Ok(findings) = &mut findings {
+                let open = findings.open_transactions.values_mut().flatten();
+                reports.transactions.lock().measure(&view.config.source.name, open, Instant::now());
+            }
             let is_complete = findings.as_ref().is_ok_and(|findings| findings.obstacles.is_empty());
             let pause = if is_complete && view.recovery.is_none() { PAUSE } else { PAUSE_WHILE_BUSY };
             if !matches!(findings, Err(Obstacle::Outdated)) {

@@ -6,14 +6,17 @@ use std::fmt;
 use common::ids::{Revision, RouteName, TopicName};
 use kafka::client::admin::TopicConfigs;
 use kafka::error::Error;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::compare::transactions::OpenTransaction;
+use crate::compare::transactions::{OpenTransaction, TransactionWatch};
 use crate::leader::topics::configs::is_compacted;
 
 #[derive(Default)]
 pub struct Reports {
+    /// The checks of switches use it too, so a failback need not watch a transaction again.
+    pub transactions: Mutex<TransactionWatch>,
     last: watch::Sender<BTreeMap<RouteName, Report>>,
     requested: watch::Sender<BTreeMap<RouteName, Instant>>,
 }

@@ -79,8 +79,7 @@ pub(super) fn scan(
         }
     }
     let blocked = std::mem::take(&mut scanned.blocked).into_iter();
-    let mut open =
-        Vec::from_iter(blocked.map(|(partition, offset)| OpenTransaction { partition, offset, producer: None }));
+    let mut open = Vec::from_iter(blocked.map(|(partition, offset)| OpenTransaction::new(partition, offset)));
     transactions::add_producers(source.admin(), &mut open);
     for open in open {
         scanned.findings.open_transactions.entry(open.partition.topic.clone()).or_default().push(open);
