@@ -28,6 +28,9 @@ pub fn qualifier(records: u64) -> &'static str {
     if records == 0 { "at least" } else { "about" }
 }
 
+/// Follows such a number, because "about" alone suggests that the truth is near it.
+pub const UNCOUNTED: &str = "plus any number of later or uncounted ones";
+
 /// The consumer groups that would not continue at the target where they are at the source.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum GroupLoss {
@@ -90,6 +93,7 @@ impl fmt::Display for FailoverLoss {
                 if let Some(Ok(time)) = self.source_seen_ms.map(Timestamp::from_millisecond) {
                     write!(f, ", as of {time:.0}")?;
                 }
+                write!(f, ", {UNCOUNTED}")?;
             }
             Some(records) => write!(f, "{}", counted(records, "record"))?,
         }
@@ -143,8 +147,16 @@ mod tests {
         for (loss, text) in [
             (CURRENT, "1 record (RPO 0.5s, no groups kept)"),
             (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
-            (CURRENT + LAST_KNOWN, "about 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)"),
-            (LAST_KNOWN + UNKNOWN, "about 250 records, as of 2023-11-14T22:13:20Z (RPO unknown, groups unknown)"),
+            (
+                CURRENT + LAST_KNOWN,
+                "about 251 records, as of 2023-11-14T22:13:20Z, plus any number of later or uncounted ones \
+                 (RPO 4.2s, 2 groups not current)",
+            ),
+            (
+                LAST_KNOWN + UNKNOWN,
+                "about 250 records, as of 2023-11-14T22:13:20Z, plus any number of later or uncounted ones \
+                 (RPO unknown, groups unknown)",
+            ),
         ] {
             assert_eq!(loss.to_string(), text);
         }

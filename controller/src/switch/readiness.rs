@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::failover::qualifier;
+use common::failover::{UNCOUNTED, qualifier};
 use common::plural::{counted, counted_with, grouped, listed};
 use common::states::{GroupState, OffsetsState};
 use proto::v1::{CheckOutcome, GroupOffset, RouteCheck};
@@ -74,7 +74,9 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
             0 => "it is not known whether all records are at the target".to_owned(),
             missing => {
                 let bound = qualifier(missing);
-                format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]))
+                let known =
+                    format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]));
+                if plan.now || observed.lag.current().is_none() { format!("{known}, {UNCOUNTED}") } else { known }
             }
         };
         let is_copying = observed.lag.current().is_some() && !observed.has_stalls && !observed.is_preparing;

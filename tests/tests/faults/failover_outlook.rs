@@ -41,6 +41,7 @@ fn a_failover_of_a_transactional_changelog_is_described_truthfully() {
     wait::until_true("the leader sees both", TIMEOUT, || fleet.json(&["route", "describe", NAME])["lag"] == 2);
     let failover = fleet.ok(&["route", "switch", NAME, "--now"]).to_string();
     assert!(failover.contains("about 2 records") && !failover.contains("at least"), "{failover}");
+    assert!(failover.contains("plus any number of later"), "{failover}");
 
     for command in
         [&["route", "list"][..], &["route", "describe", NAME], &["topic", "list"], &["assignment", "list"], &["status"]]

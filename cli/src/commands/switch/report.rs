@@ -1,7 +1,7 @@
 //! Prints how switches have ended.
 
 use common::command;
-use common::failover::qualifier;
+use common::failover::{UNCOUNTED, qualifier};
 use common::lag::Lag;
 use common::plural::{counted_with, listed};
 use controller::state::Risk;
@@ -145,7 +145,7 @@ impl Report {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),
             lag => format!(
-                "{bound} {} missing at cluster {target}{as_of} (by offsets, so transaction markers count)",
+                "{bound} {} missing at cluster {target}{as_of} (by offsets, so transaction markers count), {UNCOUNTED}",
                 counted_with(grouped(lag.records()), "record", ["is", "are"])
             ),
         };
