@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use replisome_tests::proxy::Profile;
 
 use super::choices::Choice::*;
-use super::choices::{BLOCK, Choices};
+use super::choices::{BLOCK, Choices, PURGES};
 use super::filter;
 use super::schemas::UNKNOWN_ID;
 use super::site::Site::{East, North, West};
@@ -41,7 +41,7 @@ impl Choices {
 
     /// One purge stands for the regular ones of Kafka Streams.
     fn base_name(&self) -> &'static str {
-        if self.has_any(super::choices::PURGES) { "orders-repartition" } else { "orders" }
+        if self.has_any(PURGES) { "orders-repartition" } else { "orders" }
     }
 
     /// The topic of `OwnTopic` and `DeletedTopic`. Only the patterns of the main route match it.
