@@ -13,7 +13,7 @@ use crate::leader::topics::comparison::Comparison;
 use crate::leader::topics::config_sync::changed;
 use crate::leader::topics::configs::{inheriting, is_compacted};
 use crate::leader::topics::gap_report::{Reporter, cleared};
-use crate::leader::topics::intent::{Intent, Widening};
+use crate::leader::topics::intent::{History, Intent, Widening};
 use crate::leader::topics::late_start::{self, Cuts, Starts};
 use crate::leader::topics::replicas::Replicas;
 use crate::leader::topics::shared_target::peers_of;
@@ -45,7 +45,7 @@ impl GapCheck {
             let name = &view.topics.get(&topic)?.target;
             let facts = view.facts(&topic)?;
             let is_shared = !peers_of(state, &view, &topic, name, facts.ids()).is_empty();
-            let intent = Intent::of(&view, &topic, (name, facts.target_topic_id), is_shared);
+            let intent = Intent::of(&view, &topic, (name, facts.target_topic_id), is_shared, History::default());
             Some((topic, intent))
         };
         let topics = topics.into_iter().map(with_intent).collect::<Option<_>>()?;

@@ -13,7 +13,7 @@ use super::config_sync::settings;
 use super::configs::{is_compacted, listed};
 use super::create::Missing;
 use super::gap_report::{Reporter, both_values, cleared};
-use super::intent::{Intent, Widening};
+use super::intent::{History, Intent, Widening};
 use super::late_start::{self, Starts};
 use super::observe::added_start;
 use super::offsets::empty_topics;
@@ -113,7 +113,7 @@ impl Forecast {
         let mut compared = BTreeSet::new();
         for (one, description) in existing {
             let Reporter { view, topic, name, .. } = one.reporter;
-            let intent = Intent::of(view, topic, (name, description.id), !one.peers.is_empty());
+            let intent = Intent::of(view, topic, (name, description.id), !one.peers.is_empty(), History::default());
             let now = match (&at_source[topic], &at_target[name]) {
                 (Ok(source), Ok(target)) => Comparison { source, target, intent: &intent },
                 (Err(error), _) | (_, Err(error)) => {

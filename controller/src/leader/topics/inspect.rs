@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use common::ids::{SessionId, TopicId, TopicName};
 use common::reason::Reason;
-use common::route_options::WidenTopics;
 use kafka::error::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -22,7 +21,7 @@ use super::config_sync::{ConfigSync, Mode, Rules};
 use super::create::{Missing, TopicCreator, grow};
 use super::deletions::Deletions;
 use super::gap_report::Reporter;
-use super::intent::{Intent, Widening};
+use super::intent::{History, Intent};
 use super::late_start::{self, CutCache};
 use super::marker_watch::{MarkerWatch, held_for};
 use super::observe::{Observed, Observer, partitions_of};
@@ -262,20 +261,14 @@ impl Inspector {
                 }
             }
         }
-        let mut intent = Intent::of(view, topic, (name, target.id), !others.is_empty());
-        if view.settings.options.widen_topics == WidenTopics::Auto && intent.widening != Widening::Forbidden {
-            // A mirror stores nothing that tells which release its earlier runs had.
-            let has_run = is_mirror && self.observer.first.as_ref().is_some_and(|first| !first.is_fresh);
-            let is_first_copy = mode == Mode::Join && observed.stored.range(partitions_of(topic)).next().is_none();
-            // A topic that had to wait can start after the route has ceased to count as new.
-            let was_found_first = view.settings.way_back_of.is_none()
-                && self.observer.first.as_ref().is_some_and(|first| first.partitions.contains_key(topic));
-            if mode == Mode::Join && self.creator.created.contains(name) || is_first_copy && was_found_first {
-                intent.widening = Widening::Active;
-            } else if has_run && !is_first_copy {
-                intent.widening = Widening::NotAdopted;
-            }
-        }
+        let first = self.observer.first.as_ref();
+        let history = History {
+            is_just_created: mode == Mode::Join && self.creator.created.contains(name),
+            is_first_copy: mode == Mode::Join && observed.stored.range(partitions_of(topic)).next().is_none(),
+            was_found_first: first.is_some_and(|first| first.partitions.contains_key(topic)),
+            has_mirror_run: is_mirror && first.is_some_and(|first| !first.is_fresh),
+        };
+        let intent = Intent::of(view, topic, (name, target.id), !others.is_empty(), history);
         Rules {
             mode,
             peers: others,

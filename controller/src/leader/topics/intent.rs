@@ -31,8 +31,26 @@ pub enum Widening {
     Forbidden,
 }
 
+/// What an inspection knows about a topic beyond the table.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct History {
+    /// Whether the copy is about to start in a target topic that this leader has created.
+    pub is_just_created: bool,
+    /// Whether it is about to start without a committed offset.
+    pub is_first_copy: bool,
+    /// Whether the source had the topic at the route's first inspection.
+    pub was_found_first: bool,
+    pub has_mirror_run: bool,
+}
+
 impl Intent {
-    pub(crate) fn of(view: &RouteView, topic: &TopicName, target: (&TopicName, TopicId), is_shared: bool) -> Self {
+    pub(crate) fn of(
+        view: &RouteView,
+        topic: &TopicName,
+        target: (&TopicName, TopicId),
+        is_shared: bool,
+        history: History,
+    ) -> Self {
         let (name, id) = target;
         let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
         let original = match (&view.synced_before_switch, view.originals.get(topic)) {
@@ -44,9 +62,14 @@ impl Intent {
         };
         let settings = &view.settings;
         let may_change = if is_new { settings.manage_topics } else { settings.follows_settings() };
+        // A topic that had to wait can start after the route has ceased to count as new.
+        let is_of_new_route = history.is_first_copy && history.was_found_first && settings.way_back_of.is_none();
         let widening = match settings.options.widen_topics {
             _ if !may_change => Widening::Forbidden,
             WidenTopics::On => Widening::Active,
+            WidenTopics::Auto if history.is_just_created || is_of_new_route => Widening::Active,
+            // A mirror stores nothing that tells which release its earlier runs had.
+            WidenTopics::Auto if history.has_mirror_run && !history.is_first_copy => Widening::NotAdopted,
             WidenTopics::Auto if view.has_target_defaults(topic) => Widening::Active,
             WidenTopics::Auto | WidenTopics::Off => Widening::NotAdopted,
         };
