@@ -127,3 +127,8 @@ impl<'a> Alteration<'a> {
 pub(super) fn is_transient(error: &Error) -> bool {
     matches!(error.kind, ErrorKind::Unreachable | ErrorKind::QueueFull | ErrorKind::UnknownTopic)
 }
+
+/// The same, or the error does not tell whether it lasts.
+pub(super) fn may_pass(error: &Error) -> bool {
+    is_transient(error) || error.is_retryable()
+}

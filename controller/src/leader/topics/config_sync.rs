@@ -23,14 +23,14 @@ use kafka::client::admin::TopicConfigs;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::alter::{self, Alteration, is_transient};
+use super::alter::{self, Alteration, is_transient, may_pass};
 use super::comparison::{Comparison, Contents, Gap};
 use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, comparable, is_compacted, listed, not_copied};
 use super::create::each;
 use super::gap_report::Reporter;
 use super::intent::{Intent, Widening};
 use super::marker_survey::Retention;
-use super::offsets::empty_topics;
+use super::offsets::contents;
 use super::replicas::Replicas;
 use super::shared_target::{Peer, is_from_source, is_safe, widening};
 use crate::condition::{Code, Condition, ConditionState};
@@ -249,18 +249,28 @@ impl ConfigSync {
 
 /// Closes the gaps in inherited values. Both slices have the same topics.
 fn widen(target: &Cluster, rules: &[&Rules<'_>], alterations: &mut [Alteration<'_>]) {
-    let has_other_policy = |one: &Alteration<'_>| is_compacted(one.source) != is_compacted(&one.target);
-    let joining =
-        rules.iter().zip(&*alterations).filter(|(rules, one)| rules.mode == Mode::Join && has_other_policy(one));
-    let empty = empty_topics(target.admin(), joining.map(|(rules, one)| (one.name, rules.target_partitions)));
+    let gets_policy = |one: &Alteration<'_>| {
+        let comparison = one.comparison();
+        comparison.gaps().iter().any(|gap| gap.key == CLEANUP_POLICY && comparison.is_widened(gap))
+    };
+    let joining = rules.iter().zip(&*alterations).filter(|(rules, one)| rules.mode == Mode::Join && gets_policy(one));
+    let found = contents(target.admin(), joining.map(|(rules, one)| (one.name, rules.target_partitions)));
     // A topic that is refused compaction needs an unlimited retention instead, which the second pass finds.
     for _ in 0..2 {
         for (rules, one) in rules.iter().zip(&mut *alterations) {
             let is_active =
                 matches!(rules.mode, Mode::Follow | Mode::Join) && rules.intent.widening == Widening::Active;
-            if is_active && !one.errors.values().any(|error| is_transient(error) || error.is_retryable()) {
+            if is_active && !one.errors.values().any(may_pass) {
+                let contents = match found.get(one.name) {
+                    None => Contents::Records,
+                    Some(Ok(contents)) => *contents,
+                    Some(Err(error)) => {
+                        // The first copy waits, because it would end the chance to change the policy.
+                        one.errors.insert(CLEANUP_POLICY.to_owned(), error.clone());
+                        continue;
+                    }
+                };
                 let comparison = one.comparison();
-                let contents = if empty.contains(one.name) { Contents::Empty } else { Contents::Records };
                 let may_close = |gap: &Gap<'_>| comparison.is_widened(gap) && !one.errors.contains_key(gap.key);
                 let values = comparison.widening(contents, may_close);
                 one.want(values);
@@ -300,9 +310,9 @@ impl Known {
         if errors.iter().copied().any(is_transient) {
             return;
         }
-        let may_pass = errors.iter().copied().any(Error::is_retryable);
-        self.unexplained_errors = if may_pass { self.unexplained_errors.saturating_add(1) } else { 0 };
-        self.is_compared |= !may_pass || self.unexplained_errors >= UNEXPLAINED_ERRORS_MAX;
+        let is_unexplained = errors.iter().copied().any(Error::is_retryable);
+        self.unexplained_errors = if is_unexplained { self.unexplained_errors.saturating_add(1) } else { 0 };
+        self.is_compared |= !is_unexplained || self.unexplained_errors >= UNEXPLAINED_ERRORS_MAX;
     }
 
     /// `None` if the changes wait until the table has them.

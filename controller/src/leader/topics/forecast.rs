@@ -16,11 +16,11 @@ use super::gap_report::{Reporter, both_values, cleared};
 use super::intent::{History, Intent, Widening};
 use super::late_start::{self, Starts};
 use super::observe::added_start;
-use super::offsets::empty_topics;
+use super::offsets::contents;
 use super::replicas::Replicas;
 use super::shared_target::{Peer, is_from_source};
 use super::view::RouteView;
-use crate::condition::Condition;
+use crate::condition::{Code, Condition};
 
 /// A topic that the route would copy.
 pub(super) struct Candidate<'a> {
@@ -109,7 +109,7 @@ impl Forecast {
         let at_target =
             settings(|names| admin.topic_configs(names), existing.clone().map(|(one, _)| one.reporter.name));
         let new = existing.clone().filter(|(one, _)| one.is_new());
-        let empty = empty_topics(admin, new.map(|(one, target)| (one.reporter.name, target.partitions)));
+        let found = contents(admin, new.map(|(one, target)| (one.reporter.name, target.partitions)));
         let mut compared = BTreeSet::new();
         for (one, description) in existing {
             let Reporter { view, topic, name, .. } = one.reporter;
@@ -121,7 +121,16 @@ impl Forecast {
                     continue;
                 }
             };
-            let widening = one.widening(now, if empty.contains(name) { Contents::Empty } else { Contents::Records });
+            let if_empty = one.widening(now, Contents::Empty);
+            let with_records = one.widening(now, Contents::Records);
+            let widening = match found.get(name) {
+                Some(Ok(Contents::Empty)) => if_empty,
+                Some(Err(error)) if if_empty != with_records => {
+                    self.conditions.push(one.reporter.unknown(Code::TargetKeepsLess, error));
+                    continue;
+                }
+                _ => with_records,
+            };
             let then = Comparison { target: &now.target.with(&widening), ..now };
             if widening.is_empty() {
                 compared.insert(topic);

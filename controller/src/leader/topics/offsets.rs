@@ -1,6 +1,6 @@
 //! Reads offsets of partitions and of groups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
@@ -8,6 +8,10 @@ use common::offsets::NextOffset;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
+
+use super::alter::may_pass;
+use super::comparison::Contents;
+use super::create::each;
 
 /// One offset of each partition, or why it is unknown.
 pub(super) fn offsets(
@@ -20,21 +24,50 @@ pub(super) fn offsets(
     Ok(queries.into_iter().map(|(place, _)| place).zip(found).collect())
 }
 
-/// Those of the topics, given with their partition counts, that are known to have never had a record.
-pub(super) fn empty_topics<'a>(
+/// Whether topics, given with their partition counts, have ever had a record. After an error, a retry can tell.
+pub(super) fn contents<'a>(
     admin: &dyn ClusterAdmin,
     topics: impl Iterator<Item = (&'a TopicName, u32)>,
-) -> BTreeSet<TopicName> {
+) -> BTreeMap<TopicName, Result<Contents, Error>> {
     let partitions = topics
         .flat_map(|(topic, count)| (0..count).map(move |number| TopicPartition::new(topic.clone(), Partition(number))));
-    let ends = offsets(admin, partitions, OffsetQuery::HighWatermark).unwrap_or_default();
-    let mut empty = BTreeSet::from_iter(ends.keys().map(|partition| partition.topic.clone()));
-    for (partition, _) in ends.iter().filter(|(_, end)| **end != Ok(NextOffset::ZERO)) {
-        empty.remove(&partition.topic);
+    let queries = Vec::from_iter(partitions.map(|partition| (partition, OffsetQuery::HighWatermark)));
+    let ends = if queries.is_empty() { Vec::new() } else { each(admin.offsets(&queries), queries.len()) };
+    let mut by_topic = BTreeMap::<TopicName, Vec<_>>::new();
+    for ((partition, _), end) in queries.into_iter().zip(ends) {
+        by_topic.entry(partition.topic).or_default().push(end);
     }
-    empty
+    by_topic.into_iter().map(|(topic, ends)| (topic, contents_of(ends))).collect()
+}
+
+/// A topic whose ends the cluster refuses to list is protected like one with records.
+fn contents_of(ends: Vec<Result<NextOffset, Error>>) -> Result<Contents, Error> {
+    let mut contents = Ok(Contents::Empty);
+    for end in ends {
+        match end {
+            Ok(end) if end == NextOffset::ZERO => {}
+            Err(error) if may_pass(&error) => contents = Err(error),
+            _ => return Ok(Contents::Records),
+        }
+    }
+    contents
 }
 
 pub(super) fn parse(offset: &GroupOffset) -> CommittedOffset {
     CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka::error::ErrorKind;
+
+    use super::*;
+
+    #[test]
+    fn a_timeout_leaves_the_contents_unknown_unless_another_partition_has_records() {
+        let timeout = Error::new(ErrorKind::Unreachable, "timed out");
+        assert_eq!(contents_of(vec![Ok(NextOffset(0)), Ok(NextOffset(0))]), Ok(Contents::Empty));
+        assert_eq!(contents_of(vec![Err(timeout.clone()), Ok(NextOffset(1))]), Ok(Contents::Records));
+        assert_eq!(contents_of(vec![Err(timeout.clone()), Ok(NextOffset(0))]), Err(timeout));
+    }
 }
