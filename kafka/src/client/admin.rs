@@ -138,6 +138,11 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(changes.iter().map(|(topic, configs)| self.set_topic_configs(topic, configs)).collect())
     }
 
+    /// Checks whether the cluster would accept these configs, and changes nothing.
+    fn check_configs_of_topics(&self, _changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
+        Err(Error::new(ErrorKind::Unsupported, "the cluster does not validate settings"))
+    }
+
     /// Lists offsets, within about five seconds in total. Each returned offset comes from the partition's leader. A
     /// partition that is missing or unauthorized, or whose leader does not respond (`Unreachable`), fails only its own
     /// entry.

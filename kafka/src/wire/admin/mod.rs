@@ -142,11 +142,15 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
-        topics::configure(&self.0, &[(topic.clone(), configs.clone())])?.remove(0)
+        topics::configure(&self.0, &[(topic.clone(), configs.clone())], false)?.remove(0)
     }
 
     fn set_configs_of_topics(&self, changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
-        topics::configure(&self.0, changes)
+        topics::configure(&self.0, changes, false)
+    }
+
+    fn check_configs_of_topics(&self, changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
+        topics::configure(&self.0, changes, true)
     }
 
     fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {

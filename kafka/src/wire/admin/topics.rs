@@ -251,7 +251,11 @@ pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<()
     })
 }
 
-pub(super) fn configure(pool: &Pool, changes: &[ConfigChange]) -> Result<Vec<Result<(), Error>>, Error> {
+pub(super) fn configure(
+    pool: &Pool,
+    changes: &[ConfigChange],
+    validate_only: bool,
+) -> Result<Vec<Result<(), Error>>, Error> {
     let resources = changes.iter().map(|(topic, configs)| {
         let configs = configs.iter().map(|(key, value)| {
             AlterableConfig::default()
@@ -264,7 +268,8 @@ pub(super) fn configure(pool: &Pool, changes: &[ConfigChange]) -> Result<Vec<Res
             .with_resource_name(str_bytes(topic.as_str()))
             .with_configs(configs.collect())
     });
-    let request = IncrementalAlterConfigsRequest::default().with_resources(resources.collect());
+    let request =
+        IncrementalAlterConfigsRequest::default().with_validate_only(validate_only).with_resources(resources.collect());
     let response = send_to_controller(pool, request)?;
     let found = response.responses.iter().map(|topic| {
         let name = topic.resource_name.as_str();
