@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest, MetadataRequest};
+use kafka_protocol::protocol::StrBytes;
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
@@ -31,6 +32,7 @@ fn a_cluster_with_other_defaults_loses_no_records_and_no_replicas() {
     inherited_values_are_widened_before_the_first_copy(&fleet, strict.bootstrap());
     set_values_stay_and_are_reported(&mut fleet, strict.bootstrap());
     copies_get_the_replicas_of_their_sources(&fleet, strict.bootstrap());
+    a_new_topic_needs_no_more_replicas_than_it_has();
     a_reverse_route_leaves_the_original_as_it_was(&fleet, strict.bootstrap());
 }
 
@@ -135,6 +137,28 @@ fn copies_get_the_replicas_of_their_sources(fleet: &Fleet, east: &str) {
     Mirror::new(tripling.bootstrap(), east, "mirror-replicas", "mirror-replicas").run_until_end(TIMEOUT);
     assert_eq!(factor("mirror-replicas"), 2);
     fleet.cli(&words("route update replicas-2 --replication-factor 0")).expect(2, &["from 1 to"]);
+}
+
+/// A proxy shows a broker whose defaults are one replica, and two in sync.
+fn a_new_topic_needs_no_more_replicas_than_it_has() {
+    const MIN_IN_SYNC: &str = "min.insync.replicas";
+    const BROKER: i8 = 4;
+    let east = shared().1.bootstrap();
+    let demanding = Proxy::to(east);
+    demanding.on_response::<DescribeConfigsRequest>(|response, _| {
+        let brokers = response.results.iter_mut().filter(|result| result.resource_type == BROKER);
+        for config in brokers.flat_map(|broker| &mut broker.configs) {
+            if config.name.as_str() == MIN_IN_SYNC {
+                config.value = Some(StrBytes::from_static_str("2"));
+            }
+        }
+    });
+    let topic = "mirror-in-sync";
+    Admin::new(west()).create_topic(topic, 1, &[]);
+    Mirror::new(west(), demanding.bootstrap(), topic, topic)
+        .flags(["--replication-factor", "target"])
+        .run_until_end(TIMEOUT);
+    assert_eq!(Admin::new(east).topic_configs(topic)[MIN_IN_SYNC], "1");
 }
 
 /// The copy inherits an unlimited retention, which nobody has wanted for the original.

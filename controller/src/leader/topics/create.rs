@@ -15,7 +15,7 @@ use super::alter::is_transient;
 use super::configs::{Defaults, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, Selection, Setting, select};
 use super::decide::not_created;
 use super::outcome::{Findings, Inspection};
-use super::replicas::Replicas;
+use super::replicas::{Replicas, refuses_writes};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::state::command::Finding;
@@ -64,6 +64,8 @@ pub(super) struct TopicCreator {
     rejected: BTreeMap<TopicName, (Instant, Reason)>,
     /// The values that the target has rejected since topics began to be missing. Finding one takes several requests.
     rejected_values: BTreeSet<(String, String)>,
+    /// The same for replication factors.
+    rejected_factors: BTreeSet<u16>,
 }
 
 impl TopicCreator {
@@ -89,6 +91,7 @@ impl TopicCreator {
         }
         if missing.is_empty() {
             self.rejected_values.clear();
+            self.rejected_factors.clear();
             return;
         }
         let defaults = match target.topic_defaults() {
@@ -101,7 +104,12 @@ impl TopicCreator {
         while !rest.is_empty() && inspection.may_change() {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
-            let selected = selections(source.admin(), batch, &defaults, replica_defaults);
+            let mut selected = selections(source.admin(), batch, &defaults, replica_defaults);
+            for (one, selection) in &mut selected {
+                if self.has_rejected_factor(one, selection) {
+                    use_default_factor(selection, replica_defaults);
+                }
+            }
             let omitted = Vec::from_iter(selected.iter().map(|(_, selection)| self.known_rejections(selection)));
             let new = Vec::from_iter(selected.iter().zip(&omitted).map(|((one, selection), omitted)| {
                 let mut configs = selection.configs();
@@ -109,10 +117,10 @@ impl TopicCreator {
                 one.with(selection.replication_factor, configs)
             }));
             let outcomes = each(target.admin().create_topics(&new), new.len());
-            for (((one, selection), omitted), outcome) in selected.into_iter().zip(omitted).zip(outcomes) {
+            for (((one, mut selection), omitted), outcome) in selected.into_iter().zip(omitted).zip(outcomes) {
                 let outcome = match outcome {
                     Err(error) if error.kind == ErrorKind::InvalidConfig => {
-                        if self.known_rejections(&selection) != omitted {
+                        if self.known_rejections(&selection) != omitted || self.has_rejected_factor(one, &selection) {
                             // The next inspection sends it with the others, without those values.
                             continue;
                         }
@@ -120,7 +128,7 @@ impl TopicCreator {
                         if !std::mem::take(&mut is_first) && !inspection.may_change() {
                             continue;
                         }
-                        create_alone(target.admin(), one, &selection)
+                        self.create_alone(target.admin(), one, &mut selection, replica_defaults)
                     }
                     outcome => outcome.map(|()| omitted),
                 };
@@ -147,6 +155,34 @@ impl TopicCreator {
                 }
             }
         }
+    }
+
+    /// Creates a topic that the target has rejected, and returns the names of the settings that were omitted.
+    ///
+    /// # Errors
+    /// That of the cluster; `InvalidConfig` if it rejects the settings that are needed.
+    fn create_alone(
+        &mut self,
+        target: &dyn ClusterAdmin,
+        topic: &Missing,
+        selection: &mut Selection,
+        defaults: ReplicaDefaults,
+    ) -> Result<Vec<String>, Error> {
+        match (create_with_accepted(target, topic, selection), topic.optional_factor(selection)) {
+            (Err(error), Some(factor)) if error.kind == ErrorKind::InvalidConfig => {
+                let mut fallback = selection.clone();
+                use_default_factor(&mut fallback, defaults);
+                let omitted = create_with_accepted(target, topic, &fallback)?;
+                self.rejected_factors.insert(factor);
+                *selection = fallback;
+                Ok(omitted)
+            }
+            (outcome, _) => outcome,
+        }
+    }
+
+    fn has_rejected_factor(&self, topic: &Missing, selection: &Selection) -> bool {
+        topic.optional_factor(selection).is_some_and(|factor| self.rejected_factors.contains(&factor))
     }
 
     /// The settings that the topic can do without, and whose values the target has rejected for another one.
@@ -222,10 +258,17 @@ impl Missing {
                 && replica_defaults.replication_factor == Some(replicas.target);
             selection.replication_factor = (!is_default).then_some(replicas.target);
             if let Some(count) = replicas.new_min_in_sync(source, replica_defaults) {
-                selection.set(MIN_IN_SYNC, count.to_string(), false);
+                selection.set(MIN_IN_SYNC, count.to_string(), refuses_writes(replicas.target, replica_defaults));
             }
+        } else {
+            use_default_factor(&mut selection, replica_defaults);
         }
         if self.keeps_all { selection.keeping_all() } else { selection }
+    }
+
+    /// The selected replication factor, if the target's default may replace it.
+    fn optional_factor(&self, selection: &Selection) -> Option<u16> {
+        if self.replication == ReplicationFactor::Auto { selection.replication_factor } else { None }
     }
 
     fn with(&self, replication_factor: Option<u16>, configs: BTreeMap<String, String>) -> NewTopic {
@@ -245,6 +288,16 @@ impl Missing {
             selection.notes.iter().cloned().chain(left_out).map(move |note| format!("target topic {name}: {note}"));
         std::iter::once(format!("target topic {name} was created with {}", counted(partitions, "partition")))
             .chain(notes)
+    }
+}
+
+/// Leaves the replicas to the target, but never with a `min.insync.replicas` above their number.
+fn use_default_factor(selection: &mut Selection, defaults: ReplicaDefaults) {
+    selection.replication_factor = None;
+    selection.settings.remove(MIN_IN_SYNC);
+    let factor_max = defaults.replication_factor.unwrap_or(defaults.live_brokers);
+    if refuses_writes(factor_max, defaults) {
+        selection.set(MIN_IN_SYNC, factor_max.saturating_sub(1).max(1).to_string(), true);
     }
 }
 
@@ -284,22 +337,6 @@ fn selections<'a>(
 /// The outcome for each of `count` items of a request. If the whole request has failed, each item has.
 pub(super) fn each<T: Clone>(answer: Result<Vec<Result<T, Error>>, Error>, count: usize) -> Vec<Result<T, Error>> {
     answer.unwrap_or_else(|error| vec![Err(error); count])
-}
-
-/// Creates a topic that the target has rejected, and returns the names of the settings that were omitted.
-///
-/// # Errors
-/// That of the cluster; `InvalidConfig` if it rejects the settings that are needed.
-fn create_alone(target: &dyn ClusterAdmin, topic: &Missing, selection: &Selection) -> Result<Vec<String>, Error> {
-    let may_fall_back = topic.replication == ReplicationFactor::Auto && selection.replication_factor.is_some();
-    match create_with_accepted(target, topic, selection) {
-        Err(error) if error.kind == ErrorKind::InvalidConfig && may_fall_back => {
-            let mut selection = Selection { replication_factor: None, ..selection.clone() };
-            selection.settings.remove(MIN_IN_SYNC);
-            create_with_accepted(target, topic, &selection)
-        }
-        outcome => outcome,
-    }
 }
 
 fn create_with_accepted(
@@ -389,6 +426,38 @@ mod tests {
             batch_length(&std::iter::repeat_with(topic).take(count).collect::<Vec<_>>())
         };
         assert_eq!([length(3, 1), length(2_000, 1), length(2_000, 100), length(2, u32::MAX)], [3, 250, 20, 1]);
+    }
+
+    #[test]
+    fn a_new_topic_accepts_writes_and_is_as_durable_as_its_replicas_allow() {
+        use ReplicationFactor::{Auto, Exactly, Target};
+        let name = TopicName::new("t").unwrap();
+        let source = TopicConfigs::default().with(&BTreeMap::from([(MIN_IN_SYNC.to_owned(), "2".to_owned())]));
+        for (replication, live_brokers, replication_factor, min_in_sync, expected) in [
+            (Auto, 3, Some(1), Some(1), Some(("2", false))),
+            (Auto, 3, Some(3), Some(2), None),
+            (Auto, 2, Some(1), Some(1), None),
+            (Auto, 1, Some(1), Some(2), Some(("1", true))),
+            (Exactly(1), 3, Some(3), Some(2), Some(("1", true))),
+            (Exactly(1), 3, None, None, Some(("1", false))),
+            (Target, 3, Some(1), Some(2), Some(("1", true))),
+            (Target, 3, Some(3), Some(1), None),
+            (Target, 3, None, None, None),
+        ] {
+            let topic = Missing {
+                topic: name.clone(),
+                name: name.clone(),
+                partitions: 1,
+                keeps_all: false,
+                may_keep_less: false,
+                replication,
+                source_replicas: Some(3),
+            };
+            let defaults = ReplicaDefaults { live_brokers, replication_factor, min_in_sync };
+            let selection = topic.selection(&source, &None, defaults);
+            let found = selection.settings.get(MIN_IN_SYNC).map(|setting| (setting.value.as_str(), setting.is_needed));
+            assert_eq!(found, expected, "{replication} with {defaults:?}");
+        }
     }
 
     #[test]

@@ -58,8 +58,18 @@ impl Replicas {
     /// The `min.insync.replicas` of a new topic, unless the default fits.
     pub fn new_min_in_sync(self, source: &TopicConfigs, defaults: ReplicaDefaults) -> Option<u16> {
         let needed = self.min_in_sync(source);
-        (!(needed..=self.target).contains(&defaults.min_in_sync.unwrap_or(1))).then_some(needed)
+        let fits = match defaults.min_in_sync {
+            Some(default) => (needed..=self.target).contains(&default),
+            // A hidden default suits the cluster's own factor, and can exceed a lower one.
+            None => needed == 1 && self.target >= defaults.replication_factor.unwrap_or(USUAL_FACTOR),
+        };
+        (!fits).then_some(needed)
     }
+}
+
+/// Whether the default of `min.insync.replicas` is known to exceed this factor, so that `acks=all` can fail.
+pub(super) fn refuses_writes(factor: u16, defaults: ReplicaDefaults) -> bool {
+    defaults.min_in_sync.is_some_and(|default| default > factor)
 }
 
 #[cfg(test)]
