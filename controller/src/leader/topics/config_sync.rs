@@ -87,6 +87,8 @@ pub struct Rules<'a> {
     pub mode: Mode,
     pub peers: Vec<Peer>,
     pub intent: Intent,
+    /// The settings with which this leader has just created it.
+    pub created_with: Option<BTreeMap<String, String>>,
     pub replicas: Option<Replicas>,
     pub target_partitions: u32,
     pub reporter: Reporter<'a>,
@@ -323,6 +325,12 @@ impl Known {
         synced: Option<&Synced>,
         news: &mut News,
     ) -> Option<Following> {
+        if self.baseline.copied.is_empty()
+            && let Some(written) = &rules.created_with
+        {
+            // The source may have changed since, as when the previous route of a chain widens it.
+            self.baseline.copied = comparable(&comparison.source.with(written));
+        }
         self.settle_pending(comparison.target);
         self.note_peers(&rules.peers);
         self.lower_retention = None;
@@ -395,7 +403,8 @@ impl Known {
     fn follow(&mut self, pair: Comparison<'_>, rules: &Rules<'_>, synced: Option<&Synced>) -> Option<Following> {
         let Reporter { view, topic, .. } = rules.reporter;
         let mut changes = changed(&self.baseline, pair);
-        if !changes.is_empty() && rules.mode != Mode::Follow {
+        let is_just_created = rules.mode == Mode::Join && rules.created_with.is_some();
+        if !changes.is_empty() && rules.mode != Mode::Follow && !is_just_created {
             self.baseline.pending = changes;
             return Some(Following::default());
         }
@@ -419,8 +428,10 @@ impl Known {
             }
         }
         self.baseline.pending = changes.clone();
-        let awaits_table =
-            !changes.is_empty() && synced.is_some_and(|synced| !synced.has_baseline(topic, &self.baseline));
+        // The table keeps no baseline of a topic that it does not have yet.
+        let awaits_table = !is_just_created
+            && !changes.is_empty()
+            && synced.is_some_and(|synced| !synced.has_baseline(topic, &self.baseline));
         (!awaits_table).then_some(Following { changes, copied: Some(copied) })
     }
 

@@ -58,6 +58,8 @@ pub(super) struct Growth {
 #[derive(Debug, Default)]
 pub(super) struct TopicCreator {
     pub created: BTreeSet<TopicName>,
+    /// By source topic: the settings of a created topic, until it is compared with its source.
+    pub written: BTreeMap<TopicName, BTreeMap<String, String>>,
     /// The created topics that the target does not show yet, and since when.
     unseen: BTreeMap<TopicName, Instant>,
     /// The target topics whose settings the target rejected, when and why.
@@ -138,6 +140,9 @@ impl TopicCreator {
                             .extend(left_out.iter().map(|key| (key.clone(), selection.settings[key].value.clone())));
                         let event = |text| NewEvent::new(EventKind::Topic, text).on_topic(route, &one.topic);
                         inspection.events.extend(one.news(&selection, &left_out, &defaults).map(event));
+                        let mut written = selection.configs();
+                        written.retain(|key, _| !left_out.contains(key));
+                        self.written.insert(one.topic.clone(), written);
                         self.created.insert(one.name.clone());
                         self.unseen.insert(one.name.clone(), Instant::now());
                         inspection.again = true;

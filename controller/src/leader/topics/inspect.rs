@@ -221,6 +221,7 @@ impl Inspector {
         let news = sync.inspect(source, target, compared, view.synced.as_deref(), |topic, name| {
             self.rules(Reporter { view, is_mirror, topic, name }, observed, is_ready(topic))
         });
+        self.creator.written.retain(|topic, _| names.contains_key(topic) && !sync.is_compared(topic));
         // A topic that has never started has its own reason to wait, and is widened when that ends.
         let matters = |topic: &TopicName| is_ready(topic) || !is_new(view, topic, ids[topic]);
         let mut conditions =
@@ -273,6 +274,7 @@ impl Inspector {
             mode,
             peers: others,
             intent,
+            created_with: self.creator.written.get(topic).cloned(),
             replicas: Replicas::of(source, target),
             target_partitions: target.partitions,
             reporter,

@@ -7,7 +7,7 @@ use common::config::{NameFilter, RouteSettings};
 use common::offsets::StartPosition;
 use common::route_options::{Offsets, WidenTopics};
 use kafka::fake::FakeCluster;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::leader::fleet_test::{Fleet, SlowLog, clusters, lead_over, route, settings, topic};
 use crate::state::stored::NEWEST;
@@ -79,6 +79,16 @@ impl Site {
         fleet._leader.stop().await;
         let fleet = lead_over(log.clone(), (fleet.source, fleet.target), settings.clone()).await;
         Self { log, settings, fleet }
+    }
+
+    /// Returns before the next inspection.
+    async fn until_created(&self, topic: &str) {
+        let created = async {
+            while self.fleet.target.topic_id(topic).is_none() {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        timeout(ROUNDS, created).await.expect("the topic is created");
     }
 
     async fn change_source(&self, topic: &str, key: &str, value: &str) {
@@ -262,4 +272,16 @@ async fn a_change_during_a_pause_follows_after_it() {
         site.change_source("t", "retention.ms", "2").await;
         assert_eq!(site.at_target("t", "retention.ms"), expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_right_after_the_creation_follows_before_the_first_copy() {
+    let site = Site::start(clusters(&[]), settings()).await;
+    sleep(ROUNDS).await;
+    site.fleet.source.create_topic("t", 1);
+    site.fleet.source.set_config("t", "retention.ms", "1");
+    site.until_created("t").await;
+    site.fleet.source.set_config("t", "retention.ms", "2");
+    site.fleet.until(|state| state.slots().len() == 1).await;
+    assert_eq!(site.at_target("t", "retention.ms"), "2");
 }
