@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use common::ids::{SessionId, TopicId, TopicName};
 use common::reason::Reason;
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::debug;
 
 use super::acls::Acls;
 use super::advice::Advisor;
+use super::comparison::Contents;
 use super::config_sync::{ConfigSync, Mode, Rules};
 use super::create::{Missing, TopicCreator, grow};
 use super::deletions::Deletions;
@@ -25,6 +26,7 @@ use super::intent::{History, Intent};
 use super::late_start::{self, CutCache};
 use super::marker_watch::{MarkerWatch, held_for};
 use super::observe::{Observed, Observer, partitions_of};
+use super::offsets::contents;
 use super::opposite::{Opposite, Verdict};
 use super::outcome::{Findings, Inspection, is_known};
 use super::plan::{Plan, Planner};
@@ -119,6 +121,7 @@ impl Inspector {
         inspection.source_partitions = listing.values().sum();
         self.memory.lock().acls.begin(view, source);
         let mut observed = self.observer.observe(view, clusters, &mut inspection)?;
+        self.recognize_created(view, target, &mut observed);
         let left_out = tool_state::remove_observed(view, &mut observed, &self.creator.created);
         inspection.warnings.extend(self.advisor.left_out(view, &left_out));
         inspection.notes.conditions.extend(left_out.iter().map(|topic| topic.condition(view, self.may_have_rival)));
@@ -139,6 +142,12 @@ impl Inspector {
         }
         grow(&view.route, target.admin(), too_small, &mut findings, &mut inspection);
         inspection.awaits_topics |= self.delay_unattributed(view, &mut create);
+        // The table of a mirror ends with its leader.
+        if !self.may_have_rival {
+            let reports = tool_state::take_unrecorded(view, &mut create);
+            inspection.again |= !reports.is_empty();
+            inspection.reports.extend(reports);
+        }
         self.creator.create(&view.route, clusters, create, &mut findings, &mut inspection);
 
         way_back::check(view, clusters, &observed, &mut findings, &mut inspection)?;
@@ -155,6 +164,27 @@ impl Inspector {
     /// Call it after a failed inspection: time without answers does not count for a grace period.
     pub fn restart_grace_periods(&mut self) {
         self.deletions = Deletions::default();
+    }
+
+    /// Finds the state topics whose creation an election or a timeout has hidden. One with records is a tool's own.
+    fn recognize_created(&mut self, view: &RouteView, target: &Cluster, observed: &mut Observed) {
+        let mut unconfirmed = Vec::new();
+        for (topic, name) in &observed.selected.topics {
+            if tool_state::is_being_created(view, topic)
+                && !self.creator.created.contains(name)
+                && let Ok(Some(description)) = &observed.target[name]
+            {
+                unconfirmed.push((name, description.partitions));
+            }
+        }
+        for (name, found) in contents(target.admin(), unconfirmed.into_iter()) {
+            match found {
+                Ok(Contents::Empty) => _ = self.creator.created.insert(name),
+                Ok(Contents::Records) => {}
+                // The next inspection decides.
+                Err(error) => _ = observed.target.insert(name, Err(Error::new(ErrorKind::Unreachable, error))),
+            }
+        }
     }
 
     fn note_adopted(&mut self, view: &RouteView, adopted: &[TopicName]) {

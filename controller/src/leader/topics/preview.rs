@@ -69,7 +69,9 @@ impl Preview {
         let Selected { mut topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
         let at_source = describe_with_permissions(source, topics.keys())?;
         let at_target = describe_with_permissions(target, topics.values())?;
-        let left_out = tool_state::remove(view, &mut topics, |_, target| matches!(at_target[target], Ok(Some(_))));
+        let left_out = tool_state::remove(view, &mut topics, |topic, target| {
+            matches!(at_target[target], Ok(Some(_))) && !tool_state::is_being_created(view, topic)
+        });
         let actions = actions(view, (&at_source, &at_target));
         let wait = |reason: &Reason| Some(("wait", reason.to_string()));
         let mut candidates = Vec::new();

@@ -285,3 +285,19 @@ async fn a_change_right_after_the_creation_follows_before_the_first_copy() {
     site.fleet.until(|state| state.slots().len() == 1).await;
     assert_eq!(site.at_target("t", "retention.ms"), "2");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_state_topic_that_the_previous_leader_has_created_is_copied_unless_a_tool_uses_it() {
+    for is_used in [false, true] {
+        let site = Site::start(clusters(&[]), settings()).await;
+        site.fleet.source.create_topic("_schemas", 1);
+        site.until_created("_schemas").await;
+        if is_used {
+            site.fleet.target.append_text("_schemas", 0, "k", "v", 1);
+        }
+        let site = site.elect().await;
+        sleep(ROUNDS).await;
+        let expected = usize::from(!is_used);
+        site.fleet.until(|state| state.topics().len() == expected && state.slots().len() == expected).await;
+    }
+}

@@ -1,15 +1,19 @@
 //! Keeps a pattern from copying the state of a tool into a topic that the target already has. Pure.
 //!
-//! Such a topic never enters the table, so neither a switch nor the lag waits for it.
+//! Such a topic never enters the table, so neither a switch nor the lag waits for it. A missing target topic is
+//! recorded in the table before it is created, so that the next leader does not take it for the target's own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
 use common::ids::TopicName;
+use common::reason::{Reason, Side};
 
+use super::create::Missing;
 use super::observe::{Observed, partitions_of};
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
+use crate::state::command::{Finding, TopicReport};
 
 /// The tool of a topic that only a wildcard selects, and that was not copied before in either direction.
 pub(super) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'static str> {
@@ -18,6 +22,29 @@ pub(super) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'stat
         return None;
     }
     view.matcher.as_ref().ok()?.tool_of_unnamed(topic)
+}
+
+/// Takes out the guarded topics that the table must have before they are created, and returns their reports.
+pub(super) fn take_unrecorded(view: &RouteView, create: &mut Vec<Missing>) -> Vec<TopicReport> {
+    let unrecorded =
+        create.extract_if(.., |one| !view.topics.contains_key(&one.topic) && guarded_tool(view, &one.topic).is_some());
+    let report = |one: Missing| TopicReport {
+        route: view.route.clone(),
+        incarnation: view.incarnation,
+        seen: view.revision,
+        topic: one.topic,
+        target: one.name,
+        finding: Finding::Waiting(Reason::TopicMissing { side: Side::Target }),
+    };
+    unrecorded.map(report).collect()
+}
+
+/// Whether a leader was about to create the target topic of a guarded topic.
+pub(super) fn is_being_created(view: &RouteView, topic: &TopicName) -> bool {
+    let reason = view.topics.get(topic).and_then(|known| known.waiting.as_ref());
+    view.settings.manage_topics
+        && matches!(reason, Some(Reason::TopicMissing { side: Side::Target }))
+        && guarded_tool(view, topic).is_some()
 }
 
 /// Removes the guarded topics whose target topic `is_foreign`, which gets both names.
