@@ -3,7 +3,7 @@
 //! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
 //! its target offset and its *sequence*, the number of records copied before it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -227,6 +227,31 @@ impl Scanner {
                 None => {}
             }
         }
+    }
+
+    /// Whether these target offsets have the key of each of these source records. False if a limit ends the search.
+    pub fn has_all_keys(
+        &mut self,
+        source: &TopicPartition,
+        source_offsets: Range<i64>,
+        target: &TopicPartition,
+        target_offsets: Range<i64>,
+    ) -> Result<bool, Error> {
+        self.reader.bytes = 0;
+        let key_of = |raw: &RawRecord<'_>| raw.read(|record| record.key.map(<[u8]>::to_vec)).flatten();
+        let mut keys = BTreeSet::new();
+        let source_fits_limit = self.each_record(Side::Source, source, source_offsets, |record| {
+            keys.insert(key_of(record));
+            keys.len() < CANDIDATES_MAX
+        })?;
+        if !source_fits_limit || keys.len() >= CANDIDATES_MAX || keys.contains(&None) {
+            return Ok(false);
+        }
+        self.each_record(Side::Target, target, target_offsets, |record| {
+            keys.remove(&key_of(record));
+            !keys.is_empty()
+        })?;
+        Ok(keys.is_empty())
     }
 
     /// The lowest timestamp of the first `CANDIDATES_MAX` source records in a range. `None` if no record was found.

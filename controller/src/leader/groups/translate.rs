@@ -370,6 +370,7 @@ impl Search<'_> {
         let found = self.find_first_unread(request, request.target_start, first)?;
         let (unread, offset) = match found {
             Match::At { source, target } => (first_needed_offset(request, source, target, self.admin)?, target),
+            Match::None if self.are_all_replaced(request, first)? => return Ok(Translation::at(first.target)),
             Match::None => (request.source_offset, first.target),
             Match::Unknown => (request.source_offset, request.target_start),
         };
@@ -389,6 +390,17 @@ impl Search<'_> {
             missing = missing.max(self.count_skipped(request, unread..matched, offset + 1..first.target)?);
         }
         Ok(Translation { offset, is_exact: found != Match::Unknown, missing })
+    }
+
+    /// Whether a compacted target has a later record for each unread one before the first offset sync. Only the keys tell
+    /// originals that the cleaner has replaced from records that were never copied.
+    fn are_all_replaced(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<bool, Error> {
+        let TranslationRequest { source, source_offset, target, .. } = request;
+        if first_needed_offset(request, first.source, first.target, self.admin)? < first.source {
+            return Ok(false);
+        }
+        let end = self.admin.offsets(&[(target.clone(), OffsetQuery::LastStable)])?.remove(0)?;
+        self.scanner.has_all_keys(source, *source_offset..first.source, target, first.target..end.0.max(first.target))
     }
 
     /// Counts the unread source records before a match, up to the first one that the target has after that match. The

@@ -18,6 +18,11 @@ fn cluster(values: &str) -> FakeCluster {
 
 /// Translates an offset for a route whose first offset sync is at the end of both logs.
 fn translate(source: &FakeCluster, target: &FakeCluster, source_offset: i64) -> Translation {
+    let first = OffsetSync { source: source.end("t", 0).0, sequence: 0, target: target.end("t", 0).0 };
+    translate_before(source, target, source_offset, first)
+}
+
+fn translate_before(source: &FakeCluster, target: &FakeCluster, source_offset: i64, first: OffsetSync) -> Translation {
     let [east, west] = ["east", "west"]
         .map(|name| ClusterConfig { name: ClusterName::new(name).unwrap(), properties: ClientProperties::default() });
     let clients = FakeClients::new([(east.name.clone(), source.clone()), (west.name.clone(), target.clone())]);
@@ -32,7 +37,6 @@ fn translate(source: &FakeCluster, target: &FakeCluster, source_offset: i64) -> 
         target_start: target.start("t", 0).0,
         is_shared: false,
     };
-    let first = OffsetSync { source: source.end("t", 0).0, sequence: 0, target: target.end("t", 0).0 };
     search.compare_before(&request, first).unwrap()
 }
 
@@ -57,4 +61,18 @@ fn records_that_compaction_has_replaced_are_not_missing() {
 #[test]
 fn an_early_match_of_an_equal_record_does_not_make_records_missing() {
     assert_eq!(translate(&cluster("cbabc"), &cluster("cbabcxyz"), 2), Translation::at(0));
+}
+
+#[test]
+fn originals_that_later_copies_have_all_replaced_are_not_missing() {
+    let source = cluster("abc");
+    let target = cluster("abc");
+    target.set_config("t", "cleanup.policy", "compact");
+    target.append_text("t", 0, "other", "d", 7);
+    target.compact_away("t", 0, 1);
+    target.compact_away("t", 0, 2);
+    let first = OffsetSync { source: 3, sequence: 0, target: 3 };
+    assert_eq!(translate_before(&source, &target, 1, first).missing, 2);
+    target.append_text("t", 0, "key", "e", 7);
+    assert_eq!(translate_before(&source, &target, 1, first), Translation::at(3));
 }
