@@ -127,7 +127,11 @@ impl Metrics {
         }
         let mut series = BTreeSet::new();
         for condition in &self.conditions {
-            let Some(severity) = condition.severity() else { continue };
+            let severity = match condition.severity() {
+                Some(severity) => severity.name(),
+                None if condition.is_note() => "note",
+                None => continue,
+            };
             let mut routes = Vec::from_iter(condition.scope.routes().map(String::as_str));
             if routes.is_empty() {
                 routes.push("");

@@ -120,11 +120,11 @@ codes! {
     /// The target has lost records that it had acknowledged.
     CopiesLost = "copies-lost" => Rule::new(Topics, Critical).stops("records", Risk::LostRecords),
     /// The target has deleted records that the source still has, and its retention does not explain that.
-    CopiesDeleted = "copies-deleted" => Rule::new(Topics, Critical).stops("records", Risk::LostRecords),
+    CopiesDeleted = "copies-deleted" => Rule::new(Topics, Critical).stops("records", Risk::LostRecords).noted(),
     /// The retention of the target has deleted records that the source still has.
     CopiesExpired = "copies-expired" => Rule::at_switch(Topics).warns("records"),
     /// A cluster refuses the requests that would show deleted copies.
-    ContentsUnreadable = "contents-unreadable" => Rule::at_switch(Topics).warns("records"),
+    ContentsUnreadable = "contents-unreadable" => Rule::at_switch(Topics).warns("records").noted(),
     /// Another producer writes to a target topic.
     OtherProducer = "other-producer" => Rule::new(Topics, Warning).warns("writers"),
     /// The target has keys whose tombstones the source removed before they were copied.
@@ -152,9 +152,9 @@ codes! {
     /// The latest committed offsets of a group are not at the target yet.
     GroupsBehind = "groups-behind" => Rule::at_switch(Groups).waits("groups"),
     /// A group is further at the target than at the source, and would skip records.
-    GroupsAhead = "groups-ahead" => Rule::at_switch(Groups).stops("groups", Risk::GroupsAhead),
+    GroupsAhead = "groups-ahead" => Rule::at_switch(Groups).stops("groups", Risk::GroupsAhead).noted(),
     /// A group would miss records that it has not read.
-    UnreadRecords = "unread-records" => Rule::at_switch(Groups).stops("groups", Risk::UnreadRecords),
+    UnreadRecords = "unread-records" => Rule::at_switch(Groups).stops("groups", Risk::UnreadRecords).noted(),
     /// A group reads both topics that move and topics that stay.
     SplitGroups = "split-groups" => Rule::at_switch(Groups).stops("groups", Risk::SplitGroups),
     /// A group is in use at the target, so its offsets there are left alone.
@@ -186,7 +186,7 @@ codes! {
     // Settings of target topics
 
     /// A target topic has more partitions than its source, so producers send keys to other partitions after a switch.
-    TargetWider = "target-wider" => Rule::at_switch(Topics).warns("partitions").action("differs"),
+    TargetWider = "target-wider" => Rule::at_switch(Topics).warns("partitions").action("differs").noted(),
     /// A target topic deletes or compacts records that its source keeps.
     TargetKeepsLess = "target-keeps-less" =>
         Rule::new(Topics, Critical).stops("retention", Risk::LostRecords).action("differs"),
@@ -205,17 +205,17 @@ codes! {
     /// A cluster refuses to show the settings of a topic, so the target may keep less than the source.
     SettingsHidden = "settings-hidden" => Rule::new(Topics, Warning).warns("retention").action("unknown"),
     /// With identical offsets, a target topic does not follow a lower `retention.bytes`, because its markers need room.
-    LimitNotFollowed = "limit-not-followed" => Rule::new(Topics, Warning),
+    LimitNotFollowed = "limit-not-followed" => Rule::new(Topics, Warning).warns("retention"),
     /// The copy of a compacted topic starts after its first record, so it lacks the keys that were not written since.
     StartCutsKeys = "start-cuts-keys" => Rule::new(Topics, Warning).warns("start"),
 
     // Purged and deleted topics
 
     /// The source regularly purges a topic without a retention, as Kafka Streams does. Nothing ever deletes the copies.
-    TargetGrows = "target-grows" => Rule::new(Topics, Warning),
+    TargetGrows = "target-grows" => Rule::new(Topics, Warning).warns("purges"),
     /// With `--on-purge delete`, the target still has purged records: it refuses to delete them, or other records
     /// precede them.
-    PurgeBlocked = "purge-blocked" => Rule::new(Topics, Warning),
+    PurgeBlocked = "purge-blocked" => Rule::new(Topics, Warning).warns("purges"),
     /// The source has deleted a topic that was fully copied. The target keeps the copy.
     TopicDeleted = "topic-deleted" => Rule::new(Topics, Info),
     /// The source has deleted a topic before its last records were known to be copied.
@@ -239,19 +239,19 @@ codes! {
     /// With `--acls on`, the ACLs of the target do not follow the source.
     AclsNotSynced = "acls-not-synced" => Rule::new(Topics, Warning),
     /// The target lacks ACLs that applications have at the source.
-    AclsMissing = "acls-missing" => Rule::at_switch(Clusters).warns("permissions").action("lacks"),
+    AclsMissing = "acls-missing" => Rule::at_switch(Clusters).warns("permissions").action("lacks").noted(),
     /// The target has ACLs that the source has withdrawn or never had.
-    AclsExtra = "acls-extra" => Rule::at_switch(Clusters).warns("withdrawn-permissions").action("extra"),
+    AclsExtra = "acls-extra" => Rule::at_switch(Clusters).warns("withdrawn-permissions").action("extra").noted(),
     /// The target lacks SCRAM users of the source.
-    UsersMissing = "users-missing" => Rule::at_switch(Clusters).warns("users").action("lacks"),
+    UsersMissing = "users-missing" => Rule::at_switch(Clusters).warns("users").action("lacks").noted(),
     /// The target lacks quotas that applications have at the source.
     QuotasMissing = "quotas-missing" =>
-        Rule::at_switch(Clusters).warns("quotas").if_unknown(Effect::None).action("lacks"),
+        Rule::at_switch(Clusters).warns("quotas").if_unknown(Effect::None).action("lacks").noted(),
 
     // Schemas and filters
 
     /// A pattern matches a topic with the state of a tool, such as `_schemas`, and the target has its own.
-    StateTopicLeftOut = "state-topic-left-out" => Rule::at_switch(Topics).warns("state-topics").action("skip"),
+    StateTopicLeftOut = "state-topic-left-out" => Rule::at_switch(Topics).warns("state-topics").action("skip").noted(),
     /// A schema is in conflict with the target's registry.
     SchemaConflict = "schema-conflict" =>
         Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs"),
@@ -271,7 +271,7 @@ codes! {
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.
     SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Info).warns("schema-ids"),
     /// Subjects are still in IMPORT mode, so the target may refuse new schemas.
-    ImportMode = "import-mode" => Rule::new(Routes, Critical),
+    ImportMode = "import-mode" => Rule::new(Routes, Critical).warns("import-mode"),
     /// The target lacks the records that a filter has dropped.
     RecordsFiltered = "records-filtered" => Rule::at_switch(Routes).warns("filter"),
 }

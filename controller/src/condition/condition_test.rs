@@ -62,12 +62,67 @@ fn a_found_problem_stays_until_all_its_topics_have_a_result() {
     let b: TopicName = "b".parse().unwrap();
     let found = [on("a", Code::CopiesDeleted).on_topic(&b)];
     let mut problems = Vec::new();
-    remember(&mut problems, &found, &BTreeSet::new());
-    remember(&mut problems, &[], &[b].into());
-    remember(&mut problems, &[Condition::unknown(Code::ContentsUnreadable, "denied")], &BTreeSet::new());
+    remember(&mut problems, found.to_vec());
+    remember(&mut problems, vec![Condition::cleared(Code::CopiesDeleted).on_topic(&b)]);
+    remember(&mut problems, vec![Condition::unknown(Code::CopiesDeleted, "timeout")]);
     assert_eq!(problems, found);
-    remember(&mut problems, &[], &BTreeSet::new());
+    remember(&mut problems, vec![Condition::cleared(Code::CopiesDeleted)]);
     assert_eq!(problems, []);
+}
+
+#[test]
+fn a_note_is_no_problem_and_routes_share_it() {
+    let conditions = [on("a", Code::TargetWider), on("a", Code::TargetWider).on_route("s")];
+    assert_eq!(notes(&conditions), ["routes r, s (target-wider): topic a is wrong; mend it"]);
+    assert!(problems(&conditions).is_empty());
+    assert!(notes(&[on("a", Code::CopiesDeleted)]).is_empty());
+}
+
+#[test]
+fn status_and_the_switch_show_the_same_lasting_harms() {
+    use Code::*;
+    let exceptions: [&[Code]; 5] = [
+        // Traffic, and what follows from the switch itself or is one of its steps.
+        &[
+            RecordsInFlight,
+            RecordsBehind,
+            GroupsBehind,
+            GroupsInUse,
+            SplitGroups,
+            OffsetsBeyondCopies,
+            StreamsState,
+            SharedTarget,
+            FedSource,
+            SourceReaders,
+            OwnTopics,
+            SettingsRelaxed,
+        ],
+        // What the options of the route imply.
+        &[
+            RecordsFiltered,
+            GroupsLeftBehind,
+            GroupsRepeat,
+            ExtraMarkers,
+            SchemaIds,
+            SubjectsNotFound,
+            StrandedUncounted,
+            AtLeastOnce,
+            CodecIgnored,
+        ],
+        // `status` has the topics that wait, or that keep less.
+        &[SourceReplaced, TargetReplaced, CopiesExpired],
+        // The switch has the effect: ACLs or records are missing.
+        &[AclsNotSynced, ClaimsFailed, OffsetsPreparing, ClusterLost, ClusterUnreachable],
+        // Not about the target of a switch.
+        &[ClusterMisconfigured, OffsetsNotDeleted, SwitchInterrupted, SwitchLeftPaused, StrandedLost, TopicDeleted],
+    ];
+    let areas = [Area::Clusters, Area::Routes, Area::Topics, Area::Partitions, Area::Groups];
+    for code in Code::ALL.iter().filter(|code| areas.contains(&code.rule().area)) {
+        let failed = on("a", *code);
+        let is_in_status = failed.problem().is_some() || failed.is_note();
+        let is_in_switch = failed.check().is_some();
+        assert_eq!(is_in_status != is_in_switch, exceptions.concat().contains(code), "{code}");
+    }
 }
 
 #[test]
@@ -107,8 +162,8 @@ fn the_reference_page_has_the_table_of_codes() {
         let mut codes = Vec::from_iter(Code::ALL.iter().filter(|code| code.rule().area == *area));
         codes.sort_by_key(|code| code.name());
         for code in codes {
-            let Rule { severity, if_failed, if_unknown, risk, .. } = code.rule();
-            let severity = severity.map(Severity::name).unwrap_or_default();
+            let Rule { severity, is_noted, if_failed, if_unknown, risk, .. } = code.rule();
+            let severity = severity.map_or(if is_noted { "note" } else { "" }, Severity::name);
             let unknown = if if_unknown == if_failed { String::new() } else { format!("; {if_unknown} if unknown") };
             let risk = risk.map(|risk| format!("`{risk}`")).unwrap_or_default();
             let meaning = code.meaning().trim_end_matches('.');

@@ -4,7 +4,6 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
-use common::ids::TopicName;
 use common::plural::{counted, listed_up_to};
 
 use super::{Condition, ConditionState};
@@ -64,17 +63,9 @@ pub fn refresh(earlier: Vec<Condition>, mut fresh: Vec<Condition>) -> Vec<Condit
     fresh
 }
 
-/// Updates the problems that one check has found so far. It has `checked` these topics, or all if the set is empty. A
-/// problem stays until all its topics have a result.
-pub fn remember(problems: &mut Vec<Condition>, found: &[Condition], checked: &BTreeSet<TopicName>) {
-    let is_undecided = |old: &Condition| {
-        found.iter().any(|new| new.state == ConditionState::Unknown && new.covers_any(&old.scope.topics))
-    };
-    problems.retain(|old| !old.is_within(checked) || is_undecided(old));
-    for new in found.iter().filter(|new| new.state == ConditionState::Failed && new.severity().is_some()) {
-        problems.retain(|old| !old.is_within(&new.scope.topics));
-        if !problems.iter().any(|old| new.is_within(&old.scope.topics)) {
-            problems.push(new.clone());
-        }
-    }
+/// Refreshes what `status` shows of one route. An unknown state without topics is only a failed request.
+pub fn remember(known: &mut Vec<Condition>, fresh: Vec<Condition>) {
+    *known = refresh(std::mem::take(known), fresh);
+    known.retain(|one| one.severity().is_some() || one.is_note());
+    known.retain(|one| one.state == ConditionState::Failed || !one.scope.topics.is_empty());
 }

@@ -1,7 +1,7 @@
 //! The one way to say that something is wrong, right or unknown. Pure.
 //!
 //! ```text
-//!   inspections, the table, checks ──> Condition ──┬─> problems of `status` and the console, the failover outlook
+//!   inspections, the table, checks ──> Condition ──┬─> problems and notes of `status` and the console, the outlook
 //!                                          │       ├─> rows of `route plan`, notes of `route add`
 //!                                 code ──> Rule    ├─> checks of a switch
 //!                                                  └─> the metric by code and route
@@ -28,7 +28,7 @@ pub use codes::Code;
 pub use merge::{merge_topics, refresh, remember};
 pub use onsets::Onsets;
 pub use rule::{Area, Effect, Rule};
-pub use views::{add_outlook, problems};
+pub use views::{add_outlook, notes, problems};
 
 /// How many names one condition keeps.
 const NAMES_MAX: usize = 1_000;
@@ -134,9 +134,15 @@ impl Condition {
     pub fn severity(&self) -> Option<Severity> {
         match (self.state, self.code.rule().severity?) {
             (ConditionState::Ok, _) => None,
+            (ConditionState::Unknown, _) if self.code.rule().is_noted => None,
             (ConditionState::Unknown, Severity::Critical) => Some(Severity::Warning),
             (_, severity) => Some(severity),
         }
+    }
+
+    /// Whether `status` shows it although it is no problem.
+    pub fn is_note(&self) -> bool {
+        self.code.rule().is_noted && self.state != ConditionState::Ok && self.severity().is_none()
     }
 
     pub fn is_on_route(&self, route: &RouteName) -> bool {

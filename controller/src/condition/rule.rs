@@ -11,6 +11,8 @@ pub struct Rule {
     pub area: Area,
     /// If it has failed. An unknown state is at most a warning. `None` if it matters only when applications move.
     pub severity: Option<Severity>,
+    /// Whether `status` has a note, and no problem, if the state is unknown or there is no severity.
+    pub is_noted: bool,
     pub if_failed: Effect,
     pub if_unknown: Effect,
     /// A failover accepts each obstacle unless this is `Stop`. With `Warn`, it warns even if the state is ok.
@@ -59,6 +61,7 @@ impl Rule {
         Self {
             area,
             severity: None,
+            is_noted: false,
             if_failed: Effect::None,
             if_unknown: Effect::None,
             in_failover: Effect::None,
@@ -66,6 +69,10 @@ impl Rule {
             check: "",
             action: "warning",
         }
+    }
+
+    pub const fn noted(self) -> Self {
+        Self { is_noted: true, ..self }
     }
 
     pub const fn warns(self, check: &'static str) -> Self {

@@ -1,13 +1,17 @@
 //! A condition as a problem, a check, rows of a plan, a note, and part of the failover outlook.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use common::plural::{and_more, counted, listed};
 use proto::v1::{self, CheckOutcome};
 
-use super::{Condition, ConditionState, Effect, NAMES_MAX};
+use super::{Code, Condition, ConditionState, Effect, NAMES_MAX};
 use crate::state::Risk;
 
 /// How many objects other than topics one line names. A plan lists more.
 const NAMED_MAX: usize = 5;
+/// How many notes `status` has for one code.
+const NOTES_MAX: usize = 5;
 
 impl Condition {
     /// `None` if it is ok, or matters only when applications move.
@@ -105,6 +109,29 @@ pub fn problems(conditions: &[Condition]) -> Vec<v1::Problem> {
     let mut problems = Vec::from_iter(conditions.iter().filter_map(Condition::problem));
     problems.sort_by_key(|problem| (problem.unreachable_cluster.is_empty(), problem.severity()));
     problems
+}
+
+/// The notes of `status`. Routes with the same text share one.
+pub fn notes(conditions: &[Condition]) -> Vec<String> {
+    let mut by_code = BTreeMap::<Code, BTreeMap<String, BTreeSet<&String>>>::new();
+    for condition in conditions.iter().filter(|condition| condition.is_note()) {
+        let texts = by_code.entry(condition.code).or_default();
+        texts.entry(condition.note()).or_default().extend(condition.scope.routes());
+    }
+    let mut notes = Vec::new();
+    for (code, texts) in by_code {
+        let note = |routes: BTreeSet<&String>, text: &str| {
+            let noun = if routes.len() == 1 { "route" } else { "routes" };
+            format!("{noun} {} ({code}): {text}", listed(routes))
+        };
+        let mut texts = texts.into_iter();
+        notes.extend(texts.by_ref().take(NOTES_MAX).map(|(text, routes)| note(routes, &text)));
+        let others = BTreeSet::from_iter(texts.flat_map(|(_, routes)| routes));
+        if !others.is_empty() {
+            notes.push(note(others, "likewise; the plan of each route has the details"));
+        }
+    }
+    notes
 }
 
 /// Adds what a failover would meet besides the lag. `routes` are sorted by name.

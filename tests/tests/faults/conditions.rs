@@ -15,6 +15,12 @@ fn with_code(rows: &Value) -> Option<Value> {
     rows.as_array()?.iter().find(|row| row["code"] == CODE).cloned()
 }
 
+/// Other tests give the shared source a quota for a while.
+fn outlook_of(route: &Value) -> Value {
+    let codes = route["failover_loss"]["codes"].as_array().into_iter().flatten();
+    codes.filter(|code| **code != "quotas-missing").cloned().collect()
+}
+
 #[test]
 fn a_standby_finds_deleted_copies_by_itself_and_each_view_shows_them() {
     let (west, east) = shared();
@@ -33,7 +39,7 @@ fn a_standby_finds_deleted_copies_by_itself_and_each_view_shows_them() {
     assert_eq!(fields, json!(["critical", "failed", [harmed], [harmed]]));
     assert!(problem["since"].is_string(), "{problem}");
 
-    let outlook = |route| fleet.json(&["route", "describe", route])["failover_loss"]["codes"].clone();
+    let outlook = |route| outlook_of(&fleet.json(&["route", "describe", route]));
     assert_eq!([outlook(harmed), outlook(healthy)], [json!([CODE]), json!([])]);
     let described = fleet.ok(&["route", "describe", harmed]);
     assert!(described.stdout.contains("would lose the copies that the target does not keep"), "{described}");
@@ -61,7 +67,7 @@ fn a_new_leader_without_the_source_knows_that_the_target_keeps_less() {
     let (west, east) = shared();
     let topic = "viewed-shorter";
     Admin::new(west.bootstrap()).create_topic(topic, 1, &[("retention.ms", "-1")]);
-    Admin::new(east.bootstrap()).create_topic(topic, 1, &[("retention.ms", "3600000")]);
+    Admin::new(east.bootstrap()).create_topic(topic, 2, &[("retention.ms", "3600000")]);
     load::fill(west.bootstrap(), topic, 1, 10, 0);
     let proxy = Proxy::to(west.bootstrap());
     let mut fleet = Fleet::start(1, 1);
@@ -75,6 +81,8 @@ fn a_new_leader_without_the_source_knows_that_the_target_keeps_less() {
     fleet.start_controllers();
     wait::until_true("the outlook has the loss", 2 * TIMEOUT, || {
         let route = fleet.json_or_none(&["route", "describe", topic]);
-        route.is_some_and(|route| route["failover_loss"]["codes"] == json!(["target-keeps-less"]))
+        route.is_some_and(|route| outlook_of(&route) == json!(["target-wider", "target-keeps-less"]))
     });
+    let notes = fleet.json(&["status"])["notes"].to_string();
+    assert!(notes.contains("(target-wider)"), "{notes}");
 }

@@ -56,6 +56,8 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
         speed_advice(api, view, topics.keys().cloned().collect()),
         schemas::plan(api, registries, &topics)
     );
+    // The preview has named each topic that is still wider.
+    conditions.push(Condition::cleared(Code::TargetWider));
     conditions.extend(advice);
     conditions.extend(of_schemas);
     conditions.extend(compare(&settings, &topics, &access));

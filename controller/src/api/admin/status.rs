@@ -131,7 +131,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         routes,
         partitions: PartitionState::ALL.map(count).into_iter().chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
         rebalance: Some(rebalance::state(&state)),
-        notes: Vec::from_iter(format::note(&state)),
+        notes: format::note(&state).into_iter().chain(condition::notes(&conditions)).collect(),
         ..v1::GetStatusReply::default()
     };
     Survey { page, conditions, topics: sums, throttled, unused: clusters::unused(&state) }

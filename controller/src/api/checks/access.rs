@@ -73,7 +73,7 @@ pub fn compare(
     let acls = source.acls.as_ref().ok().and_then(Option::as_ref).unwrap_or(&none);
     // Without the ACLs or the groups, more users count as needed, and the permissions are unknown.
     let names = Names::new(settings, topics.iter(), source.groups.as_deref().unwrap_or_default(), acls);
-    let mut conditions = vec![
+    vec![
         lacking(settings, &names, source, target).unwrap_or_else(|why| {
             Condition::unknown(Code::AclsMissing, format_args!("the target may lack permissions: {why}"))
         }),
@@ -83,11 +83,10 @@ pub fn compare(
         users(&names, acls, source, target).unwrap_or_else(|why| {
             Condition::unknown(Code::UsersMissing, format_args!("the target may lack SCRAM users: {why}"))
         }),
-    ];
-    conditions.extend(quotas(&names, acls, source, target).unwrap_or_else(|why| {
-        Some(Condition::unknown(Code::QuotasMissing, format_args!("the target may lack quotas: {why}")))
-    }));
-    conditions
+        quotas(&names, acls, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::QuotasMissing, format_args!("the target may lack quotas: {why}"))
+        }),
+    ]
 }
 
 fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Access) -> Result<Condition, String> {
@@ -163,16 +162,16 @@ fn users(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) 
         .about(lacking))
 }
 
-/// Values are not compared, because a quota holds for each broker, and clusters differ in size. There is no condition
+/// Values are not compared, because a quota holds for each broker, and clusters differ in size. Nothing is shown
 /// for a source that has no quotas, or refuses to list them: most services do, and the permission is optional.
-fn quotas(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) -> Result<Option<Condition>, String> {
+fn quotas(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) -> Result<Condition, String> {
     let code = Code::QuotasMissing;
     let from = &source.cluster.name;
     let to = &target.cluster.name;
     // `Other` includes INVALID_REQUEST.
     let refusals = [ErrorKind::ClusterDenied, ErrorKind::Unsupported, ErrorKind::Other];
     if source.quotas.as_ref().is_err_and(|error| refusals.contains(&error.kind)) {
-        return Ok(None);
+        return Ok(Condition::cleared(code));
     }
     let may_use_route = names.user_filter(acls);
     let mut needed = source.told(&source.quotas)?.clone();
@@ -180,16 +179,16 @@ fn quotas(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access)
     needed.retain(|quota, _| !quota.entity.contains_key("ip"));
     needed.retain(|quota, _| quota.user().is_none_or(&may_use_route) && !limits_fleet(quota, &source.cluster));
     if needed.is_empty() {
-        return Ok(None);
+        return Ok(Condition::cleared(code));
     }
     let there = target.told(&target.quotas)?;
     needed.retain(|quota, _| !there.contains_key(quota));
     if needed.is_empty() {
-        return Ok(Some(Condition::ok(code, format_args!("cluster {to} has the quotas of the applications"))));
+        return Ok(Condition::ok(code, format_args!("cluster {to} has the quotas of the applications")));
     }
     let summary = format!("cluster {to} lacks {} of cluster {from}", counted(needed.len(), "quota"));
     let lacking = needed.iter().map(|(quota, value)| format!("{quota}={value}"));
-    Ok(Some(Condition::failed(code, summary, "set them with kafka-configs: no route copies quotas").about(lacking)))
+    Ok(Condition::failed(code, summary, "set them with kafka-configs: no route copies quotas").about(lacking))
 }
 
 /// Whether a quota is for the fleet's own clients, which do not move.

@@ -28,7 +28,7 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership, lookup};
 use crate::compare::deleted::{Counter, Deleted, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
-use crate::condition::{Code, Condition, remember};
+use crate::condition::{Code, Condition, ConditionState, remember};
 use crate::leader::now_ms;
 use crate::leader::topics::configs::is_compacted;
 
@@ -38,6 +38,14 @@ const PARTITIONS_MAX: usize = 1_000;
 const STEP_MAX: Duration = Duration::from_millis(2_500);
 /// How much is read of each side of a partition.
 const READ_BYTES_MAX: usize = 8 << 20;
+
+/// Which partitions are counted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Depth {
+    Full,
+    /// Not those whose offsets and timestamps fit the retention of the target.
+    Suspicious,
+}
 
 /// A partition whose target may have deleted copies.
 struct Candidate {
@@ -78,7 +86,12 @@ struct Findings {
 }
 
 /// Empty if there is nothing to say. `moving` is empty for the whole route. The leader keeps a failure for `status`.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+pub async fn check(
+    api: &Api,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+    depth: Depth,
+) -> Result<Vec<Condition>, ApiError> {
     let leading = api.leading().await?;
     let clusters = {
         let state = leading.handle.state();
@@ -92,14 +105,29 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let name = route.clone();
     let topics = moving.clone();
     let partitions = api.look(move |leading| copied_partitions(leading, &name, &topics)).await?;
-    let findings = find(api, partitions, clusters).await;
+    let findings = find(api, partitions, clusters, depth).await;
     let findings = findings.unwrap_or_else(|error| Findings { error: Some(error), ..Findings::default() });
     let conditions = findings.conditions(route);
     // A failover does not wait for the source, so its silence proves nothing.
     if !api.probes.has_lost_cluster() {
-        remember(leading.checked.lock().entry(route.clone()).or_default(), &conditions, moving);
+        update(leading.checked.lock().entry(route.clone()).or_default(), &conditions, moving);
     }
     Ok(conditions)
+}
+
+/// A known loss stays until all its topics have a result.
+fn update(known: &mut Vec<Condition>, found: &[Condition], moving: &BTreeSet<TopicName>) {
+    known.retain(|old| old.state == ConditionState::Failed || !old.covers_any(moving));
+    let mut decided = BTreeSet::from_iter(known.iter().flat_map(|old| old.scope.topics.iter().cloned()));
+    decided.retain(|topic| moving.is_empty() || moving.contains(topic));
+    for unknown in found.iter().filter(|new| new.state == ConditionState::Unknown) {
+        decided.retain(|topic| !unknown.scope.topics.is_empty() && !unknown.scope.topics.contains(topic));
+    }
+    let mut fresh = found.to_vec();
+    if !decided.is_empty() {
+        fresh.push(Condition::cleared(Code::CopiesDeleted).on_topics(&decided));
+    }
+    remember(known, fresh);
 }
 
 fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<TopicName>) -> Vec<CopiedPartition> {
@@ -121,12 +149,16 @@ async fn find(
     api: &Api,
     partitions: Vec<CopiedPartition>,
     clusters: (ClusterConfig, ClusterConfig),
+    depth: Depth,
 ) -> Result<Findings, Error> {
     if partitions.is_empty() {
         return Ok(Findings::default());
     }
     let request = move |target: &dyn ClusterAdmin| candidates(target, &partitions);
-    let (candidates, mut findings) = api.probes.ask(clusters.1.clone(), TIMEOUT, request).await?;
+    let (mut candidates, mut findings) = api.probes.ask(clusters.1.clone(), TIMEOUT, request).await?;
+    if depth == Depth::Suspicious {
+        candidates.retain(|candidate| !candidate.points_to_retention());
+    }
     if candidates.is_empty() {
         return Ok(findings);
     }
@@ -140,22 +172,29 @@ async fn find(
     let access = api.probes.access();
     let configs = clusters.clone();
     let request = move |source: &dyn ClusterAdmin, _: &dyn ClusterAdmin| {
-        let reader = |cluster: &ClusterConfig| access.target_reader(cluster).map(|client| Reader::new(client, TIMEOUT));
-        let clusters = Clusters {
-            source,
-            source_reader: RefCell::new(reader(&configs.0)?),
-            target_reader: RefCell::new(reader(&configs.1)?),
-            deadline: Instant::now() + STEP_MAX,
-        };
+        let deadline = Instant::now() + STEP_MAX;
         let mut described = Vec::new();
         for chunk in candidates.chunks(PARTITIONS_MAX) {
-            if Instant::now() < clusters.deadline {
-                described.extend(clusters.describe(chunk, &mut findings)?);
+            if Instant::now() < deadline {
+                described.extend(describe(source, chunk, &mut findings)?);
             } else {
                 let suspicious = chunk.iter().filter(|candidate| !candidate.points_to_retention());
                 findings.uncounted.extend(suspicious.map(|candidate| candidate.partition.source.topic.clone()));
             }
         }
+        if depth == Depth::Suspicious {
+            described.retain(|partition| partition.has_located_deletion() || !partition.has_retained_offsets());
+        }
+        if described.is_empty() {
+            return Ok(findings);
+        }
+        let reader = |cluster: &ClusterConfig| access.target_reader(cluster).map(|client| Reader::new(client, TIMEOUT));
+        let clusters = Clusters {
+            source,
+            source_reader: RefCell::new(reader(&configs.0)?),
+            target_reader: RefCell::new(reader(&configs.1)?),
+            deadline,
+        };
         described.sort_by_key(Described::points_to_retention);
         for partition in &described {
             let counted = clusters.count(partition);
@@ -221,9 +260,13 @@ struct Described<'a> {
 impl Described<'_> {
     /// Also true if the target has a limit on its size, or as many offsets as its retention must keep.
     fn points_to_retention(&self) -> bool {
-        let Candidate { partition, offsets, retention, starts_expired } = self.candidate;
+        self.candidate.starts_expired || self.candidate.retention.bytes < i64::MAX || self.has_retained_offsets()
+    }
+
+    fn has_retained_offsets(&self) -> bool {
+        let Candidate { partition, offsets, .. } = self.candidate;
         let kept = if partition.has_only_copies() { offsets.end - offsets.start } else { 0 };
-        *starts_expired || retention.bytes < i64::MAX || kept >= partition.copied_until - self.retained_from
+        kept >= partition.copied_until - self.retained_from
     }
 
     fn has_located_deletion(&self) -> bool {
@@ -236,6 +279,31 @@ impl Described<'_> {
     }
 }
 
+/// Leaves out the candidates whose source has deleted as much.
+fn describe<'a>(
+    admin: &dyn ClusterAdmin,
+    candidates: &'a [Candidate],
+    findings: &mut Findings,
+) -> Result<Vec<Described<'a>>, Error> {
+    let sources = candidates.iter().map(|candidate| &candidate.partition.source);
+    let starts = offsets(admin, sources.clone().map(|partition| (partition, OffsetQuery::Earliest)))?;
+    let queries = candidates.iter().map(|it| (&it.partition.source, it.retention.first_retained()));
+    let retained = offsets(admin, queries)?;
+    let retentions = retentions(admin, sources)?;
+    let mut described = Vec::new();
+    for ((candidate, start), retained) in candidates.iter().zip(starts).zip(retained) {
+        let partition = &candidate.partition;
+        match (start, retentions[&partition.source.topic].clone(), retained) {
+            (Ok(start), ..) if locate(partition, start, candidate.offsets.start).is_none() => {}
+            (Ok(source_start), Ok(source), Ok(retained_from)) => {
+                described.push(Described { candidate, source_start, source, retained_from });
+            }
+            (Err(error), ..) | (_, Err(error), _) | (.., Err(error)) => findings.note_error(error),
+        }
+    }
+    Ok(described)
+}
+
 struct Clusters<'a> {
     source: &'a dyn ClusterAdmin,
     source_reader: RefCell<Reader>,
@@ -244,27 +312,6 @@ struct Clusters<'a> {
 }
 
 impl Clusters<'_> {
-    /// Leaves out the candidates whose source has deleted as much.
-    fn describe<'a>(&self, candidates: &'a [Candidate], findings: &mut Findings) -> Result<Vec<Described<'a>>, Error> {
-        let sources = candidates.iter().map(|candidate| &candidate.partition.source);
-        let starts = offsets(self.source, sources.clone().map(|partition| (partition, OffsetQuery::Earliest)))?;
-        let queries = candidates.iter().map(|it| (&it.partition.source, it.retention.first_retained()));
-        let retained = offsets(self.source, queries)?;
-        let retentions = retentions(self.source, sources)?;
-        let mut described = Vec::new();
-        for ((candidate, start), retained) in candidates.iter().zip(starts).zip(retained) {
-            let partition = &candidate.partition;
-            match (start, retentions[&partition.source.topic].clone(), retained) {
-                (Ok(start), ..) if locate(partition, start, candidate.offsets.start).is_none() => {}
-                (Ok(source_start), Ok(source), Ok(retained_from)) => {
-                    described.push(Described { candidate, source_start, source, retained_from });
-                }
-                (Err(error), ..) | (_, Err(error), _) | (.., Err(error)) => findings.note_error(error),
-            }
-        }
-        Ok(described)
-    }
-
     /// After the deadline, it succeeds only where offsets give the number.
     fn count(&self, described: &Described<'_>) -> Result<Option<(Deleted, Cause)>, Error> {
         let Candidate { partition, offsets, retention, .. } = described.candidate;
@@ -460,5 +507,28 @@ impl Findings {
             conditions.push(unknown(Code::CopiesExpired, "perhaps by its retention", &self.uncounted_with_retention));
         }
         conditions.into_iter().map(|condition| condition.on_route(route)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_the_source_deleted_copies_are_unknown_and_a_known_loss_stays() {
+        let topics = BTreeSet::from([TopicName::new("t").unwrap()]);
+        let error = Some(Error::new(ErrorKind::Unreachable, "timeout"));
+        let findings = Findings { error, suspicious: topics.clone(), ..Findings::default() };
+        let unknown = findings.conditions(&"r".parse().unwrap());
+        let loss = [Condition::failed(Code::CopiesDeleted, "deleted", "").on_topics(&topics)];
+        let mut known = Vec::new();
+        update(&mut known, &unknown, &BTreeSet::new());
+        assert!(known[0].code == Code::CopiesDeleted && known[0].is_note());
+        update(&mut known, &loss, &BTreeSet::new());
+        assert_eq!(known, loss);
+        update(&mut known, &unknown, &BTreeSet::new());
+        assert!(known.contains(&loss[0]));
+        update(&mut known, &[], &BTreeSet::new());
+        assert_eq!(known, []);
     }
 }

@@ -1,15 +1,24 @@
 //! Repeats checks of a switch, so that a standby shows a loss before a failover does.
 
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
-use common::ids::RouteName;
+use common::ids::{RouteName, TopicName};
 use tokio::time::{Instant, sleep};
 
-use super::{deleted_records, settings_check};
+use super::access::{Access, compare};
+use super::deleted_records::{self, Depth};
+use super::route_check::RouteView;
+use super::shared_admins::SharedAdmins;
+use super::{settings_check, standing};
+use crate::api::base::probes::{Probes, TIMEOUT};
 use crate::api::base::{Api, Leadership};
-use crate::condition::ConditionState;
+use crate::condition::{Code, Condition, ConditionState};
+use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
+use crate::state::State;
 
 /// A new leader first needs the reports of its workers.
 const FIRST_DELAY: Duration = Duration::from_secs(10);
@@ -18,26 +27,104 @@ const INTERVAL: Duration = Duration::from_secs(30);
 /// A round can read records. The pause after it is this many times as long, up to `INTERVAL_MAX`.
 const PAUSE_PER_ROUND: u32 = 100;
 const INTERVAL_MAX: Duration = Duration::from_secs(600);
+/// Lists of ACLs are long, and a cluster that refuses them logs each request.
+const ACCESS_INTERVAL: Duration = Duration::from_secs(300);
 
 pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
     let mut pause = FIRST_DELAY;
+    let mut access_due_at = Instant::now();
     loop {
         sleep(pause).await;
         let started_at = Instant::now();
-        let routes = Vec::from_iter(leading.handle.state().routes().keys().cloned());
+        let api = &with_shared_admins(api);
+        let routes = active_routes(&leading.handle.state());
         leading.checked.lock().retain(|route, _| routes.contains(route));
         let inspected = leading.handle.topic_notes();
         for route in leading.handle.topic_errors().keys().filter(|route| !inspected.contains_key(route)) {
             compare_without_source(api, leading, route).await;
         }
-        for route in routes {
+        for route in &routes {
+            // Only a count ends a known loss.
+            let depth = if has_problem(leading, route) { Depth::Full } else { Depth::Suspicious };
             // It fails only if the route or the leadership has ended.
-            let _ = deleted_records::check(api, &route, &BTreeSet::new()).await;
+            let _ = deleted_records::check(api, route, &BTreeSet::new(), depth).await;
+        }
+        compare_partitions(api, leading, &routes).await;
+        if started_at >= access_due_at && !routes.is_empty() {
+            compare_access(api, leading, &routes).await;
+            access_due_at = started_at + ACCESS_INTERVAL;
         }
         // An operator waits for the end of a problem.
-        let has_problems = leading.checked.lock().values().any(|problems| !problems.is_empty());
+        let has_problems = routes.iter().any(|route| has_problem(leading, route));
         let pause_max = if has_problems { INTERVAL } else { INTERVAL_MAX };
         pause = (started_at.elapsed() * PAUSE_PER_ROUND).clamp(INTERVAL, pause_max);
+    }
+}
+
+fn with_shared_admins(api: &Api) -> Api {
+    let mut api = api.clone();
+    api.probes = Probes::new(Arc::new(SharedAdmins::new(api.probes.access())));
+    api
+}
+
+fn active_routes(state: &State) -> Vec<RouteName> {
+    state.routes().iter().filter(|(_, route)| standing::is_active(route)).map(|(name, _)| name.clone()).collect()
+}
+
+fn has_problem(leading: &Leadership, route: &RouteName) -> bool {
+    leading.checked.lock().get(route).is_some_and(|known| known.iter().any(|one| one.severity().is_some()))
+}
+
+/// `None` if the route has ended, or recovers stranded records: no application moves with those.
+fn view_of(leading: &Leadership, route: &RouteName) -> Option<RouteView> {
+    let state = leading.handle.state();
+    if state.routes().get(route)?.recovers.is_some() {
+        return None;
+    }
+    RouteView::of(&state, route).ok()
+}
+
+/// Sends one request to each target.
+async fn compare_partitions(api: &Api, leading: &Leadership, routes: &[RouteName]) {
+    let mut responses = BTreeMap::new();
+    for route in routes {
+        let Some(RouteView { clusters: (_, target), .. }) = view_of(leading, route) else { continue };
+        let response = match responses.entry(target.name.clone()) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(api.probes.ask(target, TIMEOUT, |admin| admin.topics()).await),
+        };
+        if let Ok(counts) = response {
+            let fresh = wider_topics(&leading.handle.state(), route, counts);
+            standing::remember(leading, route, fresh);
+        }
+    }
+}
+
+fn wider_topics(state: &State, route: &RouteName, target_counts: &BTreeMap<TopicName, u32>) -> Vec<Condition> {
+    let mut conditions = vec![Condition::cleared(Code::TargetWider)];
+    for (topic, row) in state.topics_of(route).filter(|(_, row)| !row.is_source_missing()) {
+        if let Some(facts) = row.facts
+            && let Some(&count) = target_counts.get(&row.target)
+            && count > facts.partitions
+        {
+            let detail = format!("topic {topic} has {}: {WIDER_TARGET}", partition_counts(facts.partitions, count));
+            conditions.push(Condition::failed(Code::TargetWider, detail, "").on_topic(topic));
+        }
+    }
+    conditions
+}
+
+/// Routes between the same clusters share the responses.
+async fn compare_access(api: &Api, leading: &Leadership, routes: &[RouteName]) {
+    let mut responses = BTreeMap::<_, (Access, Access)>::new();
+    for route in routes {
+        let Some(RouteView { settings, clusters, topics, .. }) = view_of(leading, route) else { continue };
+        let key = (settings.source.clone(), settings.target.clone(), settings.groups.is_some());
+        let access = match responses.entry(key) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Access::of_both(api, &settings, clusters).await),
+        };
+        standing::remember(leading, route, compare(&settings, &topics, access));
     }
 }
 

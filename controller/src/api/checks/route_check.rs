@@ -11,9 +11,10 @@ use kafka::error::Error;
 use proto::v1;
 
 use super::access::{Access, compare};
+use super::deleted_records::Depth;
 use super::{
-    deleted_records, deleted_topics, marker_check, open_transactions, own_topics, schemas, settings_check, standing,
-    stranded, tombstones,
+    deleted_records, marker_check, open_transactions, own_topics, schemas, settings_check, standing, stranded,
+    tombstones,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -26,11 +27,11 @@ use crate::switch::Neighbours;
 use crate::topology::Topology;
 
 /// What the table knows of a route.
-struct RouteView {
-    settings: RouteSettings,
-    clusters: (ClusterConfig, ClusterConfig),
+pub(super) struct RouteView {
+    pub settings: RouteSettings,
+    pub clusters: (ClusterConfig, ClusterConfig),
     /// The topics with their target names.
-    topics: BTreeMap<TopicName, TopicName>,
+    pub topics: BTreeMap<TopicName, TopicName>,
     source_ids: BTreeMap<TopicName, TopicId>,
     target_ids: BTreeMap<TopicName, TopicId>,
 }
@@ -39,53 +40,78 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     let route: RouteName = parse::name(&asked.name)?;
     let moving: BTreeSet<TopicName> = parse::names(&asked.topics)?;
     let of_routes = neighbours(api, &route, &moving).await?.conditions();
-    let name = route.clone();
-    let RouteView { settings, clusters, topics, source_ids, target_ids } =
-        api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
-    let (source, target, deleted, tombstones, access, markers, of_topics, of_schemas, stranded, transactions, own) = tokio::join!(
-        identity(api, &route, Code::SourceReplaced, clusters.0.clone(), source_ids),
-        identity(api, &route, Code::TargetReplaced, clusters.1.clone(), target_ids),
-        deleted_records::check(api, &route, &moving),
-        tombstones::check(api, &route, &moving),
-        Access::of_both(api, &settings, clusters),
-        marker_check::check(api, &route, &moving),
-        settings_check::check(api, &route, &moving),
-        schemas::check(api, &route, &moving),
-        stranded::check(api, &route),
-        open_transactions::check(api, &route, &moving),
-        own_topics::check(api, &route, moving.is_empty())
-    );
-    // The check of a cluster names the cause, and stops the switch. The target alone can show that it has deleted copies.
-    let is_known = |condition: &Condition| condition.state != ConditionState::Unknown;
-    let has_target = target.state == ConditionState::Ok;
-    let has_both = has_target && source.state == ConditionState::Ok;
-    let mut fresh = vec![source, target];
-    fresh.extend(compare(&settings, &topics, &access));
-    fresh.extend(stranded?);
-    fresh.extend(markers?);
-    let repeats_outage = |one: &Condition| {
-        !has_both && !is_known(one) && [Code::TargetKeepsLess, Code::SettingsHidden].contains(&one.code)
-    };
-    fresh.extend(of_topics?.into_iter().filter(|condition| !repeats_outage(condition)));
-    fresh.extend(of_schemas?);
-    fresh.extend(
-        deleted?.into_iter().chain(transactions?).chain(own?).filter(|condition| has_target || is_known(condition)),
-    );
-    fresh.extend(tombstones?.filter(|condition| has_both || is_known(condition)));
+    let (mut fresh, of_records, of_topics) = tokio::try_join!(
+        check_clusters(api, &route),
+        check_records(api, &route, &moving),
+        check_topics(api, &route, &moving)
+    )?;
+    fresh.extend(of_topics);
+    fresh.extend(of_records);
     fresh.extend(of_routes);
-    let conditions = merge_topics(refresh(earlier(api, &route, &moving).await?, fresh));
+    explain_outage_once(&mut fresh);
+    let mut earlier = api.look(move |leading| standing::for_switch(leading, &leading.handle.state(), &route)).await?;
+    earlier.retain(|condition| condition.covers_any(&moving));
+    let conditions = merge_topics(refresh(earlier, fresh));
     Ok(v1::CheckRouteReply { checks: conditions.iter().filter_map(Condition::check).collect() })
 }
 
-/// What inspections and earlier checks have found out about these topics. A failover has nothing else.
-async fn earlier(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+/// Whether they are still the same clusters, and let the same applications in.
+async fn check_clusters(api: &Api, route: &RouteName) -> Result<Vec<Condition>, ApiError> {
+    let name = route.clone();
+    let RouteView { settings, clusters, topics, source_ids, target_ids } =
+        api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
+    let (source, target, access) = tokio::join!(
+        identity(api, route, Code::SourceReplaced, clusters.0.clone(), source_ids),
+        identity(api, route, Code::TargetReplaced, clusters.1.clone(), target_ids),
+        Access::of_both(api, &settings, clusters)
+    );
+    let of_access = compare(&settings, &topics, &access);
     let leading = api.leading().await?;
-    let mut conditions = leading.handle.topic_notes().remove(route).unwrap_or_default().conditions;
-    let checked = standing::of_last_checks(&leading, &leading.handle.state());
-    conditions.extend(checked.into_iter().filter(|condition| condition.is_on_route(route)));
-    conditions.extend(deleted_topics::of_route(&leading.handle.state(), &leading.handle, route));
-    conditions.retain(|condition| condition.covers_any(moving));
+    standing::remember(&leading, route, of_access.clone());
+    Ok([source, target].into_iter().chain(of_access).collect())
+}
+
+/// Whether consumers get the same records at the target.
+async fn check_records(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+    let (stranded, deleted, transactions, tombstones) = tokio::try_join!(
+        stranded::check(api, route),
+        deleted_records::check(api, route, moving, Depth::Full),
+        open_transactions::check(api, route, moving),
+        tombstones::check(api, route, moving)
+    )?;
+    Ok(stranded.into_iter().chain(deleted).chain(transactions).chain(tombstones).collect())
+}
+
+/// What else is different about the topics of the target.
+async fn check_topics(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+    let (markers, settings, schemas, own) = tokio::try_join!(
+        marker_check::check(api, route, moving),
+        settings_check::check(api, route, moving),
+        schemas::check(api, route, moving),
+        own_topics::check(api, route, moving.is_empty())
+    )?;
+    let mut conditions = Vec::from_iter(markers.into_iter().chain(settings).chain(schemas).chain(own));
+    if conditions.iter().all(|condition| condition.code != Code::TargetWider) {
+        conditions.push(Condition::cleared(Code::TargetWider));
+    }
     Ok(conditions)
+}
+
+/// The check of a cluster names the cause, and stops the switch. The target alone can show that it has deleted copies.
+fn explain_outage_once(conditions: &mut Vec<Condition>) {
+    let is_ok = |code: Code| conditions.iter().any(|one| one.code == code && one.state == ConditionState::Ok);
+    let has_target = is_ok(Code::TargetReplaced);
+    let has_both = has_target && is_ok(Code::SourceReplaced);
+    conditions.retain(|condition| match condition.code {
+        _ if condition.state != ConditionState::Unknown => true,
+        Code::TargetKeepsLess | Code::SettingsHidden | Code::StaleKeys | Code::TombstonesAtRisk => has_both,
+        Code::CopiesDeleted
+        | Code::CopiesExpired
+        | Code::ContentsUnreadable
+        | Code::BlockingTransaction
+        | Code::OwnTopics => has_target,
+        _ => true,
+    });
 }
 
 /// The other routes that a switch of these topics affects. `topics` is empty for the whole route.
@@ -96,7 +122,7 @@ pub async fn neighbours(api: &Api, route: &RouteName, topics: &BTreeSet<TopicNam
 }
 
 impl RouteView {
-    fn of(state: &State, route: &RouteName) -> Result<Self, ApiError> {
+    pub fn of(state: &State, route: &RouteName) -> Result<Self, ApiError> {
         let settings = lookup::route(state, route)?.settings.clone();
         let clusters = (lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?);
         let originals = originals(state, &settings);
@@ -166,4 +192,25 @@ fn replaced(known: &BTreeMap<TopicName, TopicId>, found: BTreeMap<TopicName, Des
         }
     }
     Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_source_is_explained_once() {
+        let unknown_codes = |source: Condition| {
+            let mut conditions = vec![source, Condition::ok(Code::TargetReplaced, "the same")];
+            conditions.extend([Code::TargetKeepsLess, Code::StaleKeys].map(|code| Condition::unknown(code, "timeout")));
+            explain_outage_once(&mut conditions);
+            conditions.retain(|one| one.state == ConditionState::Unknown);
+            Vec::from_iter(conditions.into_iter().map(|one| one.code))
+        };
+        assert_eq!(unknown_codes(Condition::unknown(Code::SourceReplaced, "timeout")), [Code::SourceReplaced]);
+        assert_eq!(
+            unknown_codes(Condition::ok(Code::SourceReplaced, "the same")),
+            [Code::TargetKeepsLess, Code::StaleKeys]
+        );
+    }
 }

@@ -3,41 +3,73 @@
 use std::collections::BTreeMap;
 
 use common::command;
-use common::ids::TopicName;
+use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 
-use super::{deleted_topics, schemas, stranded, tombstones};
+use super::{deleted_topics, groups, schemas, stranded, tombstones};
 use crate::api::base::Leadership;
-use crate::condition::{Code, Condition};
+use crate::condition::{self, Code, Condition, ConditionState};
 use crate::leader::observed::incidents::{Kind, Subject};
-use crate::state::State;
+use crate::state::{Route, State};
 
 /// The conditions of all routes. Those of single topics are not merged.
 pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     let handle = &leading.handle;
-    let notes = handle.topic_notes();
     let mut conditions = of_incidents(state, &handle.incidents(state));
-    conditions.extend(of_last_checks(leading, state));
-    conditions.extend(handle.purge_conditions());
-    conditions.extend(state.routes().keys().flat_map(|route| deleted_topics::of_route(state, handle, route)));
+    conditions.extend(last_results(leading, state));
     conditions.extend(of_ignored_codecs(state));
     conditions.extend(tombstones::standing(state, handle));
     conditions.extend(stranded::standing(state, handle.stranded()));
     conditions.extend(schemas::standing(state, handle.schemas()));
-    conditions.extend(notes.into_values().flat_map(|notes| notes.conditions));
+    for (name, sync) in handle.groups() {
+        if state.routes().get(&name).is_some_and(|route| route.settings.groups.is_some() && is_active(route)) {
+            conditions.extend(groups::conditions(&name, &sync.groups));
+        }
+    }
     conditions
 }
 
-/// The failures that requests to the clusters have shown, while their route still copies one of their topics.
-pub fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
+/// The part of `all` that a switch starts from. It reads the rest itself, even in a failover.
+pub fn for_switch(leading: &Leadership, state: &State, route: &RouteName) -> Vec<Condition> {
+    let mut conditions = last_results(leading, state);
+    // The switch has just repeated the requests behind these.
+    conditions.retain(|one| !(one.is_note() && one.state == ConditionState::Unknown));
+    let of_schemas = schemas::standing(state, leading.handle.schemas());
+    conditions.extend(of_schemas.into_iter().filter(|one| one.code == Code::ImportMode));
+    conditions.retain(|one| one.is_on_route(route));
+    conditions
+}
+
+/// Keeps the results of a check for the views that send no request.
+pub fn remember(leading: &Leadership, route: &RouteName, fresh: Vec<Condition>) {
+    let fresh = fresh.into_iter().map(|one| one.on_route(route)).collect();
+    condition::remember(leading.checked.lock().entry(route.clone()).or_default(), fresh);
+}
+
+pub fn is_active(route: &Route) -> bool {
+    !route.switched && !route.leaving
+}
+
+/// What inspections and checks have found.
+fn last_results(leading: &Leadership, state: &State) -> Vec<Condition> {
+    let handle = &leading.handle;
+    let mut conditions = of_last_checks(leading, state);
+    conditions.extend(handle.purge_conditions());
+    conditions.extend(state.routes().keys().flat_map(|route| deleted_topics::of_route(state, handle, route)));
+    conditions.extend(handle.topic_notes().into_values().flat_map(|notes| notes.conditions));
+    conditions
+}
+
+/// What requests to the clusters have shown, while the route still copies one of its topics.
+fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, checked) in leading.checked.lock().iter() {
-        let is_active = state.routes().get(name).is_some_and(|route| !route.switched && !route.leaving);
         let is_copied = |topic: &TopicName| {
             state.topics().get(&(name.clone(), topic.clone())).is_some_and(|row| !row.switched && !row.leaving)
         };
-        if is_active {
-            conditions.extend(checked.iter().filter(|condition| condition.scope.topics.iter().any(is_copied)).cloned());
+        if state.routes().get(name).is_some_and(is_active) {
+            let applies = |one: &&Condition| one.scope.topics.is_empty() || one.scope.topics.iter().any(is_copied);
+            conditions.extend(checked.iter().filter(applies).cloned());
         }
     }
     conditions
@@ -47,8 +79,8 @@ pub fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
 fn of_ignored_codecs(state: &State) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, route) in state.routes() {
-        let is_active = !route.switched && !route.leaving && route.recovers.is_none();
-        if is_active
+        if is_active(route)
+            && route.recovers.is_none()
             && route.settings.ignores_target_codec()
             && let Some(target) = state.clusters().get(&route.settings.target)
             && let Some(codec) = kafka::properties::codec(&target.properties)

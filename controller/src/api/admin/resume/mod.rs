@@ -21,7 +21,7 @@ use super::route_conflicts;
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::Observed;
 use crate::api::base::{Api, Leadership, lookup, parse};
-use crate::condition::remember;
+use crate::condition::{Code, Condition, remember};
 use crate::state::{Command, Rejection, Topic};
 
 /// Where copying continues.
@@ -85,7 +85,8 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
             notes.extend(from_start::rewind(api, selection).await?);
             let leading = api.leading().await?;
             topics.iter().for_each(|topic| leading.handle.forget_lost_records(&route, topic));
-            remember(leading.checked.lock().entry(route.clone()).or_default(), &[], &topics);
+            let cleared = Condition::cleared(Code::CopiesDeleted).on_topics(&topics);
+            remember(leading.checked.lock().entry(route.clone()).or_default(), vec![cleared]);
             let has_format = leading.handle.state().keeps_target_state();
             if has_format {
                 let forget = Vec::from_iter(

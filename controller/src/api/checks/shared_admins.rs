@@ -1,0 +1,57 @@
+//! One admin client for each cluster, so that a round over all routes logs in once.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use common::blocking::{Blocking, Call, Made};
+use common::config::ClusterConfig;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::batches::BatchClient;
+use kafka::client::offsets::OffsetStore;
+use kafka::error::Error;
+use kafka::registry::Registry;
+use parking_lot::Mutex;
+
+use crate::leader::clusters::{ClusterAccess, OffRuntime};
+
+type Admins = HashMap<ClusterConfig, Arc<dyn ClusterAdmin>>;
+
+pub struct SharedAdmins {
+    access: Arc<dyn ClusterAccess>,
+    admins: OffRuntime<Mutex<Admins>>,
+}
+
+impl SharedAdmins {
+    pub fn new(access: Arc<dyn ClusterAccess>) -> Self {
+        Self { admins: OffRuntime::new(access.clone(), Mutex::default()), access }
+    }
+}
+
+impl ClusterAccess for SharedAdmins {
+    fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
+        if let Some(admin) = self.admins.lock().get(cluster) {
+            return Ok(admin.clone());
+        }
+        let admin = self.access.admin(cluster)?;
+        self.admins.lock().entry(cluster.clone()).or_insert_with(|| admin.clone());
+        Ok(admin)
+    }
+
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        self.access.offset_store(cluster)
+    }
+
+    fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
+        self.access.batch_client(source, target)
+    }
+
+    fn registry(&self, cluster: &ClusterConfig) -> Result<Registry, Error> {
+        self.access.registry(cluster)
+    }
+}
+
+impl Blocking for SharedAdmins {
+    fn run(&self, call: Call) -> Made {
+        self.access.run(call)
+    }
+}
