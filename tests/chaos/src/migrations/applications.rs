@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use replisome_tests::random::Random;
 use replisome_tests::wait;
 
-use super::choices::{Choice, Choices, FAILOVERS};
+use super::choices::{Choice, Choices};
 use super::client::{Client, Producer, Transaction};
 use super::filter;
 use super::model::{Consumer, Harm, Model, Offsets, Quantity, Record, RecordId, Topic, Write};
@@ -200,10 +200,9 @@ impl<'a> Applications<'a> {
         self.model.check_log(site, &log);
     }
 
-    /// The other topic belongs at east alone by now. Only a failover may restore a deleted one, as the manual says.
+    /// The other topic belongs at east alone by now.
     pub fn check_other_topic(&mut self) {
-        let may_be_restored = self.choices.has(Choice::DeletedTopic) && self.choices.has_any(FAILOVERS);
-        if !may_be_restored && self.client(Site::West).partitions(&self.choices.other_topic(Site::West)) > 0 {
+        if self.client(Site::West).partitions(&self.choices.other_topic(Site::West)) > 0 {
             self.model.add(Site::West, Harm::ForeignTopic, OTHER_RECORD);
         }
         let is_deleted = self.choices.has(Choice::DeletedTopic) && self.choices.has(Choice::DeleteOnDelete);

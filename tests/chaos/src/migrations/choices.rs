@@ -19,8 +19,6 @@ pub const WAVE: u64 = 20;
 const NEW_PAIRS_MAX: usize = 3;
 
 pub const COMPACTED: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallRetention];
-/// East refuses DeleteRecords.
-pub const UNCUTTABLE: &[Choice] = &[Compacted, Changelog, ShortTombstones, MskServerless];
 pub const OLD_METADATA: &[Choice] = &[Redpanda, EventHubs];
 /// The copy continues at another offset than where the target ends, so offsets are no longer identical.
 pub const SHIFTING: &[Choice] = &[RecreateTarget, PurgeUncopied];

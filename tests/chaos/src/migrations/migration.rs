@@ -121,6 +121,7 @@ impl<'a> Migration<'a> {
             Step::Mend => self.mend()?,
             Step::AwaitPurge => self.await_purge()?,
             Step::AwaitLag => self.operator.await_lag(Route::MAIN)?,
+            Step::AwaitDeletion => self.operator.await_deletion(Route::MAIN)?,
             Step::Rehearse => {
                 let checks = self.operator.rehearse(Route::MAIN)?;
                 self.follow_remedies(&checks, remedies::at_once)?;
@@ -243,7 +244,12 @@ impl<'a> Migration<'a> {
             }
             Remedy::GrowSource { topic, partitions } => self.applications.client(route.source).grow(topic, *partitions),
             Remedy::Run(command) => {
-                let notes = self.operator.follow(route, command)?;
+                let notes = match self.operator.follow(route, command) {
+                    Err(refusal) if refusal.contains("delete the topics once more") => {
+                        return self.copy_again(route, command);
+                    }
+                    result => result?,
+                };
                 self.on_reports(notes);
                 if command.ends_with("--from-start") {
                     self.applications.model.on_copy_from_start(route.target);

@@ -93,6 +93,13 @@ impl Operator<'_> {
         self.query_until(&command, |route| route["failover_loss"]["records"].as_u64() > Some(0))
     }
 
+    pub fn await_deletion(&self, route: Route) -> Result<()> {
+        let command = format!("topic list --route {}", self.choices.route_name(route));
+        let topic = self.choices.other_topic(route.source);
+        let is_unnoticed = |row: &Value| row["topic"] == topic && row["reason"]["kind"] != "topic-missing";
+        self.query_until(&command, |rows| !items(rows).iter().any(is_unnoticed))
+    }
+
     pub fn change(&mut self, verb: &str, route: Route) -> Result<()> {
         self.run(&format!("route {verb} {}", self.choices.route_name(route)), &[]).map(drop)
     }

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use super::choices::Choice::*;
-use super::choices::{Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING, UNCUTTABLE};
+use super::choices::{Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING};
 use super::model::Consumer::{External, Group};
 use super::model::Harm::{self, *};
 use super::site::{Route, Site};
@@ -101,6 +101,10 @@ const MEANINGS: &[Meaning] = &[
     // Their settings.
     failed("target-keeps-less", may_not_be_widened),
     failed("target-keeps-less", limits_shared_topic),
+    // East inherits a day for its tombstones, and north has the second of west.
+    says("target-keeps-less", "delete.retention.ms", |choices, report| {
+        choices.has(DefaultTarget) && choices.has(ShortTombstones) && report.route == Site::East.to(Site::North)
+    }),
     failed("target-keeps-less", |choices, report| {
         may_not_be_compacted(choices, report) && choices.has_any(&[ShortRetention, EventHubs])
     }),
@@ -134,10 +138,6 @@ const MEANINGS: &[Meaning] = &[
     failed("purge-blocked", cannot_follow_purge).may(&[Unpurged]),
     says("copying-failed", "out-of-range", |choices, _| choices.has(PurgeUncopied)),
     says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
-    says("note", "keep the records that they have", |choices, _| {
-        choices.has(RecreateTarget) && choices.has_any(UNCUTTABLE)
-    })
-    .may(&[Duplicated, Reordered]),
     failed("topic-deleted", |choices, _| choices.has(DeletedTopic)),
     // Topologies.
     failed("source-readers", |choices, report| choices.has(FanOut) && report.is_failover),

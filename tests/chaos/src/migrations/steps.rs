@@ -28,6 +28,8 @@ pub enum Step {
     AwaitPurge,
     /// Waits until the fleet knows that the main route has a lag.
     AwaitLag,
+    /// Waits until the fleet knows that west has deleted the other topic.
+    AwaitDeletion,
     /// Follows the remedies of a dry run of the main route.
     Rehearse,
     /// A dry run of the main route must wait for the open transaction.
@@ -324,6 +326,9 @@ impl Script<'_> {
     }
 
     fn fail_over(&mut self) {
+        if self.choices.has(DeletedTopic) {
+            self.steps.push(Step::AwaitDeletion);
+        }
         if self.choices.has(Backlog) {
             self.steps.push(Step::Pause(Route::MAIN));
             self.produce();

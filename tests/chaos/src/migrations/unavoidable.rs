@@ -4,7 +4,7 @@
 //! makes impossible. A harm that a default or a printed remedy can prevent does not belong here.
 
 use super::choices::Choice::{self, *};
-use super::choices::{COMPACTED, Choices, FAILOVERS, PURGES, SHIFTING, UNCUTTABLE};
+use super::choices::{COMPACTED, Choices, FAILOVERS, PURGES, SHIFTING};
 use super::model::Consumer::{External, Group};
 use super::model::Harm::{self, *};
 use super::remedies::{EAST_IN_USE, EAST_MIXED, KEEPING_PURGED};
@@ -53,11 +53,6 @@ const UNAVOIDABLE: &[Row] = &[
     ("the target has more partitions", &[&[WiderTarget]], &[KeyMoved, Uncopied]),
     ("somebody deletes records of a target in use", &[&[CutTarget], EAST_IN_USE], &[Lost, Skipped(Group)]),
     ("somebody deletes records of a target in use", &[&[CutTarget], &[Provenance]], &[Lost]),
-    (
-        "a re-created target cannot delete the copies that were in flight",
-        &[&[RecreateTarget], UNCUTTABLE],
-        &[Duplicated, Reordered],
-    ),
     ("the service refuses a setting of the topic", &[&[ShortTombstones], &[MskServerless]], &[Uncopied]),
     ("the service deletes no records", &[PURGES, &[MskServerless]], &[Unpurged]),
     // What the source removes too early.
