@@ -159,6 +159,8 @@ codes! {
     SplitGroups = "split-groups" => Rule::at_switch(Groups).stops("groups", Risk::SplitGroups),
     /// A group is in use at the target, so its offsets there are left alone.
     GroupsInUse = "groups-in-use" => Rule::at_switch(Groups).warns("groups"),
+    /// At the target, a group is before the records of a source topic that was deleted and created again.
+    GroupsReadDeleted = "groups-read-deleted" => Rule::at_switch(Groups).warns("deleted-topics").noted(),
     /// A group can read records again.
     GroupsRepeat = "groups-repeat" => Rule::at_switch(Groups).warns("groups"),
     /// The route keeps no groups, or not all offsets of one.

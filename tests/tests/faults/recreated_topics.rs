@@ -57,6 +57,12 @@ fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_ol
     fleet.ok(&["route", "wait", "reborn"]);
     let offsets = Vec::from_iter(target.committed(local, narrow).values().map(|committed| committed.offset));
     assert_eq!(offsets, [60], "a group that reads only the target must skip nothing");
+    let is_noted = || fleet.cli(&["status", "-o", "json"]).stdout.contains("groups-read-deleted");
+    wait::until_true("status names that group", TIMEOUT, is_noted);
+    let checks = fleet.cli(&["route", "switch", "reborn", "--dry-run"]).to_string();
+    assert!(checks.contains(local) && checks.contains("--to-offset 100"), "{checks}");
+    target.commit(local, narrow, 0, 100, "");
+    wait::until_true("the remedy ends the note", TIMEOUT, || !is_noted());
     eprintln!("{}", fleet.ok(&["route", "switch", "reborn"]));
     fleet.wait_for_topic("reborn-back", "reborn-healthy", "replicating", None);
     fleet.wait_for_topic("reborn-back", empty, "replicating", None);

@@ -27,7 +27,7 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
     let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
     let mut page = Page::new(asked.skip, asked.limit);
     for route in keeping {
-        let SyncResult { groups, started_at, list_error, failure } = all.remove(&route).unwrap_or_default();
+        let SyncResult { groups, started_at, list_error, failure, .. } = all.remove(&route).unwrap_or_default();
         let groups = groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
         let groups = groups.filter(|_| page.takes_next());
         reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref(), asked.without_offsets)));

@@ -55,6 +55,7 @@ fn last_results(leading: &Leadership, state: &State) -> Vec<Condition> {
     let handle = &leading.handle;
     let mut conditions = of_last_checks(leading, state);
     conditions.extend(handle.purge_conditions());
+    conditions.extend(handle.groups().into_values().filter_map(|sync| sync.unmoved));
     conditions.extend(state.routes().keys().flat_map(|route| deleted_topics::of_route(state, handle, route)));
     conditions.extend(handle.topic_notes().into_values().flat_map(|notes| notes.conditions));
     conditions

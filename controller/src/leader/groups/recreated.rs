@@ -2,12 +2,14 @@
 //!
 //! Kafka deletes committed offsets with their topic, and then the groups that have no others. So these groups are found
 //! at the target. Only an offset that this task has committed is moved: any other may be that of an application which
-//! reads the target, and would lose records.
+//! reads the target, and would lose records. A condition names the groups that stay.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use common::ids::{Partition, TopicPartition};
+use common::command;
+use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
+use common::plural::listed;
 use kafka::client::admin::GroupOffsets;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
@@ -16,6 +18,7 @@ use tracing::{info, warn};
 use super::commits::Offsets;
 use super::translate::Translator;
 use super::view::View;
+use crate::condition::{Code, Condition};
 use crate::leader::clusters::Cluster;
 
 /// About 15 MB. Short-lived groups would fill any list, so the oldest are dropped.
@@ -27,6 +30,10 @@ pub(super) struct RecreatedTopics {
     moved_to: BTreeMap<TopicPartition, NextOffset>,
     /// The last commits for the groups that the source no longer has.
     orphaned: VecDeque<(String, TopicPartition, NextOffset)>,
+    /// The groups that were before `moved_to` when they were last read.
+    behind: BTreeSet<String>,
+    /// The source topic of each target topic in `moved_to`.
+    sources: BTreeMap<TopicName, TopicName>,
 }
 
 impl RecreatedTopics {
@@ -60,7 +67,6 @@ impl RecreatedTopics {
             let is_ours = last_committed(group, partition) == Some(committed.next_offset)
                 || orphaned.contains(&(group.to_owned(), partition.clone(), committed.next_offset));
             if !is_ours {
-                warn!(route = %view.route, %group, %partition, "group stays before records of a deleted topic");
                 return None;
             }
             Some((partition.clone(), GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }))
@@ -88,7 +94,52 @@ impl RecreatedTopics {
             }
         }
         self.moved_to.extend(first_copies);
+        self.behind.extend(groups);
+        self.sources.extend(view.recreated.iter().map(|(name, topic)| (topic.target.clone(), name.clone())));
         Ok(())
+    }
+
+    /// Names the groups that would still get records of a deleted topic. Sends no request once there are none.
+    pub fn check_unmoved(&mut self, view: &View, target: &Cluster) -> Result<Option<Condition>, Error> {
+        if self.behind.is_empty() {
+            return Ok(None);
+        }
+        let is_copied = |partition: &&TopicPartition| view.topics.contains_key(&self.sources[&partition.topic]);
+        let partitions = Vec::from_iter(self.moved_to.keys().filter(is_copied).cloned());
+        let mut with_old_records = BTreeSet::new();
+        for (partition, start) in partitions.iter().zip(target.starts(&partitions)?) {
+            let has_expired = start.is_ok_and(|start| start >= self.moved_to[partition]);
+            if !has_expired {
+                with_old_records.insert(partition);
+            }
+        }
+        let groups = Vec::from_iter(self.behind.iter().cloned());
+        let mut unmoved = BTreeSet::new();
+        for (group, offsets) in groups.iter().zip(target.fresh().offsets_of_groups(&groups)?) {
+            let offsets = match offsets {
+                Ok(offsets) => offsets,
+                Err(error) if error.is_retryable() => return Err(error),
+                // The route cannot have synced a group that it must not read.
+                Err(_) => continue,
+            };
+            for (partition, committed) in offsets.as_slice() {
+                if with_old_records.contains(partition) && committed.next_offset < self.moved_to[partition] {
+                    unmoved.insert((group.clone(), partition.clone()));
+                }
+            }
+        }
+        self.behind = unmoved.iter().map(|(group, _)| group.clone()).collect();
+        let Some((group, partition)) = unmoved.first() else { return Ok(None) };
+        let detail = format!("groups would get records of a deleted topic at the target: {}", listed(&self.behind));
+        let reset = command!(
+            "kafka-consumer-groups --bootstrap-server TARGET --group {} --topic {} --reset-offsets --to-offset {} --execute",
+            group,
+            format!("{}:{}", partition.topic, partition.partition.0),
+            self.moved_to[partition].0.to_string()
+        );
+        let remedy = format!("unless they need those, let them commit at the source, or move each offset: {reset}");
+        let topics = unmoved.iter().map(|(_, partition)| &self.sources[&partition.topic]);
+        Ok(Some(Condition::failed(Code::GroupsReadDeleted, detail, remedy).on_route(&view.route).on_topics(topics)))
     }
 }
 

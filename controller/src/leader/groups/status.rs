@@ -11,6 +11,8 @@ use kafka::client::admin::GroupType;
 use kafka::error::Error;
 use tokio::time::Instant;
 
+use crate::condition::Condition;
+
 /// The state of a route's groups after its latest sync.
 #[derive(Clone, Debug, Default)]
 pub struct SyncResult {
@@ -19,6 +21,8 @@ pub struct SyncResult {
     pub started_at: Option<Instant>,
     /// The ListGroups error of that sync. If it is set, new groups may be missing.
     pub list_error: Option<Error>,
+    /// About the groups that stay before records of a deleted topic. The source may no longer have them.
+    pub unmoved: Option<Condition>,
     /// Why the syncs since then have failed.
     pub failure: Option<Error>,
 }

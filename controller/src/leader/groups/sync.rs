@@ -147,7 +147,8 @@ impl Syncer {
         if view.mm2_checkpoints {
             self.write_checkpoints(view, target, &groups)?;
         }
-        Ok(SyncResult { groups: groups.into(), list_error, ..SyncResult::default() })
+        let unmoved = self.recreated.check_unmoved(view, target)?;
+        Ok(SyncResult { groups: groups.into(), list_error, unmoved, ..SyncResult::default() })
     }
 
     /// Reads the committed offsets of the selected groups at the source. Omits groups that read no topic of the route.
