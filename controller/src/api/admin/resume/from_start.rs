@@ -1,28 +1,37 @@
 //! Lets topics start at their first records, if they wait because their target topics were lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::assignment::Phase;
 use common::identity::CommittedOffset;
-use common::ids::{TopicName, TopicPartition};
+use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicName, TopicPartition};
 use common::plural::listed;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
+use tokio::time::{Instant, sleep};
 
 use super::{Selection, log_ranges};
 use crate::api::admin::route_start;
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
+use crate::leader::LeaderHandle;
 use crate::leader::purges::strays::{self, Suspect};
 use crate::leader::topics::selection::describe;
 use crate::leader::topics::view::originals;
+use crate::state::State;
 
 /// It includes reading both clusters for strays, and deleting them.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// Workers check the ids of their topics every second.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns a note on the target topics that are not empty.
-pub(super) async fn rewind(api: &Api, selection: Selection) -> Result<Option<String>, ApiError> {
-    let originals = originals(&api.leading().await?.handle.state(), &selection.settings);
+pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -> Result<Option<String>, ApiError> {
+    let handle = api.leading().await?.handle;
+    let written = wait_for_workers(&handle, route, &selection).await;
+    let originals = originals(&handle.state(), &selection.settings);
     let clusters = (selection.source.clone(), selection.target.clone());
     let access = api.probes.access();
     let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
@@ -36,7 +45,14 @@ pub(super) async fn rewind(api: &Api, selection: Selection) -> Result<Option<Str
             let has_records = |id| known.map_or(settings.way_back_of.is_none(), |known| !known.contradicts(id));
             let found = described[&topic.target].clone()?;
             if topic.waiting.is_none() || found.as_ref().is_some_and(|found| has_records(found.id)) {
-                return Ok(Err(name.clone()));
+                return Ok(Err(format!(
+                    "topic {name} does not wait for a lost target topic, and its records would arrive twice"
+                )));
+            }
+            if found.is_some() && written.contains(name) {
+                return Ok(Err(format!(
+                    "a worker may still copy topic {name} to its new target topic; repeat the command"
+                )));
             }
             target_partitions.insert(name, found.map_or(0, |found| found.partitions));
         }
@@ -60,11 +76,35 @@ pub(super) async fn rewind(api: &Api, selection: Selection) -> Result<Option<Str
                 listed(not_empty)
             )
         })),
-        Ok(Err(topic)) => Err(ApiError::Conflict(format!(
-            "--from-start: topic {topic} does not wait for a lost target topic, and its records would arrive twice"
-        ))),
+        Ok(Err(why)) => Err(ApiError::Conflict(format!("--from-start: {why}"))),
         Err(error) => Err(ApiError::Conflict(format!("--from-start: {error}"))),
     }
+}
+
+/// A stray that arrives after the search would stay. Returns the waiting topics whose workers have not stopped in time.
+async fn wait_for_workers(handle: &LeaderHandle, route: &RouteName, selection: &Selection) -> BTreeSet<TopicName> {
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    let mut written = BTreeSet::from_iter(selection.topics.keys().cloned());
+    written.retain(|topic| selection.topics[topic].waiting.is_some());
+    loop {
+        written.retain(|topic| may_be_written(&handle.state(), route, topic, |owner, id| handle.reported(owner, id).0));
+        if written.is_empty() || Instant::now() >= deadline {
+            return written;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A worker checks the topic ids before it ends a claim or a hold.
+fn may_be_written(
+    state: &State,
+    route: &RouteName,
+    topic: &TopicName,
+    phase: impl Fn((SessionId, Epoch), &RoutePartition) -> Option<Phase>,
+) -> bool {
+    state.slots_of(route, topic).any(|(id, slot)| {
+        slot.life.owner().is_some_and(|owner| !matches!(phase(owner, id), Some(Phase::Claiming | Phase::Held(_))))
+    })
 }
 
 /// The target partitions that can have strays. `target_partitions` has the partition counts by source topic.
@@ -94,4 +134,28 @@ fn suspects(
     }
     suspects.retain(|_, suspect| !suspect.target_offsets.is_empty());
     Ok(suspects)
+}
+
+#[cfg(test)]
+mod tests {
+    use common::reason::{Reason, Side};
+
+    use super::*;
+    use crate::state::Step;
+    use crate::state::state_test::{done, fleet, id, session, step};
+
+    #[test]
+    fn a_topic_may_be_written_until_its_owners_report_a_hold() {
+        let RoutePartition { route, topic, .. } = id(0);
+        let mut state = fleet();
+        assert!(!may_be_written(&state, &route, &topic, |_, _| None));
+        let assign = step(&state, 1, Step::Assign { to: session(0) });
+        done(&mut state, assign);
+        let held = Phase::held(Reason::TopicMissing { side: Side::Target });
+        for (phase, expected) in
+            [(None, true), (Some(Phase::Copying), true), (Some(Phase::Draining), true), (Some(held), false)]
+        {
+            assert_eq!(may_be_written(&state, &route, &topic, |_, _| phase.clone()), expected, "{phase:?}");
+        }
+    }
 }

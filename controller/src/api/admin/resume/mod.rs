@@ -82,7 +82,7 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
         Decision::None | Decision::Continue => of_topics,
         Decision::FromStart => {
             let topics = BTreeSet::from_iter(selection.topics.keys().cloned());
-            notes.extend(from_start::rewind(api, selection).await?);
+            notes.extend(from_start::rewind(api, &route, selection).await?);
             let leading = api.leading().await?;
             topics.iter().for_each(|topic| leading.handle.forget_lost_records(&route, topic));
             let cleared = Condition::cleared(Code::CopiesDeleted).on_topics(&topics);
