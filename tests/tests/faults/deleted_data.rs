@@ -137,6 +137,8 @@ fn missed_tombstones_are_a_problem_until_they_are_repaired() {
     producer.send_all(rewritten, &tombstones(0..30));
     producer.send_all(recopied, &tombstones(0..30));
     wait_for_problems(&fleet, "tombstones are not copied yet", &[rewritten, recopied]);
+    let checks = fleet.cli(&["route", "switch", rewritten, "--now", "--dry-run"]).to_string();
+    assert!(checks.contains("tombstones are not copied yet"), "{checks}");
     eprintln!("{}", fleet.cli(&["status"]));
 
     // No leader sees it happen.

@@ -115,6 +115,8 @@ fn a_route_with_record_names_keeps_translating_after_an_upgrade_and_a_switch() {
 
     let has_finding = || fleet.json(&["status"])["problems"].to_string().contains("schemas-assumed");
     wait::until_true("status names the topic", TIMEOUT, has_finding);
+    let checks = fleet.cli(&["route", "switch", back, "--dry-run"]).to_string();
+    assert!(checks.contains("--schema-topics"), "{checks}");
     fleet.ok(&["route", "update", back, "--schema-topics", NAME]);
     assert_eq!(copy(back, east.bootstrap(), west.bootstrap(), east_id), west_id);
     assert!(!has_finding());

@@ -35,7 +35,9 @@ pub fn for_switch(leading: &Leadership, state: &State, route: &RouteName) -> Vec
     // The switch has just repeated the requests behind these.
     conditions.retain(|one| !(one.is_note() && one.state == ConditionState::Unknown));
     let of_schemas = schemas::standing(state, leading.handle.schemas());
-    conditions.extend(of_schemas.into_iter().filter(|one| one.code == Code::ImportMode));
+    conditions.extend(of_schemas.into_iter().filter(|one| matches!(one.code, Code::ImportMode | Code::SchemasAssumed)));
+    let of_tombstones = tombstones::standing(state, &leading.handle);
+    conditions.extend(of_tombstones.into_iter().filter(|one| one.code == Code::TombstonesAtRisk));
     conditions.retain(|one| one.is_on_route(route));
     conditions
 }
