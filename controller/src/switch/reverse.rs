@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::config::RouteSettings;
+use common::ids::WorkerId;
+use common::plural::listed;
 use common::record_rules::RecordFilter;
 use common::route_options::{ReplicationFactor, RouteOptions, Schemas};
 use kafka::registry::{Contexts, NamePatterns};
@@ -73,9 +75,26 @@ pub fn inherit_schemas(request: &mut v1::AddRouteRequest, switched: &RouteOption
 }
 
 /// Tells an existing reverse route which topics have schemas, if the switched route knows that.
-pub fn inherit_schema_topics(known: &mut RouteSettings, switched: &RouteSettings, proposed: &v1::AddRouteRequest) {
+///
+/// Its `older_workers` would ignore that, and must not prevent a failover. With any, this returns a note, and the route
+/// keeps the condition `schemas-assumed`.
+pub fn inherit_schema_topics(
+    known: &mut RouteSettings,
+    switched: &RouteSettings,
+    proposed: &v1::AddRouteRequest,
+    older_workers: &[WorkerId],
+) -> Option<String> {
     if !switched.holds_ambiguous_ids || known.options.schemas != Schemas::Translate {
-        return;
+        return None;
+    }
+    if !older_workers.is_empty() {
+        return Some(format!(
+            "route {} can change numbers that look like schema ids, because these workers have an older release: {}; \
+             upgrade them, then: {}",
+            proposed.name,
+            listed(older_workers),
+            command!("replisome route update {} --schema-topics REGEX", proposed.name)
+        ));
     }
     known.holds_ambiguous_ids = true;
     for pattern in RouteOptions::from(proposed.options.clone().unwrap_or_default()).schema_topics {
@@ -83,6 +102,7 @@ pub fn inherit_schema_topics(known: &mut RouteSettings, switched: &RouteSettings
             known.options.schema_topics.push(pattern);
         }
     }
+    None
 }
 
 /// The options for schemas name contexts, ids and topics of the source.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
-use common::ids::{RouteName, TopicName};
+use common::ids::{PoolName, RouteName, TopicName, WorkerId};
 use common::plural::listed;
 use common::route_options::{Offsets, RouteOptions, Schemas};
 use proto::{Malformed, v1};
@@ -13,6 +13,7 @@ use crate::api::admin::{record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::own_topics;
+use crate::leader::LeaderHandle;
 use crate::state::{Command, State};
 use crate::switch::{OwnTopics, reverse};
 
@@ -77,12 +78,10 @@ pub async fn prepare(
     let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
     let (mut settings, mut notes) = match known {
         Some((mut known, is_paused)) => {
-            let notes = add_needs(&back, &mut known, is_paused, &proposed)?;
-            reverse::inherit_schema_topics(
-                &mut known,
-                &lookup::route(&leading.handle.state(), route)?.settings,
-                &proposed,
-            );
+            let mut notes = add_needs(&back, &mut known, is_paused, &proposed)?;
+            let older = workers_that_assume_schemas(&leading.handle, &known.pool);
+            let switched = lookup::route(&leading.handle.state(), route)?.settings.clone();
+            notes.extend(reverse::inherit_schema_topics(&mut known, &switched, &proposed, &older));
             (continued(route, known, is_paused, proposed, is_whole), notes)
         }
         None => {
@@ -131,6 +130,13 @@ pub async fn prepare(
         left_out,
     };
     Ok(Handover { command, notes, source: lookup::cluster(&state, &settings.source)?, settings, topics })
+}
+
+fn workers_that_assume_schemas(handle: &LeaderHandle, pool: &PoolName) -> Vec<WorkerId> {
+    let mut older = handle.workers_without(|worker| worker.holds_ambiguous_ids);
+    let state = handle.state();
+    older.retain(|worker| state.sessions().values().any(|session| session.worker == *worker && session.pool == *pool));
+    older
 }
 
 fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), ApiError> {
@@ -287,6 +293,19 @@ mod tests {
         let name: RouteName = "back".parse().unwrap();
         let proposed = v1::AddRouteRequest { groups: vec!["billing".to_owned()], ..Default::default() };
         add_needs(&name, reverse_route, is_paused, &proposed)
+    }
+
+    #[test]
+    fn a_reverse_route_holds_ambiguous_ids_only_if_its_workers_can() {
+        let mut known = settings();
+        known.options.schemas = Schemas::Translate;
+        let switched = RouteSettings { holds_ambiguous_ids: true, ..known.clone() };
+        let proposed = v1::AddRouteRequest::default();
+        let older = [WorkerId::new("w-old").unwrap()];
+        let note = reverse::inherit_schema_topics(&mut known, &switched, &proposed, &older).unwrap();
+        assert!(note.contains("w-old") && known.assumes_schemas(), "{note}");
+        assert_eq!(reverse::inherit_schema_topics(&mut known, &switched, &proposed, &[]), None);
+        assert!(known.holds_ambiguous_ids);
     }
 
     #[test]
