@@ -20,9 +20,6 @@ use crate::state::types::handover::{
 };
 use crate::state::types::outcome::{Effect, Rejection};
 
-/// The subjects of `RecordNameStrategy`. Those of the other strategies have a hyphen after the topic.
-const RECORD_NAMES: &str = "[^-]+";
-
 impl State {
     /// Starts the account of a switch of these topics, or of the whole route. Call it before the routes change.
     pub(super) fn begin_handover(
@@ -170,13 +167,7 @@ impl State {
         settings.engine = route.settings.engine;
         settings.recompresses = route.settings.recompresses;
         settings.options = recovery_options(&route.settings.options, *active != route.settings.source);
-        if settings.assumes_schemas() && self.recovery_holds_ambiguous_ids(&route.settings) {
-            settings.holds_ambiguous_ids = true;
-            // With `copy`, the route has imported the subjects of record names without being given them.
-            if route.settings.options.schemas == Schemas::Copy && settings.options.schema_topics.is_empty() {
-                settings.options.subjects.push(RECORD_NAMES.to_owned());
-            }
-        }
+        settings.holds_ambiguous_ids = settings.assumes_schemas() && self.recovery_holds_ambiguous_ids(&route.settings);
         for topic in sources.values() {
             let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
             if stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {

@@ -236,8 +236,13 @@ fn stranded_records_are_recovered_with_their_schema_although_its_id_is_taken() {
     assert_eq!(setup.evolve(west, "Stranded"), east.registry.register("unrelated-value", &avro("Unrelated")));
     buyer("Late");
 
-    fleet.ok(&["route", "recover", topic, "--to", "{topic}.recovered"]);
+    wait::until_true("the value that may be binary data is held", TIMEOUT, || {
+        let recovery = fleet.cli(&["route", "recover", topic, "--to", "{topic}.recovered", "--timeout", "5s"]);
+        assert_ne!(recovery.code, 0, "{recovery}");
+        fleet.cli(&["status"]).stdout.contains("--schema-topics")
+    });
+    east.wait_for_records(&format!("{topic}.recovered"), 10);
     let values = |records: Vec<Record>| Vec::from_iter(records.into_iter().map(|record| record.value));
     assert_eq!(values(east.decode(&format!("{topic}.recovered"))), values(west.decode(topic))[10..]);
-    assert_eq!(values(east.decode(&format!("{buyers}.recovered"))), values(west.decode(buyers))[1..]);
+    assert!(east.read(&format!("{buyers}.recovered")).is_empty());
 }
