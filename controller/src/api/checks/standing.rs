@@ -125,3 +125,31 @@ fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Condit
     };
     incidents.iter().filter_map(describe).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use common::config::{ClusterConfig, Engine, RouteSettings};
+
+    use super::*;
+    use crate::state::Command;
+    use crate::state::state_test::{done, fleet, route, settings};
+
+    #[test]
+    fn only_an_older_route_with_whole_batches_ignores_a_codec() {
+        for (engine, recompresses, key, expected) in [
+            (Engine::Batches, false, "compression.type", Some(Code::CodecIgnored)),
+            (Engine::Batches, false, "client.id", None),
+            (Engine::Batches, true, "compression.type", None),
+            (Engine::Records, false, "compression.type", None),
+        ] {
+            let mut state = fleet();
+            let properties = [("bootstrap.servers", "packed:9092"), (key, "zstd")].into_iter().collect();
+            let cluster = ClusterConfig { name: "packed".parse().unwrap(), properties };
+            let target = cluster.name.clone();
+            done(&mut state, Command::AddCluster(cluster));
+            let settings = RouteSettings { group: "other".into(), target, engine, recompresses, ..settings() };
+            done(&mut state, Command::AddRoute { route: route(1), settings });
+            assert_eq!(of_ignored_codecs(&state).pop().map(|one| one.code), expected, "{engine:?} with {key}");
+        }
+    }
+}

@@ -23,6 +23,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::ids::RouteName;
+use kafka::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
@@ -49,6 +51,15 @@ pub(crate) struct Results {
 }
 
 impl Results {
+    /// `failures` counts the failed rounds in a row.
+    fn note_round(&self, route: &RouteName, error: Option<Error>, failures: &mut u64) {
+        *failures = if error.is_some() { *failures + 1 } else { 0 };
+        match error {
+            Some(error) if *failures > TOLERATED_FAILURES => self.errors.note(route, "looking for purges", error),
+            _ => self.errors.clear(route),
+        }
+    }
+
     fn clear(&self, route: &Incarnation) {
         self.conditions.lock().remove(route);
         self.errors.clear(&route.0);
@@ -104,16 +115,32 @@ async fn run_route(
         );
         let outcome = round.await;
         // The inspection of the topics reports a cluster that fails as a whole.
-        failures = if outcome.is_err() && !topic_errors.has(name) { failures + 1 } else { 0 };
-        match &outcome {
-            Err(error) if failures > TOLERATED_FAILURES => {
-                results.errors.note(name, "looking for purges", error.clone())
-            }
-            _ => results.errors.clear(name),
-        }
+        let error = if topic_errors.has(name) { None } else { outcome.as_ref().err().cloned() };
+        results.note_round(name, error, &mut failures);
         if let Ok(conditions) = outcome {
             results.conditions.lock().insert(route.clone(), conditions);
         }
         rest = started_at.elapsed();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka::error::ErrorKind;
+
+    use super::*;
+    use crate::api::checks::task_errors::of_purges;
+    use crate::state::state_test::{fleet, route};
+
+    #[test]
+    fn the_third_failed_round_in_a_row_is_a_problem_until_one_succeeds() {
+        let results = Results::default();
+        let mut failures = 0;
+        for (has_failed, problems) in [(true, 0), (true, 0), (true, 1), (false, 0), (true, 0)] {
+            let error = has_failed.then(|| Error::new(ErrorKind::Unreachable, "timed out"));
+            results.note_round(&route(0), error, &mut failures);
+            let conditions = of_purges(&fleet(), &results.errors.all());
+            assert_eq!(conditions.iter().filter_map(Condition::problem).count(), problems);
+        }
     }
 }
