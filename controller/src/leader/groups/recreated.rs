@@ -132,7 +132,8 @@ impl RecreatedTopics {
         let Some((group, partition)) = unmoved.first() else { return Ok(None) };
         let detail = format!("groups would get records of a deleted topic at the target: {}", listed(&self.behind));
         let reset = command!(
-            "kafka-consumer-groups --bootstrap-server TARGET --group {} --topic {} --reset-offsets --to-offset {} --execute",
+            "kafka-consumer-groups --bootstrap-server TARGET --group {} --topic {} --reset-offsets --to-offset {} \
+             --execute",
             group,
             format!("{}:{}", partition.topic, partition.partition.0),
             self.moved_to[partition].0.to_string()
