@@ -63,6 +63,8 @@ fn groups_skip_purged_records_and_the_target_deletes_only_their_copies() {
         fleet.wait_for_topic("purged", gap, "replicating", Some("out-of-range"));
     };
     purge_uncopied(130);
+    let plan = fleet.json(&["route", "plan", "purged"]).to_string();
+    assert!(!plan.contains("old-records"), "purged records are not old: {plan}");
     let to_offset = |offset| fleet.cli(&[&resume[..], &["--partition", "0", "--to-offset", offset]].concat());
     to_offset("129").expect(2, &["--to-offset 129", "from 130 to 150"]);
     to_offset("140").expect(0, &[]);

@@ -83,17 +83,25 @@ fn positions(
         (0..count).map(|number| TopicPartition::new(topic.clone(), Partition(number)))
     }));
     let step = all.len().div_ceil(PARTITIONS_MAX).max(1);
+    let sample = Vec::from_iter(all.into_iter().step_by(step));
     let start = match view.settings.start {
         StartPosition::Latest if !view.surveyed => OffsetQuery::LastStable,
         StartPosition::Time(time) if !view.surveyed => OffsetQuery::Time(time),
         _ => OffsetQuery::Earliest,
     };
     let committed = BTreeMap::from_iter(source.group_offsets(&view.settings.group)?);
+    let earliest = offsets(source, sample.iter().cloned(), OffsetQuery::Earliest)?;
+    let starts = match start {
+        OffsetQuery::Earliest => earliest.clone(),
+        _ => offsets(source, sample.into_iter(), start)?,
+    };
     let position = |(partition, start): (TopicPartition, Result<NextOffset, Error>)| {
         let offset = committed.get(&partition).map_or(start, |committed| Ok(committed.next_offset))?;
+        // Purged records are not written, whatever their age.
+        let offset = offset.max(earliest[&partition].clone()?);
         Ok((partition, offset))
     };
-    offsets(source, all.into_iter().step_by(step), start)?.into_iter().map(position).collect()
+    starts.into_iter().map(position).collect()
 }
 
 fn describe(view: &RouteView, offsets: u64, expiry: Option<Duration>, longer: Duration) -> String {
