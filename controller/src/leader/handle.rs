@@ -277,10 +277,10 @@ impl LeaderHandle {
         self.topics.notes.all()
     }
 
-    /// Gives conditions to a route whose inspections have all failed. The first successful one replaces them.
+    /// Refreshes the conditions of a route whose inspections fail. The next successful one replaces them.
     pub fn note_uninspected(&self, route: &RouteName, conditions: Vec<Condition>) {
         if self.topics.errors.has(route) {
-            self.topics.notes.set_first(route, conditions);
+            self.topics.notes.refresh(route, conditions);
         }
     }
 

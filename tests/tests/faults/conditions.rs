@@ -85,4 +85,12 @@ fn a_new_leader_without_the_source_knows_that_the_target_keeps_less() {
     });
     let notes = fleet.json(&["status"])["notes"].to_string();
     assert!(notes.contains("(target-wider)"), "{notes}");
+
+    let has_loss = || {
+        let tried = fleet.json(&["route", "switch", topic, "--now", "--dry-run"]);
+        tried["checks"].as_array().expect("the checks").iter().any(|check| check["code"] == "target-keeps-less")
+    };
+    assert!(has_loss());
+    Admin::new(east.bootstrap()).replace_topic_configs(topic, &[("retention.ms", "-1")]);
+    wait::until_true("the remedy ends the loss without the source", TIMEOUT, || !has_loss());
 }

@@ -1,5 +1,5 @@
 //! Compares the topics of a switch with their copies afresh, because the last inspection may precede a change or an
-//! election. Without the source, its last known settings can still show a gap.
+//! election. Without the source, its last known settings can still show a gap, or its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,10 @@ use crate::leader::topics::replicas::Replicas;
 use crate::leader::topics::shared_target::peers_of;
 use crate::leader::topics::view::RouteView;
 use crate::state::{ConfigBaseline, State};
+
+/// The codes that need only the values of the source's settings, which the table has.
+pub const DECIDED_WITHOUT_SOURCE: [Code; 4] =
+    [Code::TargetKeepsLess, Code::TargetNotCompacted, Code::TargetAcceptsLess, Code::TargetRestamps];
 
 /// What the leader knows of the topics that move.
 pub struct GapCheck {
@@ -61,6 +65,7 @@ impl GapCheck {
     pub fn conditions(&self, source: &Responses, target: &Responses) -> Vec<Condition> {
         let mut conditions = Vec::new();
         let mut compared = BTreeSet::new();
+        let mut compared_with_table = BTreeSet::new();
         for (index, (topic, intent)) in self.topics.iter().enumerate() {
             let name = &self.view.topics[topic].target;
             let reporter = Reporter { view: &self.view, is_mirror: false, topic, name };
@@ -83,11 +88,19 @@ impl GapCheck {
                     let comparison = Comparison { source: &inheriting(&baseline.at_source()), target, intent };
                     conditions.extend(reporter.conditions(comparison, None, &BTreeMap::new()));
                     conditions.push(reporter.unread(error));
+                    // A pending or shared baseline can lack a change that an inspection has seen.
+                    if error.is_retryable() && baseline.pending.is_empty() && !intent.is_shared {
+                        compared_with_table.insert(topic);
+                    }
                 }
                 (Err(error), ..) | (_, Err(error), _) => conditions.push(reporter.unread(error)),
             }
         }
         conditions.extend(cleared(&compared));
+        if !compared_with_table.is_empty() {
+            let clear = |code| Condition::cleared(code).on_topics(compared_with_table.iter().copied());
+            conditions.extend(DECIDED_WITHOUT_SOURCE.map(clear));
+        }
         conditions
     }
 

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::access::{Access, compare};
 use super::deleted_records::{self, Depth};
+use super::gap_check::DECIDED_WITHOUT_SOURCE;
 use super::route_check::RouteView;
 use super::shared_admins::SharedAdmins;
 use super::{settings_check, standing};
@@ -39,8 +40,7 @@ pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
         let api = &with_shared_admins(api);
         let routes = active_routes(&leading.handle.state());
         leading.checked.lock().retain(|route, _| routes.contains(route));
-        let inspected = leading.handle.topic_notes();
-        for route in leading.handle.topic_errors().keys().filter(|route| !inspected.contains_key(route)) {
+        for route in leading.handle.topic_errors().keys() {
             compare_without_source(api, leading, route).await;
         }
         for route in &routes {
@@ -128,10 +128,10 @@ async fn compare_access(api: &Api, leading: &Leadership, routes: &[RouteName]) {
     }
 }
 
-/// A lost site often takes the leader with it. The next one has only the settings of the source that the table keeps.
+/// Inspections need the source, but a target also changes during an outage, and a new leader knows nothing of it.
 async fn compare_without_source(api: &Api, leading: &Leadership, route: &RouteName) {
     let Ok(mut conditions) = settings_check::check(api, route, &BTreeSet::new()).await else { return };
-    conditions.retain(|condition| condition.state == ConditionState::Failed && condition.severity().is_some());
+    conditions.retain(|one| one.state != ConditionState::Unknown && DECIDED_WITHOUT_SOURCE.contains(&one.code));
     if !conditions.is_empty() {
         leading.handle.note_uninspected(route, conditions);
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use common::ids::{RouteName, TopicName};
 use parking_lot::Mutex;
 
-use crate::condition::Condition;
+use crate::condition::{Condition, refresh};
 
 /// The notes on one route, by source topic.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -30,9 +30,11 @@ impl TopicNotes {
         self.0.lock().insert(route.clone(), notes);
     }
 
-    /// Sets the conditions of a route, unless an inspection has succeeded.
-    pub fn set_first(&self, route: &RouteName, conditions: Vec<Condition>) {
-        self.0.lock().entry(route.clone()).or_insert(Notes { conditions, ..Notes::default() });
+    /// Replaces the conditions of a route about which the fresh ones say something.
+    pub fn refresh(&self, route: &RouteName, fresh: Vec<Condition>) {
+        let mut routes = self.0.lock();
+        let known = &mut routes.entry(route.clone()).or_default().conditions;
+        *known = refresh(std::mem::take(known), fresh);
     }
 
     /// Forgets a route.
@@ -63,6 +65,18 @@ pub fn similar<'a>(name: &TopicName, names: impl Iterator<Item = &'a TopicName>)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::condition::Code;
+
+    #[test]
+    fn a_comparison_during_an_outage_ends_and_adds_conditions_and_keeps_the_others() {
+        let route: RouteName = "standby".parse().unwrap();
+        let [mended, harmed, unread] = ["mended", "harmed", "unread"].map(|name| TopicName::new(name).unwrap());
+        let loss = |topic: &TopicName| Condition::failed(Code::TargetKeepsLess, "shorter", "").on_topic(topic);
+        let notes = TopicNotes::default();
+        notes.refresh(&route, vec![loss(&mended), loss(&unread)]);
+        notes.refresh(&route, vec![loss(&harmed), Condition::cleared(Code::TargetKeepsLess).on_topic(&mended)]);
+        assert_eq!(notes.all()[&route].conditions, [loss(&harmed), loss(&unread)]);
+    }
 
     #[test]
     fn a_misspelled_name_is_similar_to_the_one_that_was_meant() {
