@@ -45,7 +45,7 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     };
     let may_improve = |inexact: &InexactReason| match &trouble {
         Some(error) => error.is_retryable(),
-        None => *inexact == InexactReason::Searching || is_running && *inexact == InexactReason::NotCopied,
+        None => inexact.may_end(is_running),
     };
     let row = |TargetOffset { target, offset, inexact }| v1::TargetOffset {
         shared_with: other_writers.get(&target).cloned().unwrap_or_default(),

@@ -72,11 +72,25 @@ pub(crate) enum InexactReason {
     NotCopied,
     #[error("the search has not ended; records can be read again")]
     Searching,
-    #[error("{0}; records can be read again")]
     /// The result is only a lower bound, for the given reason.
+    #[error("{0}; records can be read again")]
     Earlier(String),
+    #[error("{}; records can be read again", .0.text)]
+    SearchFailed(Error),
     #[error("{} not at the target", counted_with(*.0, "unread record", ["is", "are"]))]
     Missing(u64),
+}
+
+impl InexactReason {
+    /// Whether a later lookup can be exact.
+    pub fn may_end(&self, is_route_running: bool) -> bool {
+        match self {
+            Self::Searching => true,
+            Self::SearchFailed(error) => error.is_retryable(),
+            Self::NotCopied => is_route_running,
+            Self::NoSuchOffset | Self::Earlier(_) | Self::Missing(_) => false,
+        }
+    }
 }
 
 impl Lookup {
@@ -277,7 +291,7 @@ fn target_offset(
             (found.offset, reasons.into_iter().flatten().next())
         }
         Ok(None) => earlier(fallback_reason),
-        Err(error) => earlier(InexactReason::Earlier(error.text)),
+        Err(error) => earlier(InexactReason::SearchFailed(error)),
     };
     TargetOffset { target: request.target.topic.clone(), offset: offset.max(request.target_start), inexact }
 }
@@ -300,4 +314,16 @@ fn list_offsets(
     let found: BTreeMap<_, _> =
         queries.iter().map(|(partition, _)| partition).zip(cluster.offsets(&queries)?).collect();
     requests.iter().map(|request| Ok(found[side(request)].clone()?.0)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_that_has_timed_out_is_repeated() {
+        let failed = |kind| InexactReason::SearchFailed(Error::new(kind, "reading"));
+        assert!(failed(ErrorKind::Unreachable).may_end(false));
+        assert!(!failed(ErrorKind::Corrupt).may_end(true));
+    }
 }

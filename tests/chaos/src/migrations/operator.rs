@@ -299,7 +299,7 @@ impl Operator<'_> {
 fn is_slow(output: &Output) -> bool {
     ["no response within", "timeout while checking", "may have deleted records"]
         .iter()
-        .any(|phrase| output.stdout.contains(phrase))
+        .any(|phrase| output.stdout.contains(phrase) || output.stderr.contains(phrase))
 }
 
 fn notes(route: Route, output: &Output) -> Vec<Report> {

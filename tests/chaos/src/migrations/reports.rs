@@ -163,6 +163,7 @@ const MEANINGS: &[Meaning] = &[
     unknown("copies-expired", |choices, _| choices.has_any(&[CutTarget, ShorterTarget])).may(&[Lost]),
     unknown(ANY_CODE, is_failover),
     says("note", "not compared with the source yet", always),
+    says("note", "the schemas are not fully checked yet", |choices, _| !choices.has(NoSchemas)),
     says(ANY_CODE, "no response within", always),
     says(ANY_CODE, "timeout while checking", always),
     says(ANY_CODE, "could not be read: the check timed out", always),
