@@ -235,7 +235,7 @@ impl fmt::Display for Reason {
                 f,
                 "the record at offset {offset} needs a batch of {size} bytes, and the target topic's max.message.bytes \
                  is {limit}; raise it on the target topic, or set compression.type=zstd for the target cluster if the record is \
-                 compressible"
+                 compressible (if the route then reports codec-ignored, also run the command given there)"
             ),
             Self::TimestampRefused { offset, timestamp_ms, setting } => {
                 let key = setting.split('=').next().unwrap_or_default();

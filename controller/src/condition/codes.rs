@@ -101,9 +101,9 @@ codes! {
     /// A route of 0.3.0 copies whole batches without the codec in the properties of its target.
     CodecIgnored = "codec-ignored" => Rule::new(Routes, Info),
     /// Topics or partitions are not copied until an operator decides.
-    CopyingFailed = "copying-failed" => Rule::new(Partitions, Critical).waits("records"),
+    CopyingFailed = "copying-failed" => Rule::new(Partitions, Critical).waits("records").action("wait"),
     /// Topics or partitions are not copied until the cause ends.
-    CopyingWaits = "copying-waits" => Rule::new(Partitions, Warning).waits("records"),
+    CopyingWaits = "copying-waits" => Rule::new(Partitions, Warning).waits("records").action("wait"),
     /// Workers are copying records that are not at the target yet.
     RecordsInFlight = "records-in-flight" => Rule::at_switch(Partitions).waits("records"),
     /// Records may be missing at the target, and not all partitions are being copied.

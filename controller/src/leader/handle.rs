@@ -257,6 +257,12 @@ impl LeaderHandle {
         self.purges.errors.all()
     }
 
+    /// How far this leader has followed the purges of a route's source.
+    pub(crate) fn purged(&self, state: &State, route: &RouteName) -> purges::Purged {
+        let key = state.routes().get(route).map(|row| (route.clone(), row.incarnation));
+        key.and_then(|key| self.purges.purged.lock().get(&key).cloned()).unwrap_or_default()
+    }
+
     /// The last scans for stranded records.
     pub fn stranded(&self) -> &stranded::Reports {
         &self.stranded

@@ -15,11 +15,14 @@ use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::client::{Admin, Fleet, FleetArgs};
+use crate::commands::status;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Column, Row};
 use crate::output::{self, grouped, units};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// How often a running recovery is checked for problems.
+const STATUS_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a list waits for a count, and a recovery for a cluster that has just returned.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long both wait for open transactions to end.
@@ -146,7 +149,23 @@ impl Stranded {
         };
         self.fleet.client.change("replisome route list", call).await?;
         output::note(format!("copying stranded records to cluster {}", topic.active_cluster));
-        self.list_when(|account| account.recovery.is_empty() && !account.counting).await
+        let mut reported = Vec::new();
+        loop {
+            let due_at = Instant::now() + STATUS_INTERVAL;
+            let is_done = |account: &ListStrandedReply| account.recovery.is_empty() && !account.counting;
+            let account = self.list_when(|account| is_done(account) || Instant::now() >= due_at).await?;
+            if is_done(&account) {
+                return Ok(account);
+            }
+            // The recovery does not depend on this request.
+            let Ok(page) = status::ask(&self.fleet).await else { continue };
+            for problem in page.problems {
+                if problem.routes.contains(&account.recovery) && !reported.contains(&problem.code) {
+                    output::note(format!("warning: {}; {}", problem.what, problem.remedy));
+                    reported.push(problem.code);
+                }
+            }
+        }
     }
 
     async fn dismiss(&self) -> Result<(), Failure> {

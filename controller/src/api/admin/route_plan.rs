@@ -7,9 +7,11 @@ use super::routes;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::route_preview::preview;
-use crate::api::base::{Api, parse};
+use crate::api::base::view::Observed;
+use crate::api::base::{Api, Leadership, parse};
 use crate::api::checks::access::{Access, compare};
 use crate::api::checks::marker_check::Markers;
+use crate::api::checks::stalls::{Stall, of_stalls};
 use crate::api::checks::{schemas, standing};
 use crate::condition::{Code, Condition, refresh};
 use crate::leader::now_ms;
@@ -37,6 +39,8 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     // A change may end what the leader has found.
     let is_unchanged = matches!(&command, Command::UpdateRoute { from, to, .. } if from == to);
     let earlier = if is_unchanged { standing_conditions(api, &route).await? } else { Vec::new() };
+    let name = route.clone();
+    let mut stalls = api.look(move |leading| stalled_partitions(leading, &name)).await?;
     let preview = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await??;
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let settings = preview.view.settings.clone();
@@ -61,7 +65,9 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     conditions.extend(advice);
     conditions.extend(of_schemas);
     conditions.extend(compare(&settings, &topics, &access));
-    let conditions = refresh(earlier, conditions);
+    let mut conditions = refresh(earlier, conditions);
+    stalls.retain(|stall| topics.contains_key(&stall.topic) && (is_unchanged || !stall.reason.heals()));
+    conditions.extend(of_stalls(stalls));
     Ok(v1::PlanRouteReply { changes: rows(Planned { changes, conditions, topics }) })
 }
 
@@ -69,6 +75,19 @@ async fn standing_conditions(api: &Api, route: &RouteName) -> Result<Vec<Conditi
     let mut conditions = api.look(|leading| standing::all(leading, &leading.handle.state())).await?;
     conditions.retain(|condition| condition.is_on_route(route));
     Ok(conditions)
+}
+
+/// The preview itself finds the topics that wait as a whole.
+fn stalled_partitions(leading: &Leadership, route: &RouteName) -> Vec<Stall> {
+    let observed = Observed::of(&leading.handle);
+    let state = leading.handle.state();
+    let mut stalls = Vec::new();
+    for (name, topic) in state.topics_of(route) {
+        observed.sum_of(&state, (route, name), topic, |row| {
+            stalls.extend(row.standstill().map(|reason| Stall::of_partition(row.id, reason)));
+        });
+    }
+    stalls
 }
 
 /// The row about old records. A cluster that refuses the requests for it gets none; other rows name that.

@@ -248,6 +248,9 @@ pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
     record_options::check(&settings.options)?;
     kafka::registry::check_options(&settings.options).map_err(ApiError::Invalid)?;
     let matcher = parse::matcher(&settings.filter)?;
+    if settings.options.shorter_retention.iter().any(|pattern| pattern.trim().is_empty()) {
+        return Err(ApiError::Invalid("--shorter-retention: it is empty; '.*' matches all topics".into()));
+    }
     shorter_retention(&settings.options).map_err(|why| ApiError::Invalid(format!("--shorter-retention: {why}")))?;
     if let Some(template) = &settings.rename {
         matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;
@@ -349,6 +352,15 @@ mod tests {
         assert!(older.unsupported_flag(&holding).is_some());
         assert_eq!(Abilities::ALL.unsupported_flag(&holding), None);
         assert!(with_options(holding, translate.into()).unwrap().holds_ambiguous_ids);
+    }
+
+    #[test]
+    fn an_empty_pattern_for_a_shorter_retention_is_refused() {
+        for (pattern, is_valid) in [("", false), (" ", false), ("a", true)] {
+            let mut settings = with_groups(&["a"]);
+            settings.options.shorter_retention = vec![pattern.to_owned()];
+            assert_eq!(checked(settings).is_ok(), is_valid, "{pattern:?}");
+        }
     }
 
     #[test]

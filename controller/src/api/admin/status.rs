@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use common::config::ClusterConfig;
-use common::ids::{ClusterName, PoolName, RouteName, RoutePartition, TopicName};
+use common::ids::{ClusterName, PoolName, RouteName, TopicName};
 use kafka::error::Error;
 use proto::v1;
 use tls::Role;
@@ -87,10 +87,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
         }
-        if let Some(reason) = row.standstill().cloned() {
-            let RoutePartition { route, topic, partition } = row.id.clone();
-            stalls.push(Stall { route, topic, partition: Some(partition), reason, similar: Vec::new() });
-        }
+        stalls.extend(row.standstill().map(|reason| Stall::of_partition(row.id, reason)));
     });
     let workers = workers::all(&state, &observed);
     let mut of_targets = standing::all(leading, &state);

@@ -30,6 +30,7 @@ use crate::compare::deleted::{Counter, Deleted, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
 use crate::condition::{Code, Condition, ConditionState, remember};
 use crate::leader::now_ms;
+use crate::leader::purges::Purged;
 use crate::leader::topics::configs::is_compacted;
 
 /// The number of partitions in one request.
@@ -105,7 +106,8 @@ pub async fn check(
     let name = route.clone();
     let topics = moving.clone();
     let partitions = api.look(move |leading| copied_partitions(leading, &name, &topics)).await?;
-    let findings = find(api, partitions, clusters, depth).await;
+    let purged = leading.handle.purged(&leading.handle.state(), route);
+    let findings = find(api, partitions, &purged, clusters, depth).await;
     let findings = findings.unwrap_or_else(|error| Findings { error: Some(error), ..Findings::default() });
     let conditions = findings.conditions(route);
     // A failover does not wait for the source, so its silence proves nothing.
@@ -148,6 +150,7 @@ fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<
 async fn find(
     api: &Api,
     partitions: Vec<CopiedPartition>,
+    purged: &Purged,
     clusters: (ClusterConfig, ClusterConfig),
     depth: Depth,
 ) -> Result<Findings, Error> {
@@ -156,6 +159,8 @@ async fn find(
     }
     let request = move |target: &dyn ClusterAdmin| candidates(target, &partitions);
     let (mut candidates, mut findings) = api.probes.ask(clusters.1.clone(), TIMEOUT, request).await?;
+    // The route's own purges are no loss.
+    candidates.retain(|it| purged.get(&it.partition.source).is_none_or(|(_, end)| it.offsets.start > *end));
     if depth == Depth::Suspicious {
         candidates.retain(|candidate| !candidate.points_to_retention());
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
-use common::ids::{Partition, RouteName, TopicName};
+use common::ids::{Partition, RouteName, RoutePartition, TopicName};
 use common::reason::{Reason, Side, StopCause};
 
 use crate::condition::{Code, Condition};
@@ -72,6 +72,11 @@ pub fn standing_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> imp
 }
 
 impl Stall {
+    pub fn of_partition(id: &RoutePartition, reason: &Reason) -> Self {
+        let RoutePartition { route, topic, partition } = id.clone();
+        Self { route, topic, partition: Some(partition), reason: reason.clone(), similar: Vec::new() }
+    }
+
     fn name(&self) -> String {
         let Self { route, topic, partition, .. } = self;
         partition.map_or_else(|| format!("{route}:{topic}"), |partition| format!("{route}:{topic}/{partition}"))

@@ -6,7 +6,7 @@ use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 
-use super::{deleted_topics, groups, schemas, stranded, tombstones};
+use super::{deleted_topics, groups, schemas, stranded, task_errors, tombstones};
 use crate::api::base::Leadership;
 use crate::condition::{self, Code, Condition, ConditionState};
 use crate::leader::observed::incidents::{Kind, Subject};
@@ -34,6 +34,7 @@ pub fn for_switch(leading: &Leadership, state: &State, route: &RouteName) -> Vec
     let mut conditions = last_results(leading, state);
     // The switch has just repeated the requests behind these.
     conditions.retain(|one| !(one.is_note() && one.state == ConditionState::Unknown));
+    conditions.extend(task_errors::of_purges(state, &leading.handle.purge_errors()));
     let of_schemas = schemas::standing(state, leading.handle.schemas());
     conditions.extend(of_schemas.into_iter().filter(|one| matches!(one.code, Code::ImportMode | Code::SchemasAssumed)));
     let of_tombstones = tombstones::standing(state, &leading.handle);

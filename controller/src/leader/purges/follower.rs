@@ -14,11 +14,11 @@ use kafka::client::admin::TopicConfigs;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::conditions;
 use super::ownership::Ownership;
 use super::prefix::{Obstacle, Prefix, PrefixClient, TIMEOUT};
 use super::recurrence::Recurrence;
 use super::view::{View, running_topics};
+use super::{Purged, conditions};
 use crate::condition::Condition;
 use crate::leader::clusters::Cluster;
 use crate::leader::groups::scan::Scanner;
@@ -39,6 +39,7 @@ pub(super) struct Follower {
     recurrence: Recurrence,
     /// The purges that need no further request until a log start offset moves, with their conditions.
     settled: BTreeMap<TranslationRequest, Option<Condition>>,
+    purged: Purged,
 }
 
 /// A source partition that has deleted its first records.
@@ -52,6 +53,15 @@ impl Follower {
     pub fn has_work(&self, state: &State, route: &RouteName) -> bool {
         let is_due = self.are_settings_outdated();
         running_topics(state, route).any(|(name, _)| is_due || self.is_watched.get(name).is_none_or(|watched| *watched))
+    }
+
+    /// Forgets the purges of topics that were removed or created again.
+    pub fn current_purges(&mut self, state: &State, route: &RouteName) -> Purged {
+        self.purged.retain(|partition, (ids, _)| {
+            let topic = state.topics().get(&(route.clone(), partition.topic.clone()));
+            topic.and_then(|topic| topic.facts).is_some_and(|facts| facts.ids() == *ids)
+        });
+        self.purged.clone()
     }
 
     fn are_settings_outdated(&self) -> bool {
@@ -202,6 +212,13 @@ impl Follower {
         }
 
         let deletions = Vec::from_iter(purges.iter().filter_map(|purge| self.plan(view, purge)));
+        for Deletion { purge, end, .. } in &deletions {
+            if *end > purge.starts.target_start
+                && let Some(facts) = view.topics[&purge.starts.source.topic].facts
+            {
+                self.purged.insert(purge.starts.source.clone(), (facts.ids(), *end));
+            }
+        }
         let prefixes = delete(view, clusters, &deletions)?;
         for Deletion { purge, end, is_final, .. } in deletions {
             let Some(prefix) = prefixes.get(&purge.starts.target) else { continue };

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::ids::RouteName;
+use common::ids::{RouteName, TopicId, TopicPartition};
 use kafka::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
@@ -42,8 +42,13 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// So many rounds in a row may fail without a report, as they do while a broker restarts.
 const TOLERATED_FAILURES: u64 = 2;
 
+/// By source partition: the ids of both topics, and the target offset before which the source has purged the originals.
+pub(crate) type Purged = BTreeMap<TopicPartition, ((TopicId, TopicId), i64)>;
+
 #[derive(Default)]
 pub(crate) struct Results {
+    /// What this leader has set out to delete.
+    pub purged: Mutex<BTreeMap<Incarnation, Purged>>,
     /// Those of the last successful round of each route.
     pub conditions: Mutex<BTreeMap<Incarnation, Vec<Condition>>>,
     /// Why the rounds since then have failed.
@@ -93,6 +98,7 @@ async fn run_route(
         sleep_until(pools.next_tick(INTERVAL, rest)).await;
         let Some(configs) = view::clusters(&context.log.read(), &route) else {
             results.clear(&route);
+            results.purged.lock().remove(&route);
             return None;
         };
         if !follower.lock().has_work(&context.log.read(), name) {
@@ -101,7 +107,7 @@ async fn run_route(
             continue;
         }
         let started_at = Instant::now();
-        let follower = follower.clone();
+        let shared = follower.clone();
         let log = context.log.clone();
         let incarnation = route.clone();
         // The table is read after the wait for a thread, during which an operator may have paused the route.
@@ -110,10 +116,12 @@ async fn run_route(
             |_| (),
             move |clusters| {
                 let view = View::of(&log.read(), &incarnation);
-                view.map_or(Ok(Vec::new()), |view| follower.lock().round(&view, clusters))
+                view.map_or(Ok(Vec::new()), |view| shared.lock().round(&view, clusters))
             },
         );
         let outcome = round.await;
+        let purged = follower.lock().current_purges(&context.log.read(), name);
+        results.purged.lock().insert(route.clone(), purged);
         // The inspection of the topics reports a cluster that fails as a whole.
         let error = if topic_errors.has(name) { None } else { outcome.as_ref().err().cloned() };
         results.note_round(name, error, &mut failures);

@@ -15,7 +15,7 @@ use super::alter::is_transient;
 use super::configs::{Defaults, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, Selection, Setting, select};
 use super::decide::not_created;
 use super::outcome::{Findings, Inspection};
-use super::replicas::{Replicas, refuses_writes};
+use super::replicas::{Replicas, refuses_writes, too_few_brokers};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::state::command::Finding;
@@ -150,8 +150,12 @@ impl TopicCreator {
                     Err(error) if error.kind == ErrorKind::TopicExists => inspection.again = true,
                     Err(error) if error.kind == ErrorKind::Unreachable => {}
                     Err(error) => {
-                        let why = format_args!("cannot be created: {error}");
-                        let reason = not_created(&one.name, one.partitions, &selection, why);
+                        let why = format!("cannot be created: {error}");
+                        let reason = match too_few_brokers(selection.replication_factor, replica_defaults.live_brokers)
+                        {
+                            Some(lack) => Reason::Waiting { text: format!("the target topic {why}; {lack}") },
+                            None => not_created(&one.name, one.partitions, &selection, why),
+                        };
                         if error.kind == ErrorKind::InvalidConfig {
                             self.rejected.insert(one.name.clone(), (Instant::now(), reason.clone()));
                         }

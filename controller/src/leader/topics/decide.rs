@@ -164,6 +164,7 @@ pub fn not_created(topic: &TopicName, partitions: u32, selection: &Selection, wh
     let needed = selection.settings.iter().filter(|(_, setting)| setting.is_needed);
     let create =
         command!("kafka-topics --bootstrap-server TARGET --create --topic {} --partitions {}", topic, partitions)
+            .with("--replication-factor", selection.replication_factor)
             .with("--config", needed.map(|(key, setting)| format!("{key}={}", setting.value)));
     Reason::Waiting { text: format!("the target topic does not exist and {why}; create it: {create}") }
 }

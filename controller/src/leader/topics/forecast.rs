@@ -17,7 +17,7 @@ use super::intent::{History, Intent, Widening};
 use super::late_start::{self, Starts};
 use super::observe::added_start;
 use super::offsets::contents;
-use super::replicas::Replicas;
+use super::replicas::{Replicas, too_few_brokers};
 use super::shared_target::{Peer, is_from_source};
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
@@ -83,9 +83,10 @@ impl Forecast {
                     let factor = selection.replication_factor.or(replica_defaults.replication_factor);
                     parts.extend(factor.map(|factor| format!("replication factor {factor}")));
                     parts.push(listed(&selection.configs()));
-                    let brokers = replica_defaults.live_brokers;
-                    if factor.is_some_and(|factor| factor > brokers) {
-                        self.add_row(topic, "wait", format!("the target has only {}", counted(brokers, "live broker")));
+                    if let Some(why) = too_few_brokers(factor, replica_defaults.live_brokers) {
+                        let detail = format!("target topic {name} cannot be created: {why}");
+                        let waits = Condition::failed(Code::CopyingWaits, detail, "");
+                        self.conditions.push(waits.on_route(&view.route).on_topic(topic));
                     }
                     if let Some((source, target)) = source.replication_factor.zip(factor) {
                         self.conditions.extend(reporter.fewer_replicas(Replicas { source, target }));

@@ -253,7 +253,7 @@ impl Inspector {
         });
         self.creator.written.retain(|topic, _| names.contains_key(topic) && !sync.is_compared(topic));
         // A topic that has never started has its own reason to wait, and is widened when that ends.
-        let matters = |topic: &TopicName| is_ready(topic) || !is_new(view, topic, ids[topic]);
+        let matters = |topic: &TopicName| is_ready(topic) || view.facts(topic).is_some();
         let mut conditions =
             Vec::from_iter(sync.conditions().filter(|one| one.scope.topics.iter().all(matters)).cloned());
         for (topic, cut) in self.cuts.get(source.admin(), late_start::starts_of(view, sync.compacted_sources())) {

@@ -1,5 +1,6 @@
 //! How many replicas a target topic should have, and how many of them must acknowledge a write. Pure.
 
+use common::plural::counted;
 use common::route_options::ReplicationFactor;
 use kafka::client::admin::{ReplicaDefaults, TopicConfigs, TopicDescription};
 
@@ -72,9 +73,25 @@ pub(super) fn refuses_writes(factor: u16, defaults: ReplicaDefaults) -> bool {
     defaults.min_in_sync.is_some_and(|default| default > factor)
 }
 
+/// Why a topic with this replication factor cannot be created, with the remedy.
+pub fn too_few_brokers(factor: Option<u16>, live_brokers: u16) -> Option<String> {
+    let factor = factor.filter(|factor| *factor > live_brokers)?;
+    Some(format!(
+        "it needs {factor} replicas, and the target has only {}; start more brokers, or set --replication-factor {live_brokers}",
+        counted(live_brokers, "live broker")
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_replica_needs_a_broker() {
+        assert!(too_few_brokers(Some(3), 1).unwrap().ends_with("--replication-factor 1"));
+        assert_eq!(too_few_brokers(Some(3), 3), None);
+        assert_eq!(too_few_brokers(None, 1), None);
+    }
 
     #[test]
     fn a_new_topic_has_the_replicas_of_its_source_between_the_default_and_the_brokers() {
