@@ -151,8 +151,9 @@ fn groups(observed: &Observation, lacks_source: bool, unread_bound: &str) -> Vec
             found.entry(key).or_insert(condition).scope.names.push(group.name.clone());
         }
     }
-    let unread = groups.unread.iter().map(|why| Condition::unknown(Code::GroupSyncFailed, outage.unwrap_or(why)));
-    let mut conditions: Vec<Condition> = unread.chain(found.into_values()).collect();
+    // The last sync can have succeeded just before the outage, and groups can have committed since.
+    let unread = outage.or(groups.unread.as_deref()).map(|why| Condition::unknown(Code::GroupSyncFailed, why));
+    let mut conditions: Vec<Condition> = unread.into_iter().chain(found.into_values()).collect();
     if conditions.is_empty() {
         let detail = "no group matches --groups and reads a topic of the route";
         conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
