@@ -170,6 +170,17 @@ impl<'a> Migration<'a> {
                 self.unfed.extend(route.downstream(&self.verdict.routes));
                 return Ok(());
             }
+            if let Some(failure) = reasons.iter().find(|reason| reason.code == "failure") {
+                // With identical offsets, east lacks the offsets that the main route has skipped.
+                let inherits_gap = self.choices.has(Choice::PurgeUncopied) && self.choices.has(Choice::Identical);
+                if !inherits_gap || route != Site::East.to(Site::North) {
+                    return Err(format!(
+                        "a partition of route {} has failed: {failure}",
+                        self.choices.route_name(route)
+                    ));
+                }
+                self.mend()?;
+            }
             timeout *= 2;
             if timeout >= TIMEOUT {
                 return Err(Vec::from_iter(reasons.into_iter().map(|reason| reason.text)).join("\n"));

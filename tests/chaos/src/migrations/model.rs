@@ -119,6 +119,8 @@ pub struct Model {
     /// What the operator has chosen not to copy.
     left_out: BTreeSet<(Site, RecordId)>,
     consumed: BTreeSet<(Consumer, RecordId)>,
+    /// They no longer count as stranded.
+    recovered: BTreeSet<RecordId>,
     /// What a consumer has missed at an earlier move.
     missed: BTreeSet<(Consumer, RecordId)>,
     harms: Harms,
@@ -287,6 +289,7 @@ impl Model {
 
     /// The owners of the applications look for the uncopied records of a site in this log.
     pub fn check_recovered(&mut self, site: Site, log: &[Record]) {
+        self.recovered.extend(log.iter().map(|record| record.id));
         for id in self.harms.get(&(site, Harm::Uncopied)).cloned().unwrap_or_default() {
             let value = &self.journal[&id].record.value;
             if self.is_retained(id) && !log.iter().any(|record| record.id == id && record.value == *value) {
@@ -320,7 +323,7 @@ impl Model {
         let is_certain = |id: RecordId| {
             let write = &self.journal[&id];
             let is_counted = match quantity {
-                Quantity::Uncopied => self.has_arrived(route.source, id),
+                Quantity::Uncopied => self.has_arrived(route.source, id) && !self.recovered.contains(&id),
                 // Nothing shows whether the cleaner has removed a tombstone.
                 Quantity::Deleted => {
                     write.site != site && write.record.value.is_some() && !self.left_out.contains(&(site, id))

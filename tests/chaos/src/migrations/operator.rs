@@ -117,7 +117,7 @@ impl Operator<'_> {
         for noun in ["topic", "assignment"] {
             let rows = self.query(&format!("{noun} list --route {name}"))?;
             if let Some(failed) = items(&rows).iter().find(|row| row["state"] == "failed") {
-                return Err(format!("a partition of route {name} has failed: {}", failed["reason"]["text"]));
+                reasons.push(Report::new(route, "failure", text(&failed["reason"]["text"])));
             }
             if items(&rows).iter().any(|row| row["state"] == "paused") {
                 reasons.push(Report::new(route, "hold", "paused"));

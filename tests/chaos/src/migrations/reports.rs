@@ -72,6 +72,11 @@ const MEANINGS: &[Meaning] = &[
     says("inexact", "the source has deleted this offset", |choices, _| choices.has(ShortenRetention))
         .may(&[Repeated(External)]),
     unknown("stranded-uncounted", |choices, _| choices.has(EngineRecords)),
+    // The producer commits at west after the failover, and this engine cannot tell its markers from records.
+    failed("other-producer", |choices, report| {
+        let commits_late = choices.has(OpenTransaction) && choices.has_any(FAILOVERS);
+        commits_late && choices.has(EngineRecords) && report.route.target == Site::West
+    }),
     says("delivery", "at-least-once", repeats_records).may(&[Duplicated, Repeated(External)]),
     failed("records-filtered", |choices, report| !choices.has(NoFilter) && report.route == Route::MAIN),
     says("note", "with --drop-tombstones", |choices, _| choices.has(DropTombstones)),
@@ -148,6 +153,7 @@ const MEANINGS: &[Meaning] = &[
         is_paused_by_failover(choices, report)
             || leaves_wider_topic(choices, report)
             || refuses_setting(choices, report)
+            || lacks_room_for_markers(choices, report)
     }),
     failed("own-topics", |choices, report| !choices.has(NoOtherTopic) && report.is_failover),
     failed("groups-repeat", is_aggregate).may(GROUP_TOO_EARLY),
