@@ -106,9 +106,10 @@ const MEANINGS: &[Meaning] = &[
     // Their settings.
     failed("target-keeps-less", may_not_be_widened),
     failed("target-keeps-less", limits_shared_topic),
-    // East inherits a day for its tombstones, and north has the second of west.
-    says("target-keeps-less", "delete.retention.ms", |choices, report| {
-        choices.has(DefaultTarget) && choices.has(ShortTombstones) && report.route == Site::East.to(Site::North)
+    // East inherits more than west keeps, and north was created with the limits of west.
+    failed("target-keeps-less", |choices, report| {
+        let is_limited = choices.has_any(&[ShortTombstones, ShortRetention, SmallRetention]);
+        choices.has(DefaultTarget) && is_limited && report.route == Site::East.to(Site::North)
     }),
     failed("target-keeps-less", |choices, report| {
         may_not_be_compacted(choices, report) && choices.has_any(&[ShortRetention, EventHubs])
