@@ -11,6 +11,7 @@ pub mod probes;
 pub mod reachability;
 pub mod releases;
 pub mod route_preview;
+mod shared_admins;
 pub mod switches;
 pub mod view;
 

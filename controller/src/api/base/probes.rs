@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::shared_admins::SharedAdmins;
 use crate::leader::clusters::ClusterAccess;
 
 /// How long an operator waits for a cluster. If a cluster does not respond, the search for the cause ends after 3 s.
@@ -53,6 +54,12 @@ impl Probes {
     /// The same probes for an operator who has declared a cluster lost.
     pub fn without_waiting_for(&self, cluster: ClusterName) -> Self {
         Self { lost: Some(cluster), ..self.clone() }
+    }
+
+    /// The same probes with one client for each cluster. A new client needs several round trips to connect and to
+    /// find leaders.
+    pub fn with_shared_admins(&self) -> Self {
+        Self { clusters: Arc::new(SharedAdmins::new(self.access())), ..self.clone() }
     }
 
     pub fn has_lost_cluster(&self) -> bool {

@@ -29,7 +29,6 @@ pub mod regular;
 pub mod route_check;
 pub mod schemas;
 mod settings_check;
-mod shared_admins;
 pub mod stalls;
 pub mod standing;
 pub mod stranded;

@@ -3,7 +3,6 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicName};
@@ -13,7 +12,6 @@ use super::access::{Access, compare};
 use super::deleted_records::{self, Depth};
 use super::gap_check::DECIDED_WITHOUT_SOURCE;
 use super::route_check::RouteView;
-use super::shared_admins::SharedAdmins;
 use super::{settings_check, standing};
 use crate::api::base::probes::{Probes, TIMEOUT};
 use crate::api::base::{Api, Leadership};
@@ -63,7 +61,7 @@ pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
 
 fn with_shared_admins(api: &Api) -> Api {
     let mut api = api.clone();
-    api.probes = Probes::new(Arc::new(SharedAdmins::new(api.probes.access())));
+    api.probes = Probes::new(api.probes.access()).with_shared_admins();
     api
 }
 

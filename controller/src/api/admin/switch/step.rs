@@ -41,6 +41,7 @@ pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchRep
     let mut work = run.work.lock().await;
     // Another request may have had the lock.
     let Some(switch) = in_table()?.filter(|switch| switch.id == id) else { return ended(handle, &request) };
+    api.probes = api.probes.with_shared_admins();
     if switch.plan.now {
         api.probes =
             api.probes.without_waiting_for(lookup::route(&handle.state(), &request.route)?.settings.source.clone());

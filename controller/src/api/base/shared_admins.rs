@@ -1,4 +1,4 @@
-//! One admin client for each cluster, so that a round over all routes logs in once.
+//! One admin client for each cluster, so that a series of requests connects and logs in once.
 
 use std::collections::HashMap;
 use std::sync::Arc;
