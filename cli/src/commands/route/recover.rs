@@ -6,17 +6,21 @@ use std::time::{Duration, Instant};
 
 use common::command;
 use common::ids::RouteName;
+use common::lag::Lag;
 use common::plural::counted;
 use proto::v1::{
-    DismissStrandedRequest, ListStrandedReply, ListStrandedRequest, RecoverStrandedRequest, StrandedPartition,
-    StrandedTopic,
+    DismissStrandedRequest, ListRoutesRequest, ListStrandedReply, ListStrandedRequest, RecoverStrandedRequest,
+    StrandedPartition, StrandedTopic,
 };
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::client::{Admin, Fleet, FleetArgs};
 use crate::commands::status;
+use crate::output::estimate::Estimate;
 use crate::output::failure::{Exit, Failure};
+use crate::output::fit::{Part, Rank};
+use crate::output::live::Progress;
 use crate::output::print::{self, Column, Row};
 use crate::output::{self, grouped, units};
 
@@ -82,11 +86,13 @@ impl Stranded {
     }
 
     async fn list_when(&self, is_done: impl Fn(&ListStrandedReply) -> bool) -> Result<ListStrandedReply, Failure> {
+        let mut progress = Progress::start();
         loop {
             let account = self.list().await?;
             if is_done(&account) {
                 return Ok(account);
             }
+            progress.show(|| count_progress(&account));
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -150,13 +156,26 @@ impl Stranded {
         self.fleet.client.change("replisome route list", call).await?;
         output::note(format!("copying stranded records to cluster {}", topic.active_cluster));
         let mut reported = Vec::new();
+        let mut estimate = Estimate::default();
+        let mut progress = Progress::start();
+        let mut status_due_at = Instant::now() + STATUS_INTERVAL;
         loop {
-            let due_at = Instant::now() + STATUS_INTERVAL;
-            let is_done = |account: &ListStrandedReply| account.recovery.is_empty() && !account.counting;
-            let account = self.list_when(|account| is_done(account) || Instant::now() >= due_at).await?;
-            if is_done(&account) {
+            let account = self.list().await?;
+            if !account.recovery.is_empty() {
+                let lag = self.lag_of(&account.recovery).await.unwrap_or(Lag::UNKNOWN);
+                estimate.observe(lag.current(), Instant::now());
+                let left = Part::new(Rank::Essential, format!("lag {}", lag.text(grouped)));
+                progress.show(|| estimate.around(estimate.rate_part().into_iter().chain([left])));
+            } else if account.counting {
+                progress.show(|| count_progress(&account));
+            } else {
                 return Ok(account);
             }
+            sleep(POLL_INTERVAL).await;
+            if Instant::now() < status_due_at {
+                continue;
+            }
+            status_due_at = Instant::now() + STATUS_INTERVAL;
             // The recovery does not depend on this request.
             let Ok(page) = status::ask(&self.fleet).await else { continue };
             for problem in page.problems {
@@ -166,6 +185,14 @@ impl Stranded {
                 }
             }
         }
+    }
+
+    /// `None` if the request fails, as it can when the recovery has just ended.
+    async fn lag_of(&self, recovery: &str) -> Option<Lag> {
+        let request = ListRoutesRequest { name: recovery.to_owned(), ..Default::default() };
+        let call = async |mut admin: Admin| admin.list_routes(request.clone()).await;
+        let route = self.fleet.client.read(call).await.ok()?.routes.pop()?;
+        Lag::read(route.lag_records, &route.lag_state)
     }
 
     async fn dismiss(&self) -> Result<(), Failure> {
@@ -230,6 +257,17 @@ impl Stranded {
         }
         print::object(self.fleet.format, &Page { recovered_records: Some(records), ..Page::of(route, left) }, || done)
     }
+}
+
+fn count_progress(account: &ListStrandedReply) -> Vec<Part> {
+    let records: u64 = account.topics.iter().map(|topic| topic.records).sum();
+    let found = format!("counting: {} so far", counted(grouped(records), "stranded record"));
+    let mut parts = vec![Part::new(Rank::Important, found)];
+    let topics_left = account.topics.iter().filter(|topic| !topic.unknown.is_empty()).count();
+    if topics_left > 0 {
+        parts.push(Part::new(Rank::Essential, format!("{} left", counted(topics_left, "topic"))));
+    }
+    parts
 }
 
 /// Whether a later list still has some of these records.

@@ -53,7 +53,8 @@ pub async fn run(fleet: &Fleet, selected: Vec<Selected>, wait: Duration) -> Vec<
             let lag: Lag = open.iter().filter_map(|switch| switch.reply.as_ref()).map(lag_of).sum();
             estimate.observe(lag.current(), Instant::now());
             progress.show(|| progress_line(&open, lag, &estimate));
-            sleep(POLL_INTERVAL).await;
+            let quiet_left = quiet_left_ms(&open).map_or(POLL_INTERVAL, Duration::from_millis);
+            sleep(quiet_left.min(POLL_INTERVAL)).await;
         }
     }
 }
@@ -231,13 +232,17 @@ impl<'a> Switch<'a> {
     }
 }
 
-fn progress_line(open: &[&mut Switch], lag: Lag, estimate: &Estimate) -> Vec<Part> {
-    let quiet_left_ms = open.iter().try_fold(0, |longest, switch| match switch.obstacle()? {
+/// `None` if a switch waits for more than the end of its quiet period.
+fn quiet_left_ms(open: &[&mut Switch]) -> Option<u64> {
+    open.iter().try_fold(0_u64, |longest, switch| match switch.obstacle()? {
         Obstacle::QuietLeftMs(left_ms) => Some(longest.max(*left_ms)),
         Obstacle::Ready(_) => Some(longest),
         Obstacle::WaitingFor(_) | Obstacle::Refusal(_) => None,
-    });
-    if let Some(left_ms) = quiet_left_ms {
+    })
+}
+
+fn progress_line(open: &[&mut Switch], lag: Lag, estimate: &Estimate) -> Vec<Part> {
+    if let Some(left_ms) = quiet_left_ms(open) {
         let what = Part::new(Rank::Important, "all copied; checking that nothing changes");
         return vec![what, Part::new(Rank::Essential, format!("{} s left", u64::div_ceil(left_ms, 1_000)))];
     }
