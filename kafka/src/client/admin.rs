@@ -19,6 +19,10 @@ use crate::client::offsets::GroupOffset;
 use crate::client::quota::Quotas;
 use crate::error::{Error, ErrorKind};
 
+/// How many partitions, topics or groups a caller should put into one call. The client spreads them over brokers and
+/// requests, which it sends without waiting for each other. Smaller calls only add round trips.
+pub const KEYS_MAX: usize = 10_000;
+
 /// The offsets of a consumer group.
 pub type GroupOffsets = Vec<(TopicPartition, GroupOffset)>;
 
@@ -101,6 +105,11 @@ pub trait ClusterAdmin: Send + Sync {
     /// Raises the partition count of a topic to `partitions`.
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error>;
 
+    /// Like `grow_topic`, for distinct topics in one request.
+    fn grow_topics(&self, topics: &[(TopicName, u32)]) -> Result<Vec<Result<(), Error>>, Error> {
+        Ok(topics.iter().map(|(topic, partitions)| self.grow_topic(topic, *partitions)).collect())
+    }
+
     /// Deletes a topic with its records.
     fn delete_topic(&self, topic: &TopicName) -> Result<(), Error>;
 
@@ -147,6 +156,20 @@ pub trait ClusterAdmin: Send + Sync {
     /// partition that is missing or unauthorized, or whose leader does not respond (`Unreachable`), fails only its own
     /// entry.
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error>;
+
+    /// Like `offsets`, with the same query for any number of partitions. Sends no request if there are none.
+    fn partition_offsets(
+        &self,
+        partitions: &[TopicPartition],
+        query: OffsetQuery,
+    ) -> Result<Vec<Result<NextOffset, Error>>, Error> {
+        let mut offsets = Vec::with_capacity(partitions.len());
+        for chunk in partitions.chunks(KEYS_MAX) {
+            let queries = Vec::from_iter(chunk.iter().map(|partition| (partition.clone(), query)));
+            offsets.extend(self.offsets(&queries)?);
+        }
+        Ok(offsets)
+    }
 
     /// Returns the producer of the oldest open transaction of distinct partitions, or `None` if there is none (KIP-664).
     /// Needs Kafka 3.0.

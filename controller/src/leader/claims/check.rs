@@ -6,15 +6,13 @@ use std::sync::Arc;
 use common::identity::{CommittedBy, CommittedOffset, Identity, Owner};
 use common::ids::{Epoch, FleetId, Revision, RoutePartition, SessionId, TopicPartition};
 use common::offsets::Position;
+use kafka::client::admin::KEYS_MAX;
 use kafka::client::offsets::{GroupOffset, GroupStore};
 use kafka::error::{Error, ErrorKind};
 
 use crate::leader::base::command_log::CommandLog;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::Incarnation;
-
-/// How many partitions one request contains. With about 300 bytes each, this is far below the request limit of brokers.
-const PARTITIONS_MAX: usize = 1_000;
 
 /// The result for one partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -70,7 +68,7 @@ impl Check {
     /// Checks the stored offsets, and stores claims that are missing. Returns one result per claim, in the same order.
     pub fn run(&self, store: &mut GroupStore) -> Result<Vec<ClaimStatus>, Error> {
         let mut found = Vec::with_capacity(self.claims.len());
-        for claims in self.claims.chunks(PARTITIONS_MAX) {
+        for claims in self.claims.chunks(KEYS_MAX) {
             self.claim(claims, store, &mut found)?;
         }
         Ok(found)

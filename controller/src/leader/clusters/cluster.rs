@@ -12,7 +12,8 @@ use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::acl::Acl;
 use kafka::client::admin::{
-    ClusterAdmin, GroupOffsets, GroupType, ListedGroup, OffsetQuery, ReplicaDefaults, TopicConfigs, TopicDescription,
+    ClusterAdmin, GroupOffsets, GroupType, KEYS_MAX, ListedGroup, OffsetQuery, ReplicaDefaults, TopicConfigs,
+    TopicDescription,
 };
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
@@ -21,9 +22,6 @@ use parking_lot::Mutex;
 
 use super::access::ClusterAccess;
 use super::off_runtime::OffRuntime;
-
-/// The number of topics, groups or partitions in one request.
-const KEYS_MAX: usize = 1_000;
 
 /// One result for each key of a request, unless the whole request has failed.
 type Answers<T> = Result<Vec<Result<T, Error>>, Error>;
@@ -178,20 +176,16 @@ impl Cluster {
 
     /// The first available offsets.
     pub fn starts(&self, partitions: &[TopicPartition]) -> Answers<NextOffset> {
-        self.starts.get(partitions, |partitions| self.list_offsets(partitions, OffsetQuery::Earliest))
+        self.starts.get(partitions, |partitions| self.admin().partition_offsets(partitions, OffsetQuery::Earliest))
     }
 
     /// The high watermarks.
     pub fn ends(&self, partitions: &[TopicPartition]) -> Answers<NextOffset> {
-        self.ends.get(partitions, |partitions| self.list_offsets(partitions, OffsetQuery::HighWatermark))
+        self.ends.get(partitions, |partitions| self.admin().partition_offsets(partitions, OffsetQuery::HighWatermark))
     }
 
     fn read_groups(&self, groups: &[String]) -> Answers<Arc<GroupOffsets>> {
         Ok(self.admin().offsets_of_groups(groups)?.into_iter().map(|offsets| offsets.map(Arc::new)).collect())
-    }
-
-    fn list_offsets(&self, partitions: &[TopicPartition], query: OffsetQuery) -> Answers<NextOffset> {
-        self.admin().offsets(&partitions.iter().map(|partition| (partition.clone(), query)).collect::<Vec<_>>())
     }
 }
 
@@ -309,5 +303,29 @@ impl From<&kafka::fake::FakeCluster> for Cluster {
         let access: Arc<dyn ClusterAccess> =
             Arc::new(kafka::fake::FakeClients::new([(config.name.clone(), cluster.clone())]));
         Self::new(Client::new(&access, &config).unwrap(), Expected::default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    fn calls_for(key_count: usize) -> usize {
+        let keys = Vec::from_iter(0..key_count);
+        let calls = Cell::new(0);
+        let request = |chunk: &[usize]| -> Answers<usize> {
+            calls.set(calls.get() + 1);
+            Ok(chunk.iter().copied().map(Ok).collect())
+        };
+        let results = Batched::<usize, usize>::new(BTreeSet::new()).get(&keys, request).unwrap();
+        assert_eq!(Vec::from_iter(results.into_iter().map(Result::unwrap)), keys);
+        calls.get()
+    }
+
+    #[test]
+    fn ten_times_the_partitions_need_no_further_call_up_to_the_limit() {
+        assert_eq!([0, 600, 6_000, KEYS_MAX + 1].map(calls_for), [0, 1, 1, 2]);
     }
 }

@@ -105,7 +105,7 @@ impl TopicCreator {
         let mut is_first = true;
         while !rest.is_empty() && inspection.may_change() {
             let batch;
-            (batch, rest) = rest.split_at(batch_length(rest));
+            (batch, rest) = rest.split_at(batch_length(rest.iter().map(|one| one.partitions)));
             let mut selected = selections(source.admin(), batch, &defaults, replica_defaults);
             for (one, selection) in &mut selected {
                 if self.has_rejected_factor(one, selection) {
@@ -206,15 +206,18 @@ impl TopicCreator {
 pub(super) fn grow(
     route: &RouteName,
     admin: &dyn ClusterAdmin,
-    topics: Vec<Growth>,
+    mut topics: Vec<Growth>,
     findings: &mut Findings,
     inspection: &mut Inspection,
 ) {
-    for Growth { topic, target, partitions, mut fallback } in topics {
-        if !inspection.may_change() {
-            return;
-        }
-        match admin.grow_topic(&target, partitions) {
+    let mut outcomes: Vec<(Growth, Result<(), Error>)> = Vec::new();
+    while !topics.is_empty() && inspection.may_change() {
+        let length = batch_length(topics.iter().map(|one| one.partitions));
+        let counts = Vec::from_iter(topics[..length].iter().map(|one| (one.target.clone(), one.partitions)));
+        outcomes.extend(topics.drain(..length).zip(each(admin.grow_topics(&counts), length)));
+    }
+    for (Growth { topic, target, partitions, mut fallback }, outcome) in outcomes {
+        match outcome {
             Ok(()) => {
                 let text = format!("target topic {target} was grown to {partitions} partitions");
                 inspection.events.push(NewEvent::new(EventKind::Topic, text).on_topic(route, &topic));
@@ -311,13 +314,13 @@ fn use_default_factor(selection: &mut Selection, defaults: ReplicaDefaults) {
 }
 
 /// How many of the topics fit into one request; at least one.
-fn batch_length(topics: &[Missing]) -> usize {
+fn batch_length(partition_counts: impl Iterator<Item = u32>) -> usize {
     let mut partitions = 0_u32;
-    let fits = |one: &&Missing| {
-        partitions = partitions.saturating_add(one.partitions);
+    let fits = |count: &u32| {
+        partitions = partitions.saturating_add(*count);
         partitions <= PARTITIONS_MAX
     };
-    topics.iter().take(TOPICS_MAX).take_while(fits).count().max(1)
+    partition_counts.take(TOPICS_MAX).take_while(fits).count().max(1)
 }
 
 /// The settings for each topic, without the topics for which the source may still tell them.
@@ -421,19 +424,7 @@ mod tests {
 
     #[test]
     fn a_request_is_bounded_by_topics_and_by_partitions() {
-        let name = TopicName::new("t").unwrap();
-        let length = |count, partitions| {
-            let topic = || Missing {
-                topic: name.clone(),
-                name: name.clone(),
-                partitions,
-                keeps_all: false,
-                may_keep_less: false,
-                replication: ReplicationFactor::Auto,
-                source_replicas: None,
-            };
-            batch_length(&std::iter::repeat_with(topic).take(count).collect::<Vec<_>>())
-        };
+        let length = |count: usize, partitions: u32| batch_length(std::iter::repeat_n(partitions, count));
         assert_eq!([length(3, 1), length(2_000, 1), length(2_000, 100), length(2, u32::MAX)], [3, 250, 20, 1]);
     }
 

@@ -19,9 +19,9 @@ pub(super) fn offsets(
     places: impl Iterator<Item = TopicPartition>,
     query: OffsetQuery,
 ) -> Result<BTreeMap<TopicPartition, Result<NextOffset, Error>>, Error> {
-    let queries: Vec<_> = places.map(|place| (place, query)).collect();
-    let found = if queries.is_empty() { Vec::new() } else { admin.offsets(&queries)? };
-    Ok(queries.into_iter().map(|(place, _)| place).zip(found).collect())
+    let partitions = Vec::from_iter(places);
+    let found = admin.partition_offsets(&partitions, query)?;
+    Ok(partitions.into_iter().zip(found).collect())
 }
 
 /// Whether topics, given with their partition counts, have ever had a record. After an error, a retry can tell.
@@ -31,10 +31,10 @@ pub(super) fn contents<'a>(
 ) -> BTreeMap<TopicName, Result<Contents, Error>> {
     let partitions = topics
         .flat_map(|(topic, count)| (0..count).map(move |number| TopicPartition::new(topic.clone(), Partition(number))));
-    let queries = Vec::from_iter(partitions.map(|partition| (partition, OffsetQuery::HighWatermark)));
-    let ends = if queries.is_empty() { Vec::new() } else { each(admin.offsets(&queries), queries.len()) };
+    let partitions = Vec::from_iter(partitions);
+    let ends = each(admin.partition_offsets(&partitions, OffsetQuery::HighWatermark), partitions.len());
     let mut by_topic = BTreeMap::<TopicName, Vec<_>>::new();
-    for ((partition, _), end) in queries.into_iter().zip(ends) {
+    for (partition, end) in partitions.into_iter().zip(ends) {
         by_topic.entry(partition.topic).or_default().push(end);
     }
     by_topic.into_iter().map(|(topic, ends)| (topic, contents_of(ends))).collect()

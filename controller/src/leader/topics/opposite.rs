@@ -59,9 +59,8 @@ const SEARCH_MAX: Duration = Duration::from_secs(2);
 /// The topic ids at the source and at the target.
 pub type Ids = (TopicId, TopicId);
 
-/// How many groups and partitions one request asks for.
+/// How many groups one request asks for.
 const GROUPS_MAX: usize = 500;
-const PARTITIONS_MAX: usize = 1_000;
 
 /// The known copiers in the opposite direction.
 #[derive(Debug, Default)]
@@ -198,14 +197,12 @@ impl Opposite {
     /// Reads the offsets of the known copiers again. Returns whether one of them changed.
     pub fn watch(&mut self, target: &dyn ClusterAdmin) -> bool {
         let groups: BTreeSet<String> = self.copiers.keys().map(|(_, group)| group.clone()).collect();
-        let (by_ids, begun) = (self.by_ids(), Instant::now());
+        let groups = Vec::from_iter(groups);
+        let by_ids = self.by_ids();
         let mut has_moved = false;
-        for group in groups {
-            if begun.elapsed() > SEARCH_MAX {
-                break;
-            }
-            let Ok(offsets) = target.group_offsets(&group) else { continue };
-            has_moved |= self.take_in(&group, &offsets, &by_ids);
+        for (group, offsets) in groups.iter().zip(each(target.offsets_of_groups(&groups), groups.len())) {
+            let Ok(offsets) = offsets else { continue };
+            has_moved |= self.take_in(group, &offsets, &by_ids);
         }
         has_moved
     }
@@ -280,13 +277,11 @@ impl Opposite {
         let places =
             still.flat_map(|(key, copier)| copier.offsets.iter().map(move |(place, (next, _))| (key, place, *next)));
         let places: Vec<_> = places.map(|(key, place, next)| (key.clone(), place.clone(), next)).collect();
-        for places in places.chunks(PARTITIONS_MAX) {
-            let queries: Vec<_> = places.iter().map(|(_, place, _)| (place.clone(), OffsetQuery::LastStable)).collect();
-            let Ok(ends) = target.offsets(&queries) else { return };
-            for ((key, _, next), end) in places.iter().zip(ends) {
-                if end.is_ok_and(|end| end > *next) {
-                    self.copiers.remove(key);
-                }
+        let partitions = Vec::from_iter(places.iter().map(|(_, partition, _)| partition.clone()));
+        let Ok(ends) = target.partition_offsets(&partitions, OffsetQuery::LastStable) else { return };
+        for ((key, _, next), end) in places.iter().zip(ends) {
+            if end.is_ok_and(|end| end > *next) {
+                self.copiers.remove(key);
             }
         }
     }

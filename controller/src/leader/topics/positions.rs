@@ -6,7 +6,7 @@ use common::continuation::{Continuation, StartPolicy, continuation};
 use common::identity::{CommittedOffset, Identity, Owner};
 use common::ids::{Epoch, Partition, Revision, RouteName, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, KEYS_MAX, OffsetQuery};
 use kafka::client::offsets::GroupStore;
 use kafka::error::Error;
 
@@ -15,9 +15,6 @@ use super::tool_state::guarded_tool;
 use super::view::RouteView;
 use crate::leader::clusters::ClusterAccess;
 use crate::state::State;
-
-/// The number of partitions in one request.
-const PARTITIONS_MAX: usize = 1_000;
 
 /// What the table knows of a route.
 pub(crate) struct Question {
@@ -65,7 +62,7 @@ impl Question {
             partitions.extend((0..count).map(|number| TopicPartition::new(topic.clone(), Partition(number))));
         }
         let mut positions = Vec::with_capacity(partitions.len());
-        for partitions in partitions.chunks(PARTITIONS_MAX) {
+        for partitions in partitions.chunks(KEYS_MAX) {
             positions.extend(self.read_chunk(partitions, source, &mut offsets)?);
         }
         Ok(positions)
@@ -77,13 +74,9 @@ impl Question {
         source: &dyn ClusterAdmin,
         offsets: &mut GroupStore,
     ) -> Result<Vec<Position>, Error> {
-        let list_offsets = |query: OffsetQuery| {
-            let queries: Vec<_> = partitions.iter().map(|partition| (partition.clone(), query)).collect();
-            source.offsets(&queries)
-        };
         let committed_offsets = offsets.read(partitions)?;
-        let log_starts = list_offsets(OffsetQuery::Earliest)?;
-        let ends = list_offsets(OffsetQuery::HighWatermark)?;
+        let log_starts = source.partition_offsets(partitions, OffsetQuery::Earliest)?;
+        let ends = source.partition_offsets(partitions, OffsetQuery::HighWatermark)?;
         let policy = StartPolicy {
             // Only a committed offset confirms that records are copied or skipped. A worker commits its start at once.
             start: StartPosition::Earliest,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use common::ids::{Revision, RouteName, RoutePartition, TopicName};
+use futures_util::future::try_join_all;
 use tracing::{info, warn};
 
 use super::outcome::Inspection;
@@ -11,6 +12,9 @@ use crate::leader::base::entries::entries;
 use crate::leader::base::tasks::End;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{AssignmentState, Cause, Command, Effect, Move, Outcome, PartitionRow, State, Step};
+
+/// How many commands of one route are proposed at a time. It leaves room in the queue for other tasks.
+const PROPOSALS_MAX: usize = 64;
 
 pub(super) async fn report(
     context: &Context,
@@ -57,8 +61,13 @@ pub(super) async fn report(
     for changes in entries(synced, |_| 1) {
         context.propose_or_log(Command::UpdateSynced { route: route.clone(), incarnation, changes }).await?;
     }
-    for topic in forget {
-        context.propose_or_log(Command::ForgetTopic { route: route.clone(), topic }).await?;
+    for topics in forget.chunks(PROPOSALS_MAX) {
+        // Raft combines waiting commands into one entry.
+        let mut proposals = Vec::new();
+        for topic in topics {
+            proposals.push(context.propose_or_log(Command::ForgetTopic { route: route.clone(), topic: topic.clone() }));
+        }
+        try_join_all(proposals).await?;
     }
     let surveyed = context.log.read().routes().get(route).is_none_or(|route| route.surveyed);
     if is_complete && all_stand && !surveyed {

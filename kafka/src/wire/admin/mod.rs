@@ -134,7 +134,11 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error> {
-        topics::grow(&self.0, topic, partitions)
+        topics::grow(&self.0, &[(topic.clone(), partitions)])?.remove(0)
+    }
+
+    fn grow_topics(&self, counts: &[(TopicName, u32)]) -> Result<Vec<Result<(), Error>>, Error> {
+        topics::grow(&self.0, counts)
     }
 
     fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {

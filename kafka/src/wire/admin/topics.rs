@@ -13,7 +13,7 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, DescribeConfigsResponse,
     IncrementalAlterConfigsRequest, MetadataRequest, MetadataResponse,
 };
 use kafka_protocol::protocol::StrBytes;
@@ -30,8 +30,12 @@ use crate::client::admin::{
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{self, Versioned, wire_name};
 
-/// The maximum number of topics that one request describes.
-pub(super) const TOPICS_MAX: usize = 500;
+/// The maximum number of topics that are described in one round trip.
+pub(super) const TOPICS_MAX: usize = 4_000;
+/// The maximum number of resources in one DescribeConfigs request. Its response has almost 1 MB.
+const CONFIG_RESOURCES_MAX: usize = 500;
+/// What each further DescribeConfigs request adds to the timeout, because the responses share the bandwidth.
+const EXTRA_TIMEOUT_PER_REQUEST: Duration = Duration::from_secs(1);
 /// The `timeout_ms` of requests to Kafka's controller. It expires before the client's own timeout.
 const CONTROLLER_TIMEOUT_MS: i32 = CHANGE_TIMEOUT.as_millis() as i32 - 1_000;
 /// The first version of Metadata that returns the authorized operations (KIP-430).
@@ -201,9 +205,16 @@ fn describe_configs(
         let resource = DescribeConfigsResource::default().with_resource_type(resource_type);
         resource.with_resource_name(str_bytes(name)).with_configuration_keys(None)
     });
-    let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-    let response = pool.request(broker, |_| request.clone(), deadline_after(timeout))?;
-    let found = response.results.iter().map(|result| {
+    let resources = Vec::from_iter(resources);
+    let calls = resources.chunks(CONFIG_RESOURCES_MAX).map(|chunk| {
+        (broker, move |_version: i16| vec![DescribeConfigsRequest::default().with_resources(chunk.to_vec())])
+    });
+    let further_requests = calls.len().saturating_sub(1) as u32;
+    let mut responses: Vec<DescribeConfigsResponse> = Vec::new();
+    for reply in pool.request_each(calls, deadline_after(timeout + EXTRA_TIMEOUT_PER_REQUEST * further_requests)) {
+        responses.extend(reply?.responses);
+    }
+    let found = responses.iter().flat_map(|response| &response.results).map(|result| {
         let configs = result.configs.iter().map(|config| {
             let value = config.value.as_deref().map(str::to_owned);
             (config.name.to_string(), TopicConfig { value, is_override: config.config_source == DYNAMIC_TOPIC_CONFIG })
@@ -241,14 +252,24 @@ pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> R
     Ok(in_order(topics.iter().map(|topic| topic.name.as_str()), found))
 }
 
-pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<(), Error> {
-    let growth = CreatePartitionsTopic::default().with_name(wire_name(topic)).with_assignments(None);
-    let growth = growth.with_count(partitions.try_into().unwrap_or(i32::MAX));
-    let request = CreatePartitionsRequest::default().with_topics(vec![growth]).with_timeout_ms(CONTROLLER_TIMEOUT_MS);
-    let result = send_to_controller(pool, request)?.results.pop().ok_or_else(omitted_error)?;
-    check_controller_result(result.error_code, &result.error_message).map_err(|error| {
-        error.context(format_args!("growing topic {topic} to {partitions} partitions")).with_acl_hint("Alter")
-    })
+pub(super) fn grow(pool: &Pool, counts: &[(TopicName, u32)]) -> Result<Vec<Result<(), Error>>, Error> {
+    let topics = counts.iter().map(|(topic, partitions)| {
+        let growth = CreatePartitionsTopic::default().with_name(wire_name(topic)).with_assignments(None);
+        growth.with_count(i32::try_from(*partitions).unwrap_or(i32::MAX))
+    });
+    let request = CreatePartitionsRequest::default().with_topics(topics.collect());
+    let response = send_to_controller(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?;
+    let found = response
+        .results
+        .iter()
+        .map(|topic| (topic.name.as_str(), check_controller_result(topic.error_code, &topic.error_message)));
+    let results = in_order(counts.iter().map(|(topic, _)| topic.as_str()), found);
+    let explained = results.into_iter().zip(counts).map(|(result, (topic, partitions))| {
+        result.map_err(|error| {
+            error.context(format_args!("growing topic {topic} to {partitions} partitions")).with_acl_hint("Alter")
+        })
+    });
+    Ok(explained.collect())
 }
 
 pub(super) fn configure(
