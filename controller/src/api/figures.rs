@@ -18,8 +18,8 @@ use super::base::{Api, Leadership};
 use super::checks::{schemas, stranded};
 use crate::condition::{Area, Condition};
 use crate::leader::groups::SyncResult;
-use crate::leader::now_ms;
 use crate::leader::observed::incidents;
+use crate::leader::{Health, TaskId, now_ms};
 use crate::metrics::*;
 
 /// So many groups have a series of their own, those that are not `synced` first.
@@ -44,6 +44,7 @@ pub struct Metrics {
     /// The clusters that routes use.
     throttled: BTreeMap<ClusterName, bool>,
     tokens: Vec<v1::Token>,
+    tasks: BTreeMap<TaskId, Health>,
 }
 
 impl Metrics {
@@ -91,6 +92,7 @@ impl Metrics {
             reachable: state.clusters().keys().filter_map(reachable).collect(),
             throttled: used.map(|name| (name.clone(), throttled.contains(&name))).collect(),
             tokens: tokens::all(&state),
+            tasks: handle.tasks(),
         }
     }
 
@@ -111,6 +113,11 @@ impl Metrics {
         }
         self.page.workers.iter().for_each(|worker| write_worker(scrape, worker));
         self.page.routes.iter().for_each(|route| write_route(scrape, route));
+        for ((task, route), health) in &self.tasks {
+            let labels: [Label<'_>; 2] = [("task", task), ("route", route)];
+            scrape.add(TASK_AGE, &labels, health.age().as_secs_f64());
+            scrape.add(TASK_DURATION, &labels, health.duration.as_secs_f64());
+        }
         self.write_topics(scrape);
         self.write_groups(scrape);
     }

@@ -39,6 +39,8 @@ mod rebalance_test;
 mod routes_test;
 #[cfg(test)]
 mod served_test;
+#[cfg(test)]
+mod tasks_test;
 
 use proto::v1::admin_server::AdminServer;
 use proto::v1::fleet_server::FleetServer;

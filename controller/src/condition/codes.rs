@@ -92,6 +92,8 @@ codes! {
 
     /// The leader cannot read the topics of a route.
     InspectionFailed = "inspection-failed" => Rule::new(Routes, Warning).waits("records"),
+    /// A task of the leader has panicked or cannot start. Workers continue to copy.
+    TaskFailed = "task-failed" => Rule::new(Routes, Warning).waits("tasks"),
     /// Partitions have lost their worker and cannot be claimed.
     ClaimsFailed = "claims-failed" => Rule::new(Routes, Warning),
     /// The committed offsets of a removed route cannot be deleted.

@@ -25,6 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::base::command_log::{CommandLog, LocalLog, ProposeError};
 use super::base::net::{Dialer, in_process};
+use super::clusters::ClusterAccess;
 use super::{Leader, LeaderConfig, LeaderHandle};
 use crate::state::{AssignmentState, Command, Envelope, EventKind, Outcome, State, TopicState};
 
@@ -151,13 +152,28 @@ pub async fn lead_mirror(clusters: (FakeCluster, FakeCluster), settings: RouteSe
 async fn lead_as(
     config: LeaderConfig,
     log: Arc<dyn CommandLog>,
+    clusters: (FakeCluster, FakeCluster),
+    settings: RouteSettings,
+) -> Fleet {
+    lead_with(access(&clusters), config, log, clusters, settings).await
+}
+
+pub fn access((source, target): &(FakeCluster, FakeCluster)) -> Arc<dyn ClusterAccess> {
+    let named = |name: &str| ClusterName::new(name).unwrap();
+    let clients = FakeClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
+    Arc::new(clients)
+}
+
+pub async fn lead_with(
+    access: Arc<dyn ClusterAccess>,
+    config: LeaderConfig,
+    log: Arc<dyn CommandLog>,
     (source, target): (FakeCluster, FakeCluster),
     settings: RouteSettings,
 ) -> Fleet {
     let named = |name: &str| ClusterName::new(name).unwrap();
-    let clients = FakeClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
     let (dialer, net) = in_process();
-    let leader = Leader::start(log, Box::new(net), Arc::new(clients), config).await.unwrap();
+    let leader = Leader::start(log, Box::new(net), access, config).await.unwrap();
     let handle = leader.handle();
     for name in ["source", "target"] {
         let cluster = ClusterConfig { name: named(name), properties: ClientProperties::default() };

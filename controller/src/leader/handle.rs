@@ -7,6 +7,7 @@ use std::time::Duration;
 use common::assignment::{Abilities, Phase, Progress, RELEASE_TIMEOUT};
 use common::ids::{Epoch, FleetId, Revision, RouteName, RoutePartition, SessionId, TopicName, WorkerId};
 use common::lag::{Basis, Lag};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -15,6 +16,7 @@ use super::base::config::LeaderConfig;
 use super::base::context::{Context, envelope, now_ms};
 use super::base::route_errors::RouteErrors;
 use super::base::table_work::TableWork;
+use super::base::task_health::{Health, TaskId};
 use super::groups::{self, SyncResult};
 use super::lag::{self, Lags};
 use super::observed::Observations;
@@ -28,6 +30,7 @@ use super::stranded;
 use super::tombstones;
 use super::topics;
 use super::topics::notes::Notes;
+use crate::compare::transactions::TransactionWatch;
 use crate::condition::Condition;
 use crate::state::{Command, Envelope, Outcome, PartitionRow, RequestId, State, Topic};
 
@@ -52,9 +55,10 @@ pub struct LeaderHandle {
     pub(super) groups: Arc<groups::Results>,
     pub(super) lags: Arc<Lags>,
     pub(super) purges: Arc<purges::Results>,
-    pub(super) schemas: Arc<schemas::Results>,
-    pub(super) stranded: Arc<stranded::Reports>,
-    pub(super) tombstones: Arc<tombstones::Findings>,
+    pub(super) schemas: schemas::Results,
+    pub(super) stranded: stranded::Reports,
+    pub(super) tombstones: tombstones::Findings,
+    pub(super) transactions: Arc<Mutex<TransactionWatch>>,
     work: TableWork,
 }
 
@@ -64,9 +68,10 @@ impl LeaderHandle {
         Self {
             work: context.table_work(),
             purges: Arc::default(),
-            schemas: Arc::default(),
-            stranded: Arc::default(),
-            tombstones: Arc::default(),
+            transactions: Arc::default(),
+            schemas: schemas::Results::default(),
+            stranded: stranded::Reports::default(),
+            tombstones: tombstones::Findings::default(),
             context,
             observations,
             topics,
@@ -261,6 +266,22 @@ impl LeaderHandle {
     pub(crate) fn purged(&self, state: &State, route: &RouteName) -> purges::Purged {
         let key = state.routes().get(route).map(|row| (route.clone(), row.incarnation));
         key.and_then(|key| self.purges.purged.lock().get(&key).cloned()).unwrap_or_default()
+    }
+
+    /// Starts a sync of a route's groups now, and waits for one that succeeds. `None` if the route syncs no groups, or
+    /// its task has failed. The caller must limit the wait.
+    pub async fn sync_groups(&self, route: &RouteName) -> Option<SyncResult> {
+        self.groups.refresh(route).await
+    }
+
+    /// The health of each route's tasks.
+    pub fn tasks(&self) -> BTreeMap<TaskId, Health> {
+        self.context.health.all()
+    }
+
+    /// Scans for stranded records and checks of switches share it, so a failback need not watch a transaction again.
+    pub fn transactions(&self) -> &Mutex<TransactionWatch> {
+        &self.transactions
     }
 
     /// The last scans for stranded records.

@@ -67,6 +67,8 @@ pub use base::config::LeaderConfig;
 pub use base::context::now_ms;
 pub(crate) use base::context::own_envelope;
 pub(crate) use base::entries::entries;
+pub use base::latest::Latest;
+pub use base::task_health::{Health, TaskId, TaskName};
 pub use base::tasks::End;
 pub use base::{command_log, net};
 pub use handle::{Asked, LeaderHandle};
@@ -115,13 +117,14 @@ impl Leader {
                 handle.purges.clone(),
             ));
         }
-        tasks.spawn(stranded::run(context.clone(), kafka.pools(), handle.stranded.clone()));
-        let inputs = tombstones::Inputs {
-            observations: handle.observations.clone(),
-            lags: handle.lags.clone(),
-            findings: handle.tombstones.clone(),
-        };
-        tasks.spawn(tombstones::run(context.clone(), kafka.pools(), inputs));
+        tasks.spawn(stranded::run(
+            context.clone(),
+            kafka.pools(),
+            handle.stranded.clone(),
+            handle.transactions.clone(),
+        ));
+        let inputs = tombstones::Inputs { observations: handle.observations.clone(), lags: handle.lags.clone() };
+        tasks.spawn(tombstones::run(context.clone(), kafka.pools(), inputs, handle.tombstones.clone()));
         tasks.spawn(schemas::run(context.clone(), clusters, handle.schemas.clone()));
         tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
         tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));

@@ -1,6 +1,6 @@
 //! Deletes the consumer groups of removed routes on their source clusters.
 //!
-//! Each group has its own task, so that a cluster that does not answer blocks no other. The deletion is repeated until
+//! Each group has its own task, so that a cluster that does not respond blocks no other. The deletion is repeated until
 //! it succeeds or an operator decides to keep the offsets.
 //!
 //! A worker that has lost its leader may be between its check and its commit. Its commit would recreate the group, and
@@ -14,12 +14,14 @@ use std::time::Duration;
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName};
 use kafka::error::Error;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::base::context::Context;
-use super::base::each_route::{Incarnation, each_route};
+use super::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route};
+use super::base::latest::{Latest, Round};
 use super::base::route_errors::RouteErrors;
+use super::base::task_health::TaskName;
 use super::base::tasks::End;
 use super::clusters::Pools;
 use crate::state::{Command, State};
@@ -33,36 +35,42 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) async fn run(context: Context, pools: Pools<1>, errors: Arc<RouteErrors>) -> Option<End> {
     let retired =
         |state: &State| state.retired().iter().map(|(route, retired)| (route.clone(), retired.incarnation)).collect();
-    each_route(&context, retired, |route| delete(context.clone(), pools.clone(), errors.clone(), route)).await
+    each_route(context.clone(), retired, Latest::default(), move |route| RetireTask {
+        context: context.clone(),
+        pools: pools.clone(),
+        errors: errors.clone(),
+        route,
+    })
+    .await
 }
 
 /// Deletes one group.
-async fn delete(
+struct RetireTask {
     context: Context,
-    mut pools: Pools<1>,
+    pools: Pools<1>,
     errors: Arc<RouteErrors>,
-    (route, incarnation): Incarnation,
-) -> Option<End> {
-    loop {
-        let found = find(&context.log.read(), &route, incarnation);
+    route: Incarnation,
+}
+
+impl RouteTask for RetireTask {
+    const NAME: TaskName = TaskName::Retire;
+    type Output = ();
+
+    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+        let (route, incarnation) = self.route.clone();
+        let found = find(&self.context.log.read(), &route, incarnation);
         let Some((source, group)) = found else {
-            errors.clear(&route);
-            return None;
+            self.errors.clear(&route);
+            return Err(Stop::Done);
         };
-        match delete_group(&mut pools, &source, group.clone()).await {
-            Ok(()) => {
-                let command = Command::OffsetsDeleted { route: route.clone(), incarnation };
-                if let Err(end) = context.propose_or_log(command).await {
-                    return Some(end);
-                }
-                errors.clear(&route);
-                delete_late_offsets(&context, &mut pools, &route, (source, group)).await;
-            }
-            Err(error) => {
-                errors.note(&route, "deleting the offsets of a removed route", error);
-                sleep(AFTER_FAILURE).await;
-            }
+        if let Err(error) = delete_group(&mut self.pools, &source, group.clone()).await {
+            self.errors.note(&route, "deleting the offsets of a removed route", error);
+            return Ok((RoundOutcome::Incomplete, Next::At(Instant::now() + AFTER_FAILURE)));
         }
+        self.context.propose_or_log(Command::OffsetsDeleted { route: route.clone(), incarnation }).await?;
+        self.errors.clear(&route);
+        delete_late_offsets(&self.context, &mut self.pools, &route, (source, group)).await;
+        Ok((RoundOutcome::Complete(()), Next::now()))
     }
 }
 

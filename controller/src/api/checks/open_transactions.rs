@@ -29,7 +29,7 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let can_accept = handle.state().keeps_target_state();
     Ok(match without_progress(api, &target, partitions).await {
         Ok(mut open) => {
-            handle.stranded().transactions.lock().measure(cluster, open.iter_mut(), Instant::now());
+            handle.transactions().lock().measure(cluster, open.iter_mut(), Instant::now());
             let blocked = condition(cluster, open.iter());
             if can_accept { blocked } else { blocked.map(with_upgrade_hint) }
         }

@@ -17,6 +17,7 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     let handle = &leading.handle;
     let mut conditions = of_incidents(state, &handle.incidents(state));
     conditions.extend(last_results(leading, state));
+    conditions.extend(task_errors::of_tasks(&handle.tasks()));
     conditions.extend(of_ignored_codecs(state));
     conditions.extend(tombstones::standing(state, handle));
     conditions.extend(stranded::standing(state, handle.stranded()));
@@ -35,6 +36,7 @@ pub fn for_switch(leading: &Leadership, state: &State, route: &RouteName) -> Vec
     // The switch has just repeated the requests behind these.
     conditions.retain(|one| !(one.is_note() && one.state == ConditionState::Unknown));
     conditions.extend(task_errors::of_purges(state, &leading.handle.purge_errors()));
+    conditions.extend(task_errors::of_tasks_at_switch(&leading.handle.tasks()));
     let of_schemas = schemas::standing(state, leading.handle.schemas());
     conditions.extend(of_schemas.into_iter().filter(|one| matches!(one.code, Code::ImportMode | Code::SchemasAssumed)));
     let of_tombstones = tombstones::standing(state, &leading.handle);

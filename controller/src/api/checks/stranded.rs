@@ -30,7 +30,7 @@ async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<Li
     let is_scanned = lookup::route(&handle.state(), &route)?.handovers_changed().is_some();
     if is_scanned {
         let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
-        let _ = timeout(limit, handle.stranded().wait_for_scan(&route, since)).await;
+        let _ = timeout(limit, handle.stranded().refresh_unless(&route, |report| report.begun >= since)).await;
     }
     // An earlier failure still explains why there is no newer count.
     let report = handle.stranded().last(&route).filter(|report| report.begun >= since || report.findings.is_err());

@@ -1,4 +1,4 @@
-//! The requests of the leader's tasks that fail. Pure.
+//! The failures of the leader's tasks and of their requests. Pure.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,40 @@ use common::plural::counted_with;
 use common::route_options::OnPurge;
 use kafka::error::{Error, ErrorKind};
 
-use crate::condition::{Code, Condition};
+use crate::condition::{Code, Condition, ConditionState};
+use crate::leader::{Health, TaskId, TaskName};
 use crate::state::{Retired, State};
 
 /// The last error of each route whose inspection, claims or group sync failed.
 pub type RouteErrors = BTreeMap<RouteName, Error>;
+
+/// Tasks that have panicked or cannot start.
+pub fn of_tasks(tasks: &BTreeMap<TaskId, Health>) -> Vec<Condition> {
+    tasks.iter().filter_map(|(id, health)| of_task(id, health)).collect()
+}
+
+/// What these tasks check is unknown. If that has its own code, an operator can accept the risk as usual.
+pub fn of_tasks_at_switch(tasks: &BTreeMap<TaskId, Health>) -> Vec<Condition> {
+    let describe = |(id, health): (&TaskId, &Health)| {
+        let code = match id.0 {
+            TaskName::Tombstones => Code::StaleKeys,
+            TaskName::Schemas => Code::SchemasMissing,
+            TaskName::Stranded => Code::StrandedRecords,
+            TaskName::Purges => Code::TargetGrows,
+            TaskName::Topics | TaskName::Groups | TaskName::Lag | TaskName::Claims | TaskName::Retire => {
+                Code::TaskFailed
+            }
+        };
+        Some(Condition { code, state: ConditionState::Unknown, ..of_task(id, health)? })
+    };
+    tasks.iter().filter_map(describe).collect()
+}
+
+fn of_task((task, route): &TaskId, health: &Health) -> Option<Condition> {
+    let detail = format!("the leader's task {task} has failed: {}", health.failure.as_ref()?);
+    let remedy = "it restarts within a minute; correct the cause, or report a panic as a bug, with the leader's log";
+    Some(Condition::failed(Code::TaskFailed, detail, remedy).on_route(route))
+}
 
 /// Clusters whose client properties are wrong. The errors name them.
 pub fn of_clusters(errors: Vec<Error>) -> impl Iterator<Item = Condition> {

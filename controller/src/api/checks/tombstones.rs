@@ -10,8 +10,8 @@ use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::condition::{Code, Condition};
-use crate::leader::LeaderHandle;
 use crate::leader::tombstones::{RouteFindings, describe_stale_keys, describe_waiting};
+use crate::leader::{LeaderHandle, TaskName};
 use crate::state::State;
 
 const CATCH_UP: &str =
@@ -61,14 +61,15 @@ fn of_unstarted_reverse_route(state: &State, leader: &LeaderHandle, name: &Route
 pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
     let leading = api.leading().await?;
     let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
-    let is_current = timeout(limit, leading.handle.tombstones().refresh(route)).await.is_ok();
+    let is_current = timeout(limit, leading.handle.tombstones().refresh(route)).await.is_ok_and(|new| new.is_some());
     let mut findings = leading.handle.tombstones().of(route);
     findings.retain(|topic, _| moving.is_empty() || moving.contains(topic));
     if let Some(stale) = stale(route, &findings) {
         return Ok(Some(stale));
     }
     let error = findings.values().find_map(|finding| finding.error.as_ref());
-    let why = error.map_or_else(|| "the check is still running".to_owned(), ToString::to_string);
+    let failure = leading.handle.tasks().remove(&(TaskName::Tombstones, route.clone())).and_then(|task| task.failure);
+    let why = failure.as_ref().or(error).map_or_else(|| "the check is still running".to_owned(), ToString::to_string);
     let detail = format!("compacted topics may have missed tombstones: {why}");
     if !is_current || findings.values().any(|finding| finding.is_unchecked) {
         return Ok(Some(Condition::unknown(Code::StaleKeys, detail)));

@@ -1,36 +1,118 @@
-//! Runs one task per route, so that a cluster that does not answer blocks no other route.
+//! Drives a task for each route, so that neither a cluster that does not respond nor a panic affects another route.
+//!
+//! ```text
+//!   new state ──> round ──> wait for the timer, a change or a request ──┐
+//!       ^          │ ^──────────────────────────────────────────────────┘
+//!       │          └── fails or panics ──> a condition, backoff ──┐
+//!       └─────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! - A restart is like an election for that task: all that it needs is in the table or in Kafka.
+//! - An error of a cluster is no failure of the task. Its round reports that, and chooses when to retry.
 
-use std::collections::BTreeSet;
-use std::future::Future;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::{pending, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
 
+use common::backoff::Backoff;
 use common::ids::{Revision, RouteName};
+use kafka::error::{Error, ErrorKind};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::error;
 
 use super::context::Context;
+use super::latest::{Channel, Latest, Round};
+use super::task_health::{Health, TaskName};
 use super::tasks::{End, Tasks};
 use crate::state::State;
+
+/// Without jitter: routes that restart together share their requests.
+const RESTART_BACKOFF: Backoff = Backoff::from_millis(1_000, 60_000);
 
 /// A route and its incarnation.
 pub(crate) type Incarnation = (RouteName, Revision);
 
-/// Starts a task for each route that `which` returns. A task ends by itself when its route no longer exists.
-pub(crate) async fn each_route<T>(
-    context: &Context,
-    which: impl Fn(&State) -> BTreeSet<Incarnation>,
-    mut task: impl FnMut(Incarnation) -> T,
-) -> Option<End>
-where
-    T: Future<Output = Option<End>> + Send + 'static,
-{
-    let mut known = BTreeSet::new();
+/// The state of one task for one route.
+pub(crate) trait RouteTask: Send + 'static {
+    const NAME: TaskName;
+    type Output: Clone + Send + Sync + 'static;
+
+    fn round(&mut self, round: &Round<Self::Output>) -> impl Future<Output = RoundResult<Self::Output>> + Send;
+
+    /// Waits for a change, usually of the table, that needs a round. The timer and requests cancel the wait.
+    fn changed(&mut self) -> impl Future<Output = ()> + Send {
+        pending()
+    }
+
+    /// Invalidates what the task shares with others, before its state is dropped.
+    fn on_failure(&mut self, _error: &Error) {}
+}
+
+pub(crate) type RoundResult<T> = Result<(RoundOutcome<T>, Next), Stop>;
+
+pub(crate) enum RoundOutcome<T> {
+    Complete(T),
+    /// Requests for a result wait for a later round.
+    Incomplete,
+    /// There is nothing to do. Requests end without a result.
+    Idle,
+}
+
+/// When the next round starts at the latest.
+pub(crate) enum Next {
+    /// Routes share their requests if this comes from `Pools::next_tick`.
+    At(Instant),
+    OnChange,
+}
+
+/// Why there is no next round with this state.
+pub(crate) enum Stop {
+    /// The route no longer needs the task.
+    Done,
+    Failed(Error),
+    Leadership(End),
+}
+
+impl From<End> for Stop {
+    fn from(end: End) -> Self {
+        Self::Leadership(end)
+    }
+}
+
+/// Starts a task for each route that `which` returns. It runs until it returns `Stop::Done`, so it can clean up.
+pub(crate) async fn each_route<T: RouteTask>(
+    context: Context,
+    which: fn(&State) -> BTreeSet<Incarnation>,
+    latest: Latest<T::Output>,
+    new_task: impl Fn(Incarnation) -> T + Send + Sync + 'static,
+) -> Option<End> {
+    let new_task = Arc::new(new_task);
+    let mut known = BTreeMap::new();
     let mut tasks = Tasks::default();
     let mut revisions = context.log.revisions();
     loop {
         revisions.mark_unchanged();
-        let named = which(&context.log.read());
-        for route in named.difference(&known) {
-            tasks.spawn(task(route.clone()));
+        let routes = which(&context.log.read());
+        known.retain(|route, _| routes.contains(route));
+        for route in routes {
+            known.entry(route).or_insert_with_key(|route: &Incarnation| {
+                let removed = CancellationToken::new();
+                let driver = Driver::<T> {
+                    route: route.clone(),
+                    new_task: new_task.clone(),
+                    channel: latest.open(&route.0),
+                    health: context.health.open(T::NAME, &route.0),
+                    removed: removed.clone(),
+                };
+                tasks.spawn(driver.run());
+                removed.drop_guard()
+            });
         }
-        known = named;
         tokio::select! {
             changed = revisions.changed() => if changed.is_err() { return Some(End::NotLeader) },
             end = tasks.ended() => return Some(end),
@@ -41,4 +123,214 @@ where
 /// All routes of the table.
 pub(crate) fn all(state: &State) -> BTreeSet<Incarnation> {
     state.routes().iter().map(|(name, route)| (name.clone(), route.incarnation)).collect()
+}
+
+/// All routes with the revisions that added them, for tasks that continue after a change of settings.
+pub(crate) fn all_as_added(state: &State) -> BTreeSet<Incarnation> {
+    state.routes().iter().map(|(name, route)| (name.clone(), route.offsets_since)).collect()
+}
+
+struct Driver<T: RouteTask> {
+    route: Incarnation,
+    new_task: Arc<dyn Fn(Incarnation) -> T + Send + Sync>,
+    channel: Arc<Channel<T::Output>>,
+    health: Arc<Mutex<Health>>,
+    removed: CancellationToken,
+}
+
+impl<T: RouteTask> Driver<T> {
+    async fn run(self) -> Option<End> {
+        let mut restarts = 0_u32;
+        loop {
+            let started_at = Instant::now();
+            let is_last_attempt = self.removed.is_cancelled();
+            let mut task = None;
+            let error = match catch_panic(self.run_rounds(&mut task)).await {
+                Stop::Done => return None,
+                Stop::Leadership(end) => return Some(end),
+                Stop::Failed(error) => error,
+            };
+            error!(route = %self.route.0, task = %T::NAME, %error, "a task of the leader failed");
+            if let Some(mut task) = task {
+                task.on_failure(&error);
+            }
+            if is_last_attempt {
+                return None;
+            }
+            self.health.lock().failure = Some(error);
+            self.channel.set_stopped(true);
+            if started_at.elapsed() > RESTART_BACKOFF.max {
+                restarts = 0;
+            }
+            // A late cleanup would remove the results of the next incarnation.
+            let _ = timeout(RESTART_BACKOFF.delay(restarts), self.removed.cancelled()).await;
+            restarts = restarts.saturating_add(1);
+            self.channel.set_stopped(false);
+        }
+    }
+
+    /// The caller owns the state, so that it outlives a panic.
+    async fn run_rounds(&self, task: &mut Option<T>) -> Stop {
+        let task = task.insert((self.new_task)(self.route.clone()));
+        loop {
+            let round = Round::start(self.channel.clone());
+            let started_at = Instant::now();
+            self.health.lock().current_at.get_or_insert(started_at);
+            let (outcome, next) = match task.round(&round).await {
+                Ok(finished) => finished,
+                Err(stop) => return stop,
+            };
+            let duration = started_at.elapsed();
+            match outcome {
+                RoundOutcome::Complete(result) => {
+                    *self.health.lock() = Health { current_at: Some(started_at), duration, failure: None };
+                    round.finish(Some(result));
+                }
+                RoundOutcome::Idle => {
+                    *self.health.lock() = Health { current_at: None, duration, failure: None };
+                    round.finish(None);
+                }
+                RoundOutcome::Incomplete => self.health.lock().duration = duration,
+            }
+            tokio::select! {
+                biased;
+                () = next.elapsed() => {}
+                () = round.next_request() => {}
+                () = task.changed() => {}
+            }
+        }
+    }
+}
+
+impl Next {
+    pub fn now() -> Self {
+        Self::At(Instant::now())
+    }
+
+    async fn elapsed(self) {
+        match self {
+            Self::At(deadline) => sleep_until(deadline).await,
+            Self::OnChange => pending().await,
+        }
+    }
+}
+
+/// The message of a panic can contain any value, so only the log gets it.
+async fn catch_panic(rounds: impl Future<Output = Stop>) -> Stop {
+    let mut rounds = pin!(rounds);
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| rounds.as_mut().poll(context))) {
+        Ok(poll) => poll,
+        Err(_) => Poll::Ready(Stop::Failed(Error::new(ErrorKind::Other, "the task panicked"))),
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::task::JoinHandle;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::leader::fleet_test::route;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// Gets the number of the round since the last restart.
+    type Script = fn(u32) -> RoundResult<u32>;
+
+    /// Each round takes a second.
+    struct Scripted {
+        script: Script,
+        rounds: u32,
+    }
+
+    impl RouteTask for Scripted {
+        const NAME: TaskName = TaskName::Lag;
+        type Output = u32;
+
+        async fn round(&mut self, _: &Round<u32>) -> RoundResult<u32> {
+            sleep(SECOND).await;
+            self.rounds += 1;
+            (self.script)(self.rounds)
+        }
+    }
+
+    struct Driven {
+        latest: Latest<u32>,
+        health: Arc<Mutex<Health>>,
+        removed: CancellationToken,
+        start_seconds: Arc<Mutex<Vec<u64>>>,
+        task: JoinHandle<Option<End>>,
+    }
+
+    fn drive(script: Script) -> Driven {
+        let latest = Latest::default();
+        let started_at = Instant::now();
+        let start_seconds = Arc::new(Mutex::new(Vec::new()));
+        let starts = start_seconds.clone();
+        let driver = Driver::<Scripted> {
+            route: (route(), Revision(1)),
+            new_task: Arc::new(move |_| {
+                starts.lock().push(started_at.elapsed().as_secs());
+                Scripted { script, rounds: 0 }
+            }),
+            channel: latest.open(&route()),
+            health: Arc::default(),
+            removed: CancellationToken::new(),
+        };
+        let health = driver.health.clone();
+        let removed = driver.removed.clone();
+        Driven { latest, health, removed, start_seconds, task: tokio::spawn(driver.run()) }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_during_a_round_share_the_next_one() {
+        let Driven { latest, health, .. } = drive(|round| Ok((RoundOutcome::Complete(round), Next::OnChange)));
+        let route = route();
+        sleep(SECOND / 2).await;
+        assert_eq!(tokio::join!(latest.refresh(&route), latest.refresh(&route)), (Some(2), Some(2)));
+        sleep(SECOND * 10).await;
+        assert_eq!(latest.last(&route), Some(2));
+        assert_eq!(health.lock().age().as_secs(), 11);
+        assert_eq!(health.lock().duration.as_secs(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_complete_round_is_a_new_result() {
+        let Driven { latest, task, .. } = drive(|round| match round {
+            1 => Ok((RoundOutcome::Incomplete, Next::now())),
+            2 => Ok((RoundOutcome::Complete(round), Next::OnChange)),
+            3 => Ok((RoundOutcome::Idle, Next::OnChange)),
+            _ => Err(End::NotLeader.into()),
+        });
+        for expected in [Some(2), None, None] {
+            assert_eq!(latest.refresh(&route()).await, expected);
+        }
+        assert_eq!(task.await.unwrap(), Some(End::NotLeader));
+        assert_eq!(latest.last(&route()), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_panic_is_a_failure_until_fresh_state_has_a_result() {
+        let Driven { latest, health, .. } = drive(|round| {
+            assert_eq!(round, 1, "as the test wants");
+            Ok((RoundOutcome::Complete(round), Next::OnChange))
+        });
+        assert_eq!(latest.refresh(&route()).await, Some(1));
+        assert_eq!(latest.refresh(&route()).await, None);
+        assert!(health.lock().failure.is_some());
+        sleep(SECOND * 3).await;
+        assert_eq!(health.lock().failure, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn restarts_back_off_and_a_removed_route_gets_a_last_attempt_at_once() {
+        let driven = drive(|_| Err(Stop::Failed(Error::new(ErrorKind::Config, "no such file"))));
+        sleep(SECOND * 12).await;
+        driven.removed.cancel();
+        assert_eq!(driven.task.await.unwrap(), None);
+        assert_eq!(*driven.start_seconds.lock(), [0, 2, 5, 10, 12]);
+    }
 }

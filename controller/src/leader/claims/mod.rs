@@ -29,16 +29,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
-use common::ids::{Epoch, RoutePartition};
+use common::ids::{Epoch, Revision, RoutePartition};
 use common::offsets::Position;
 use kafka::error::Error;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::each_route::{
+    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+};
 use crate::leader::base::entries::entries;
+use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::route_errors::RouteErrors;
+use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
 use crate::state::{ClaimBegin, ClaimEnd, ClaimOutcome, Command, Effect, Outcome};
@@ -57,10 +62,14 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(60);
 
 /// Handles the claims of each route.
 pub(crate) async fn run(context: Context, pools: Pools<1>, errors: Arc<RouteErrors>) -> Option<End> {
-    each_route(&context, each_route::all, |route| {
-        let (context, pools, errors) = (context.clone(), pools.clone(), errors.clone());
-        RouteClaims { context, pools, errors, route, seen: BTreeMap::new(), check_due: Instant::now() }
-            .run_until_removed()
+    each_route(context.clone(), each_route::all, Latest::default(), move |route| RouteClaims {
+        context: context.clone(),
+        pools: pools.clone(),
+        errors: errors.clone(),
+        route,
+        seen: BTreeMap::new(),
+        check_due: Instant::now(),
+        revisions: context.log.revisions(),
     })
     .await
 }
@@ -73,6 +82,7 @@ struct RouteClaims {
     route: Incarnation,
     seen: BTreeMap<(RoutePartition, Epoch), Seen>,
     check_due: Instant,
+    revisions: watch::Receiver<Revision>,
 }
 
 /// The observed state of a partition.
@@ -86,35 +96,37 @@ struct Seen {
     furthest: Option<Position>,
 }
 
-impl RouteClaims {
-    /// Handles the claims until the route is deleted.
-    async fn run_until_removed(mut self) -> Option<End> {
-        let mut revisions = self.context.log.revisions();
-        loop {
-            revisions.mark_unchanged();
-            let view = View::of(&self.context.log.read(), &self.route);
-            let Some(view) = view else {
-                self.errors.clear(&self.route.0);
-                return None;
-            };
-            self.remember(&view);
-            // How long to wait for a change of the table before the next check.
-            let max_wait = match (view.is_empty(), view.is_at_rest()) {
-                (true, _) => Duration::MAX,
-                (false, true) => RECHECK_INTERVAL,
-                (false, false) => Duration::ZERO,
-            };
-            match self.work(view).await {
-                Ok(true) => continue,
-                Ok(false) => sleep(CHECK_INTERVAL).await,
-                Err(end) => return Some(end),
-            }
-            if let Ok(Err(_)) = timeout(max_wait, revisions.changed()).await {
-                return Some(End::NotLeader);
-            }
+impl RouteTask for RouteClaims {
+    const NAME: TaskName = TaskName::Claims;
+    type Output = ();
+
+    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+        self.revisions.mark_unchanged();
+        let view = View::of(&self.context.log.read(), &self.route);
+        let Some(view) = view else {
+            self.errors.clear(&self.route.0);
+            return Err(Stop::Done);
+        };
+        self.remember(&view);
+        let is_idle = view.is_empty();
+        let delay = if view.is_at_rest() { RECHECK_INTERVAL } else { CHECK_INTERVAL };
+        if self.work(view).await? {
+            return Ok((RoundOutcome::Incomplete, Next::now()));
         }
+        if is_idle {
+            return Ok((RoundOutcome::Idle, Next::OnChange));
+        }
+        Ok((RoundOutcome::Complete(()), Next::At(Instant::now() + delay)))
     }
 
+    async fn changed(&mut self) {
+        sleep(CHECK_INTERVAL).await;
+        // It fails only at the end of the leadership, which stops this task.
+        let _ = self.revisions.changed().await;
+    }
+}
+
+impl RouteClaims {
     /// Stores since when each partition is handled, and forgets partitions that no longer need it.
     fn remember(&mut self, view: &View) {
         let now = Instant::now();

@@ -1,15 +1,15 @@
 //! Runs the blocking Kafka calls of many routes on few threads.
 //!
-//! Each task of the leader has one pool for each combination of clusters. So a cluster that does not answer blocks only the threads of
+//! Each task of the leader has one pool for each combination of clusters. So a cluster that does not respond blocks only the threads of
 //! its own routes.
 //!
 //! ```text
-//! routes join the open round --> the first one gets a thread: the round closes --> requests --> all routes reuse the answers
+//! routes join the open round --> the first one gets a thread: the round closes --> requests --> all routes reuse the responses
 //! ```
 //!
-//! - A round sends no request before it closes. So each answer is newer than the call of `run`: it includes all earlier changes of the
+//! - A round sends no request before it closes. So each response is newer than the call of `run`: it includes all earlier changes of the
 //!   route, and is never older than the table that the route has read.
-//! - A route that gets its thread late does not get old answers: they expire, and the requests are sent again.
+//! - A route that gets its thread late does not get old responses: they expire, and the requests are sent again.
 //! - Idle routes wake at the same time (`next_tick`), so they meet in one round.
 
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ const SLOW: Duration = Duration::from_secs(2);
 const THREADS_MAX: usize = 256;
 /// How long a route waits for others to join its round.
 const LINGER: Duration = Duration::from_millis(10);
-/// How long answers are reused after the first route has finished with them.
+/// How long responses are reused after the first route has finished with them.
 pub(crate) const REUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The threads on which a leader may wait for Kafka.
@@ -74,18 +74,18 @@ struct Pool<const N: usize> {
     open: Mutex<Option<Arc<Mutex<Round<N>>>>>,
 }
 
-/// Adds what a route expects to ask each cluster.
+/// Adds what a route expects to request from each cluster.
 type Expect<const N: usize> = Box<dyn FnOnce(&mut [Expected; N]) + Send>;
 
 struct Round<const N: usize> {
     /// One for each route that has joined, until the first one gets a thread.
     joined: Vec<Expect<N>>,
-    /// What the routes expect that have not started yet, by their places in `joined`.
+    /// What the routes expect that have not started yet, by their positions in `joined`.
     expected: BTreeMap<usize, [Expected; N]>,
-    answers: Option<Arc<Answers<N>>>,
+    responses: Option<Arc<Responses<N>>>,
 }
 
-struct Answers<const N: usize> {
+struct Responses<const N: usize> {
     clusters: [Cluster; N],
     expires: OnceLock<Instant>,
 }
@@ -94,7 +94,7 @@ impl<const N: usize> Pools<N> {
     /// Runs `work` on a thread of the pool for these clusters. `expect` runs on such a thread too, before any work of the round.
     ///
     /// # Panics
-    /// If `work` does.
+    /// If `work` does. `each_route` then restarts the task of the route.
     pub async fn run<T: Send + 'static>(
         &mut self,
         configs: [&ClusterConfig; N],
@@ -102,19 +102,20 @@ impl<const N: usize> Pools<N> {
         work: impl FnOnce(&[Cluster; N]) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let pool = self.pool(configs);
-        let (round, place) = pool.join(Box::new(expect));
+        let (round, position) = pool.join(Box::new(expect));
         sleep(LINGER).await;
         let slow = if self.was_slow { Some(pool.free_for_slow.clone().acquire_owned().await) } else { None };
         let access = self.threads.access.clone();
         let queue = pool.queue.clone();
+        let weak_pool = Arc::downgrade(&pool);
         let call = queue.call(move || {
             // The thread stays busy if the route's task is cancelled.
             let _permit = slow;
             pool.open.lock().take_if(|open| Arc::ptr_eq(open, &round));
             let result = pool.clients(&access).and_then(|clients| {
-                let answers = round.lock().answers(place, &clients);
-                let result = work(&answers.clusters);
-                answers.expires.get_or_init(|| Instant::now() + REUSE_MAX);
+                let responses = round.lock().responses(position, &clients);
+                let result = work(&responses.clusters);
+                responses.expires.get_or_init(|| Instant::now() + REUSE_MAX);
                 result
             });
             if result.as_ref().is_err_and(|error| matches!(error.kind, ErrorKind::Authentication | ErrorKind::Protocol))
@@ -124,7 +125,11 @@ impl<const N: usize> Pools<N> {
             }
             result
         });
-        let completed = call.await.expect("a request to a cluster does not panic");
+        let Ok(completed) = call.await else {
+            // The panic may have left the shared clients inconsistent, so later calls get a new pool.
+            self.all.lock().retain(|other| !other.ptr_eq(&weak_pool));
+            panic!("a call on a thread of the pool panicked");
+        };
         self.was_slow = completed.took >= SLOW;
         completed.value
     }
@@ -166,9 +171,9 @@ impl<const N: usize> Pools<N> {
 }
 
 impl<const N: usize> Pool<N> {
-    /// The open round, and the route's place in it.
+    /// The open round, and the route's position in it.
     fn join(&self, expect: Expect<N>) -> (Arc<Mutex<Round<N>>>, usize) {
-        let new = || Round { joined: Vec::new(), expected: BTreeMap::new(), answers: None };
+        let new = || Round { joined: Vec::new(), expected: BTreeMap::new(), responses: None };
         let mut open = self.open.lock();
         let round = open.get_or_insert_with(|| Arc::new(Mutex::new(new())));
         let joined = &mut round.lock().joined;
@@ -186,17 +191,17 @@ impl<const N: usize> Pool<N> {
 }
 
 impl<const N: usize> Round<N> {
-    /// The answers so far, or none if they have expired.
-    fn answers(&mut self, place: usize, clients: &[Client]) -> Arc<Answers<N>> {
-        for (place, expect) in self.joined.drain(..).enumerate() {
-            expect(self.expected.entry(place).or_insert_with(|| std::array::from_fn(|_| Expected::default())));
+    /// The responses so far, or none if they have expired.
+    fn responses(&mut self, position: usize, clients: &[Client]) -> Arc<Responses<N>> {
+        for (position, expect) in self.joined.drain(..).enumerate() {
+            expect(self.expected.entry(position).or_insert_with(|| std::array::from_fn(|_| Expected::default())));
         }
-        self.answers.take_if(|answers| answers.expires.get().is_some_and(|expires| *expires < Instant::now()));
+        self.responses.take_if(|responses| responses.expires.get().is_some_and(|expires| *expires < Instant::now()));
         let expected = |index: usize| Expected::of_all(self.expected.values().map(|of_route| &of_route[index]));
         let cluster = |index: usize| Cluster::new(clients[index].clone(), expected(index));
-        let new = || Arc::new(Answers { clusters: std::array::from_fn(cluster), expires: OnceLock::new() });
-        let answers = self.answers.get_or_insert_with(new).clone();
-        self.expected.remove(&place);
-        answers
+        let new = || Arc::new(Responses { clusters: std::array::from_fn(cluster), expires: OnceLock::new() });
+        let responses = self.responses.get_or_insert_with(new).clone();
+        self.expected.remove(&position);
+        responses
     }
 }

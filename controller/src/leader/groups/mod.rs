@@ -37,14 +37,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::config::ClusterConfig;
 use common::ids::RouteName;
 use kafka::error::{Error, ErrorKind};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{Incarnation, all as all_routes, each_route};
+use crate::leader::base::each_route::{
+    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+};
+use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::route_errors::RouteErrors;
+use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools, REUSE_MAX};
 use shared::SharedTopics;
@@ -66,11 +71,18 @@ pub(crate) struct Results {
     pub errors: RouteErrors,
     routes: Mutex<BTreeMap<RouteName, SyncResult>>,
     shared: Arc<SharedTopics>,
+    syncs: Latest<()>,
 }
 
 impl Results {
     pub fn all(&self) -> BTreeMap<RouteName, SyncResult> {
         self.routes.lock().clone()
+    }
+
+    /// The result of a successful sync that starts after this call.
+    pub async fn refresh(&self, route: &RouteName) -> Option<SyncResult> {
+        self.syncs.refresh(route).await?;
+        self.routes.lock().get(route).cloned()
     }
 
     fn set(&self, route: &RouteName, started_at: Instant, result: Result<SyncResult, Error>) {
@@ -101,60 +113,80 @@ impl Results {
 /// `pools` runs blocking Kafka calls, with one pool for each pair of source and target cluster. As with all tasks of
 /// the leader, returning an `End` ends the leadership.
 pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>) -> Option<End> {
-    each_route(&context, all_routes, |route| run_route(context.clone(), pools.clone(), results.clone(), route)).await
+    each_route(context.clone(), each_route::all, results.syncs.clone(), move |incarnation| {
+        // A task that restarts after the end of its route must still clear the results.
+        let commits_groups =
+            view::current_route(&context.log.read(), &incarnation).is_none_or(|route| route.settings.groups.is_some());
+        GroupsTask {
+            context: context.clone(),
+            pools: pools.clone(),
+            results: results.clone(),
+            incarnation,
+            commits_groups,
+            cached_syncer: None,
+            cached_view: None,
+        }
+    })
+    .await
 }
 
+type SharedSyncer = Arc<OffRuntime<Mutex<Syncer>>>;
+
 /// Syncs a route until it is removed or switched. A route that is added again is a new incarnation, with a new task.
-async fn run_route(
+struct GroupsTask {
     context: Context,
-    mut pools: Pools<2>,
+    pools: Pools<2>,
     results: Arc<Results>,
     incarnation: Incarnation,
-) -> Option<End> {
-    let route = &incarnation.0;
-    // `access` creates Kafka clients.
-    let access = pools.access();
-    let commits_groups = view::current_route(&context.log.read(), &incarnation)?.settings.groups.is_some();
-    let mut cached_syncer = None;
-    let mut cached_view: Option<Arc<View>> = None;
-    loop {
-        if view::current_route(&context.log.read(), &incarnation).is_none() {
-            if commits_groups {
-                results.clear(route);
+    commits_groups: bool,
+    cached_syncer: Option<([ClusterConfig; 2], SharedSyncer)>,
+    cached_view: Option<Arc<View>>,
+}
+
+impl RouteTask for GroupsTask {
+    const NAME: TaskName = TaskName::Groups;
+    type Output = ();
+
+    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+        let route = &self.incarnation.0;
+        // `access` creates Kafka clients.
+        let access = self.pools.access();
+        if view::current_route(&self.context.log.read(), &self.incarnation).is_none() {
+            if self.commits_groups {
+                self.results.clear(route);
             }
-            return None;
+            return Err(Stop::Done);
         }
-        let may_have_work = commits_groups || !results.shared.is_empty();
+        let may_have_work = self.commits_groups || !self.results.shared.is_empty();
         // The view is a snapshot of the route's settings and topics.
         if !may_have_work {
-            cached_view = None;
-        } else if cached_view.as_ref().is_none_or(|view| view.revision != context.log.read().revision()) {
-            cached_view = View::of(&context.log.read(), &incarnation).map(Arc::new);
+            self.cached_view = None;
+        } else if self.cached_view.as_ref().is_none_or(|view| view.revision != self.context.log.read().revision()) {
+            self.cached_view = View::of(&self.context.log.read(), &self.incarnation).map(Arc::new);
         }
-        let Some(view) = cached_view.clone() else {
-            cached_syncer = None;
-            pools.release();
-            sleep_until(pools.next_tick(INTERVAL, Duration::ZERO)).await;
-            continue;
+        let Some(view) = self.cached_view.clone() else {
+            self.cached_syncer = None;
+            self.pools.release();
+            return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(INTERVAL, Duration::ZERO))));
         };
         let clusters = [view.source.clone(), view.target.clone()];
         let started_at = Instant::now();
         // Dropping a Kafka client can block, so `OffRuntime` drops the syncer outside of Tokio's worker threads.
-        let syncer = match cached_syncer.take() {
+        let syncer = match self.cached_syncer.take() {
             Some((cached_clusters, syncer)) if cached_clusters == clusters => syncer,
             _ => Arc::new(OffRuntime::new(
                 access.clone(),
-                Mutex::new(Syncer::new(access.clone(), results.shared.clone())),
+                Mutex::new(Syncer::new(access.clone(), self.results.shared.clone())),
             )),
         };
         let announcing_syncer = syncer.clone();
         let running_syncer = syncer.clone();
         let route_group = view.route_group.clone();
-        let log = context.log.clone();
-        let synced_route = incarnation.clone();
+        let log = self.context.log.clone();
+        let synced_route = self.incarnation.clone();
         // The first closure lists the groups and partitions that the sync expects to request, so that the routes of a
         // pool can share requests. The second one runs the sync.
-        let result = pools.run(
+        let result = self.pools.run(
             clusters.each_ref(),
             move |expected| announcing_syncer.lock().announce_requests(route_group, expected),
             move |clusters| {
@@ -171,16 +203,23 @@ async fn run_route(
             },
         );
         let Some(result) = result.await.transpose() else {
-            cached_syncer = Some((clusters, syncer));
-            continue;
+            self.cached_syncer = Some((clusters, syncer));
+            return Ok((RoundOutcome::Incomplete, Next::now()));
         };
         // After an authentication error, the syncer is dropped. The next one's clients read the secrets again.
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
-            cached_syncer = Some((clusters, syncer));
+            self.cached_syncer = Some((clusters, syncer));
         }
-        if commits_groups {
-            results.set(route, started_at, result);
+        let outcome = if result.is_ok() { RoundOutcome::Complete(()) } else { RoundOutcome::Incomplete };
+        if self.commits_groups {
+            self.results.set(route, started_at, result);
         }
-        sleep_until(pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX))).await;
+        Ok((outcome, Next::At(self.pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX)))))
+    }
+
+    fn on_failure(&mut self, error: &Error) {
+        if let Some(result) = self.results.routes.lock().get_mut(&self.incarnation.0) {
+            result.failure = Some(error.clone());
+        }
     }
 }

@@ -17,13 +17,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RoutePartition, TopicPartition};
-use tokio::time::{Instant, sleep, sleep_until};
+use kafka::error::Error;
+use tokio::time::Instant;
 use tracing::debug;
 
 use crate::leader::base::context::{Context, now_ms};
-use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::each_route::{
+    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+};
+use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::table_work::TableWork;
+use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
 use crate::leader::observed::Observations;
@@ -35,7 +40,7 @@ pub(super) use unreported::has_more;
 /// The interval of scans.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long partitions must be unreported before the source is asked. A move takes less.
-const ASK_AFTER: Duration = Duration::from_secs(1);
+const READ_AFTER: Duration = Duration::from_secs(1);
 /// The rest after a read, as a multiple of its time.
 const READ_REST: u32 = 4;
 /// The rest after a scan of the table, as a multiple of its time: a tenth of a second for a hundred thousand partitions.
@@ -50,74 +55,87 @@ pub(crate) async fn run(
     observations: Arc<Observations>,
 ) -> Option<End> {
     let work = context.table_work();
-    each_route(&context, each_route::all, |route| {
-        watch(
-            context.clone(),
-            work.clone(),
-            pools.clone(),
-            topic_errors.clone(),
-            lags.clone(),
-            observations.clone(),
-            route,
-        )
+    each_route(context.clone(), each_route::all, Latest::default(), move |route| LagTask {
+        context: context.clone(),
+        work: work.clone(),
+        pools: pools.clone(),
+        topic_errors: topic_errors.clone(),
+        lags: lags.clone(),
+        observations: observations.clone(),
+        route,
+        unreported_since: None,
     })
     .await
 }
 
-/// Watches one route until it is gone.
-async fn watch(
+struct LagTask {
     context: Context,
-    mut work: TableWork,
-    mut pools: Pools<1>,
+    work: TableWork,
+    pools: Pools<1>,
     topic_errors: Arc<RouteErrors>,
     lags: Arc<Lags>,
     observations: Arc<Observations>,
-    incarnation: Incarnation,
-) -> Option<End> {
-    let route = &incarnation.0;
-    let mut unreported_since = None;
-    loop {
-        let (of, id, has_failed, begun) =
-            (context.clone(), incarnation.clone(), topic_errors.has(route), Instant::now());
-        let Some(query) = work.run(move || LagQuery::of(&of, &id, has_failed)).await.map(Arc::new) else {
-            lags.clear(route);
-            return None;
+    route: Incarnation,
+    unreported_since: Option<Instant>,
+}
+
+impl RouteTask for LagTask {
+    const NAME: TaskName = TaskName::Lag;
+    type Output = ();
+
+    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+        let route = &self.route.0;
+        let context = self.context.clone();
+        let incarnation = self.route.clone();
+        let has_failed = self.topic_errors.has(route);
+        let scanned_at = Instant::now();
+        let Some(query) = self.work.run(move || LagQuery::of(&context, &incarnation, has_failed)).await.map(Arc::new)
+        else {
+            self.lags.clear(route);
+            return Err(Stop::Done);
         };
-        let mut rest = work.took * SCAN_REST;
+        let rest = self.work.took * SCAN_REST;
         if query.is_empty() {
-            lags.clear(route);
-            pools.release();
-            unreported_since = None;
-        } else if unreported_since.get_or_insert(begun).elapsed() < ASK_AFTER {
-            sleep(ASK_AFTER).await;
-            continue;
-        } else {
-            let (to_expect, to_read, begun) = (query.clone(), query.clone(), Instant::now());
-            let begun_ms = now_ms();
-            let found = pools.run(
-                [&query.source],
-                move |[source]| read::expect(&to_expect, source),
-                move |[source]| read::read(&to_read, source),
-            );
-            match found.await {
-                Ok(found) => {
-                    if !found.positions.is_empty() {
-                        observations.positions.note_source_seen(route, begun_ms);
-                    }
-                    for (TopicPartition { topic, partition }, reached) in found.positions {
-                        observations
-                            .positions
-                            .note_read(RoutePartition { route: route.clone(), topic, partition }, reached);
-                    }
-                    lags.set(route, found.lags);
-                }
-                Err(error) => {
-                    debug!(%route, %error, "could not read the lag of partitions that no worker reports");
-                    lags.set_silent(route);
-                }
-            }
-            rest = rest.max(begun.elapsed() * READ_REST);
+            self.lags.clear(route);
+            self.pools.release();
+            self.unreported_since = None;
+            return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(CHECK_INTERVAL, rest))));
         }
-        sleep_until(pools.next_tick(CHECK_INTERVAL, rest)).await;
+        if self.unreported_since.get_or_insert(scanned_at).elapsed() < READ_AFTER {
+            return Ok((RoundOutcome::Incomplete, Next::At(Instant::now() + READ_AFTER)));
+        }
+        let to_expect = query.clone();
+        let to_read = query.clone();
+        let begun = Instant::now();
+        let begun_ms = now_ms();
+        let found = self.pools.run(
+            [&query.source],
+            move |[source]| read::expect(&to_expect, source),
+            move |[source]| read::read(&to_read, source),
+        );
+        let outcome = match found.await {
+            Ok(found) => {
+                if !found.positions.is_empty() {
+                    self.observations.positions.note_source_seen(route, begun_ms);
+                }
+                for (TopicPartition { topic, partition }, reached) in found.positions {
+                    self.observations
+                        .positions
+                        .note_read(RoutePartition { route: route.clone(), topic, partition }, reached);
+                }
+                self.lags.set(route, found.lags);
+                RoundOutcome::Complete(())
+            }
+            Err(error) => {
+                debug!(%route, %error, "could not read the lag of partitions that no worker reports");
+                self.lags.set_silent(route);
+                RoundOutcome::Incomplete
+            }
+        };
+        Ok((outcome, Next::At(self.pools.next_tick(CHECK_INTERVAL, rest.max(begun.elapsed() * READ_REST)))))
+    }
+
+    fn on_failure(&mut self, _: &Error) {
+        self.lags.set_silent(&self.route.0);
     }
 }

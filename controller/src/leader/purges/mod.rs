@@ -26,12 +26,16 @@ use std::time::Duration;
 use common::ids::{RouteName, TopicId, TopicPartition};
 use kafka::error::Error;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use crate::condition::Condition;
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::each_route::{
+    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+};
+use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::route_errors::RouteErrors;
+use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools};
 use follower::Follower;
@@ -77,34 +81,51 @@ pub(crate) async fn run(
     topic_errors: Arc<RouteErrors>,
     results: Arc<Results>,
 ) -> Option<End> {
-    each_route(&context, each_route::all, |route| {
-        run_route(context.clone(), pools.clone(), topic_errors.clone(), results.clone(), route)
+    each_route(context.clone(), each_route::all, Latest::default(), move |route| PurgesTask {
+        context: context.clone(),
+        pools: pools.clone(),
+        topic_errors: topic_errors.clone(),
+        results: results.clone(),
+        route,
+        follower: Arc::new(OffRuntime::new(pools.access(), Mutex::new(Follower::default()))),
+        first_tick: Some(pools.next_tick(INTERVAL, Duration::ZERO)),
+        failures: 0,
     })
     .await
 }
 
-async fn run_route(
+struct PurgesTask {
     context: Context,
-    mut pools: Pools<2>,
+    pools: Pools<2>,
     topic_errors: Arc<RouteErrors>,
     results: Arc<Results>,
     route: Incarnation,
-) -> Option<End> {
-    let name = &route.0;
-    let follower = Arc::new(OffRuntime::new(pools.access(), Mutex::new(Follower::default())));
-    let mut rest = Duration::ZERO;
-    let mut failures = 0;
-    loop {
-        sleep_until(pools.next_tick(INTERVAL, rest)).await;
-        let Some(configs) = view::clusters(&context.log.read(), &route) else {
-            results.clear(&route);
-            results.purged.lock().remove(&route);
-            return None;
+    follower: Arc<OffRuntime<Mutex<Follower>>>,
+    /// A new leader has more urgent requests until then.
+    first_tick: Option<Instant>,
+    failures: u64,
+}
+
+impl RouteTask for PurgesTask {
+    const NAME: TaskName = TaskName::Purges;
+    type Output = ();
+
+    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+        let Self { context, pools, topic_errors, results, route, follower, first_tick, failures } = self;
+        if let Some(tick) = first_tick.take() {
+            return Ok((RoundOutcome::Incomplete, Next::At(tick)));
+        }
+        let route = &*route;
+        let name = &route.0;
+        let Some(configs) = view::clusters(&context.log.read(), route) else {
+            results.clear(route);
+            results.purged.lock().remove(route);
+            return Err(Stop::Done);
         };
         if !follower.lock().has_work(&context.log.read(), name) {
-            results.clear(&route);
+            results.clear(route);
             pools.release();
-            continue;
+            return Ok((RoundOutcome::Idle, Next::At(pools.next_tick(INTERVAL, Duration::ZERO))));
         }
         let started_at = Instant::now();
         let shared = follower.clone();
@@ -124,11 +145,11 @@ async fn run_route(
         results.purged.lock().insert(route.clone(), purged);
         // The inspection of the topics reports a cluster that fails as a whole.
         let error = if topic_errors.has(name) { None } else { outcome.as_ref().err().cloned() };
-        results.note_round(name, error, &mut failures);
-        if let Ok(conditions) = outcome {
-            results.conditions.lock().insert(route.clone(), conditions);
-        }
-        rest = started_at.elapsed();
+        results.note_round(name, error, failures);
+        let next = Next::At(pools.next_tick(INTERVAL, started_at.elapsed()));
+        let Ok(conditions) = outcome else { return Ok((RoundOutcome::Incomplete, next)) };
+        results.conditions.lock().insert(route.clone(), conditions);
+        Ok((RoundOutcome::Complete(()), next))
     }
 }
 

@@ -9,7 +9,6 @@
 //! that no record has used yet, soft deletions and compatibility levels. It stores nothing in the table.
 
 mod last_pass;
-mod results;
 mod task;
 mod view;
 
@@ -22,32 +21,23 @@ use crate::leader::base::each_route::each_route;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::ClusterAccess;
 use crate::state::State;
-use task::RouteTask;
+use task::SchemasTask;
 
 pub use last_pass::{LastPass, LastPassResult};
-pub use results::{Results, RouteResult};
+pub use task::{Results, RouteResult};
 pub use view::{Setup, View, has_schemas};
 
 /// How many routes have a pass at once. Each has several threads.
 const PASSES_MAX: usize = 16;
 
-pub(super) async fn run(context: Context, access: Arc<dyn ClusterAccess>, results: Arc<Results>) -> Option<End> {
+pub(super) async fn run(context: Context, access: Arc<dyn ClusterAccess>, results: Results) -> Option<End> {
     let permits = Arc::new(Semaphore::new(PASSES_MAX));
     let routes = |state: &State| {
         let routes = state.routes().iter().filter(|(_, route)| has_schemas(route));
         routes.map(|(name, route)| (name.clone(), route.incarnation)).collect()
     };
-    each_route(&context, routes, |(route, incarnation)| {
-        let channel = results.open(&route);
-        RouteTask {
-            context: context.clone(),
-            access: access.clone(),
-            permits: permits.clone(),
-            channel,
-            route,
-            incarnation,
-        }
-        .run()
+    each_route(context.clone(), routes, results, move |route| {
+        SchemasTask::new(context.clone(), access.clone(), permits.clone(), route)
     })
     .await
 }

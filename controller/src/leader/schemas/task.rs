@@ -13,10 +13,11 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::results::Channel;
 use super::view::View;
 use crate::leader::base::context::Context;
-use crate::leader::base::tasks::End;
+use crate::leader::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop};
+use crate::leader::base::latest::{Latest, Round};
+use crate::leader::base::task_health::TaskName;
 use crate::leader::clusters::ClusterAccess;
 
 /// The pause after a pass grows with its requests, so that a route averages 50 a second. Confluent Cloud allows 75.
@@ -28,53 +29,111 @@ const VIEW_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a removed route tries to end the IMPORT mode: for five minutes.
 const LAST_ATTEMPTS_MAX: usize = 100;
 
-pub(super) struct RouteTask {
-    pub context: Context,
-    pub access: Arc<dyn ClusterAccess>,
-    pub permits: Arc<Semaphore>,
-    pub channel: Arc<Channel>,
-    pub route: RouteName,
-    pub incarnation: Revision,
+pub type Results = Latest<RouteResult>;
+
+#[derive(Clone, Default)]
+pub struct RouteResult {
+    /// `None` before the first pass of this leader.
+    pub report: Option<Arc<Report>>,
+    pub started_at: Option<Instant>,
+    pub took: Duration,
+    /// Why subjects that belong to applications may still be in IMPORT mode.
+    pub mode_error: Option<Error>,
 }
 
-impl RouteTask {
-    pub async fn run(self) -> Option<End> {
-        let first = self.view()?;
-        let registries = Arc::new(first.setup.registries(&*self.access).ok()?);
-        // The target topics whose subjects may be in IMPORT mode. An earlier leader may have left some.
-        let mut imported = first.handed_over;
-        let mut known = imported.clone();
-        while let Some(view) = self.view() {
-            // Workers finish their writes before a topic leaves the table, so its mode is ended once more then.
-            let current = &view.importing | &view.handed_over;
-            imported.extend(&known ^ &current);
-            imported.extend(view.importing.iter().cloned());
-            known = current;
-            if self.end_import(&registries, &imported - &view.importing).await.is_ok() {
-                imported.clone_from(&view.importing);
+pub(super) struct SchemasTask {
+    context: Context,
+    access: Arc<dyn ClusterAccess>,
+    permits: Arc<Semaphore>,
+    route: RouteName,
+    incarnation: Revision,
+    registries: Option<Arc<Registries>>,
+    last_view: Option<View>,
+    /// The target topics whose subjects may be in IMPORT mode. An earlier leader may have left some.
+    imported: BTreeSet<TopicName>,
+    result: RouteResult,
+}
+
+impl RouteTask for SchemasTask {
+    const NAME: TaskName = TaskName::Schemas;
+    type Output = RouteResult;
+
+    async fn round(&mut self, round: &Round<RouteResult>) -> RoundResult<RouteResult> {
+        let known = self.last_view.as_ref().map(|last| &last.importing | &last.handed_over).unwrap_or_default();
+        let Some(view) = self.view() else {
+            if let (Some(registries), Some(last)) = (&self.registries, &self.last_view) {
+                self.finish(registries, &last.setup.options.schema_context, &self.imported | &known).await;
             }
-            let requests_before = registries.requests();
-            if let Some(scope) = view.scope.as_ref().filter(|_| view.is_surveyed) {
-                self.pass(&registries, scope).await;
-            }
-            let requests = u32::try_from(registries.requests() - requests_before).unwrap_or(u32::MAX);
-            tokio::select! {
-                () = sleep((PAUSE_PER_REQUEST * requests).clamp(PAUSE_MIN, PAUSE_MAX)) => {}
-                () = self.channel.pass_wanted.notified() => {}
-                () = self.wait_while(|current| *current == view) => {}
-            }
+            return Err(Stop::Done);
+        };
+        self.last_view = Some(view.clone());
+        // Workers finish their writes before a topic leaves the table, so its mode is ended once more then.
+        let current = &view.importing | &view.handed_over;
+        self.imported.extend(&known ^ &current);
+        self.imported.extend(view.importing.iter().cloned());
+        if view.scope.is_none() && self.imported.is_empty() {
+            return Ok((RoundOutcome::Idle, Next::OnChange));
         }
-        self.finish(&registries, &first.setup.options.schema_context, &imported | &known).await;
-        None
+        let registries = self.registries(&view).map_err(Stop::Failed)?;
+        self.result.mode_error = self.end_import(&registries, &self.imported - &view.importing).await.err();
+        if self.result.mode_error.is_none() {
+            self.imported.clone_from(&view.importing);
+        }
+        round.publish(self.result.clone());
+
+        let requests_before = registries.requests();
+        let mut outcome = RoundOutcome::Incomplete;
+        if view.is_surveyed
+            && let Some(scope) = &view.scope
+            && let Some(result) = self.pass(&registries, scope).await
+        {
+            self.result = result.clone();
+            outcome = RoundOutcome::Complete(result);
+        }
+        let requests = u32::try_from(registries.requests() - requests_before).unwrap_or(u32::MAX);
+        Ok((outcome, Next::At(Instant::now() + (PAUSE_PER_REQUEST * requests).clamp(PAUSE_MIN, PAUSE_MAX))))
     }
 
-    /// Publishes nothing if the route takes back a permission to write meanwhile.
-    async fn pass(&self, registries: &Arc<Registries>, scope: &Scope) {
+    async fn changed(&mut self) {
+        self.wait_while(|current| Some(current) == self.last_view.as_ref()).await;
+    }
+}
+
+impl SchemasTask {
+    pub fn new(
+        context: Context,
+        access: Arc<dyn ClusterAccess>,
+        permits: Arc<Semaphore>,
+        (route, incarnation): Incarnation,
+    ) -> Self {
+        Self {
+            context,
+            access,
+            permits,
+            route,
+            incarnation,
+            registries: None,
+            last_view: None,
+            imported: BTreeSet::new(),
+            result: RouteResult::default(),
+        }
+    }
+
+    fn registries(&mut self, view: &View) -> Result<Arc<Registries>, Error> {
+        if let Some(registries) = &self.registries {
+            return Ok(registries.clone());
+        }
+        let registries = Arc::new(view.setup.registries(&*self.access)?);
+        Ok(self.registries.insert(registries).clone())
+    }
+
+    /// `None` if the route takes back a permission to write meanwhile.
+    async fn pass(&self, registries: &Arc<Registries>, scope: &Scope) -> Option<RouteResult> {
         let _permit = self.permits.acquire().await.expect("it is never closed");
         let is_allowed = |view: &View| view.scope.as_ref().is_some_and(|current| current.allows_writes_of(scope));
         let cancellation = CancellationToken::new();
         let _cancel_with_task = cancellation.clone().drop_guard();
-        let previous = self.channel.result.borrow().report.clone().unwrap_or_default();
+        let previous = self.result.report.clone().unwrap_or_default();
         let had_failed = previous.error.is_some();
         let started_at = Instant::now();
         let running = call(&*self.access, {
@@ -93,30 +152,29 @@ impl RouteTask {
                 cancellation.cancel();
                 // A write that has begun must not follow the end of the IMPORT mode.
                 let _ = running.await;
-                return;
+                return None;
             }
         };
         let report = result.unwrap_or_else(|panicked| Report::failed(Error::new(ErrorKind::Other, panicked)));
         if let Some(error) = report.error.as_ref().filter(|_| !had_failed) {
             warn!(route = %self.route, %error, "comparing schemas failed; will retry");
         }
-        self.channel.result.send_modify(|result| {
-            result.report = Some(Arc::new(report));
-            result.started_at = Some(started_at);
-            result.took = started_at.elapsed();
-        });
+        Some(RouteResult {
+            report: Some(Arc::new(report)),
+            started_at: Some(started_at),
+            took: started_at.elapsed(),
+            mode_error: self.result.mode_error.clone(),
+        })
     }
 
     async fn end_import(&self, registries: &Arc<Registries>, topics: BTreeSet<TopicName>) -> Result<(), Error> {
-        let mut result = Ok(());
-        if !topics.is_empty() {
-            let registries = registries.clone();
-            let report = self.channel.result.borrow().report.clone().unwrap_or_default();
-            let ended = call(&*self.access, move || make_writable(&registries, &topics, &report).map(drop)).await;
-            result = ended.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked)));
+        if topics.is_empty() {
+            return Ok(());
         }
-        self.channel.result.send_modify(|published| published.mode_error = result.clone().err());
-        result
+        let registries = registries.clone();
+        let report = self.result.report.clone().unwrap_or_default();
+        let ended = call(&*self.access, move || make_writable(&registries, &topics, &report).map(drop)).await;
+        ended.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked)))
     }
 
     /// Ends the IMPORT mode of the topics that the next incarnation, if there is one, does not take over.

@@ -10,7 +10,7 @@
 mod count;
 mod locate;
 mod observe;
-mod reports;
+mod report;
 mod scan;
 #[cfg(test)]
 mod stranded_test;
@@ -21,18 +21,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Revision, RouteName, TopicName};
-use tokio::time::{Instant, sleep, timeout};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 
+use crate::compare::transactions::TransactionWatch;
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{Incarnation, each_route};
+use crate::leader::base::each_route::{
+    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+};
+use crate::leader::base::latest::Round;
 use crate::leader::base::table_work::TableWork;
+use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
-use crate::state::{Command, HandedTopic, State, StrandedAction};
+use crate::state::{Command, HandedTopic, StrandedAction};
 use observe::{Observed, is_recovered};
 use view::View;
 
-pub use reports::{Cleanup, Findings, Obstacle, Report, Reports};
+pub use report::{Cleanup, Findings, Obstacle, Report, Reports};
 
 /// The pause between two scans, and the same while a count is incomplete or a recovery runs.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -46,72 +52,83 @@ const CURSORS_PER_ENTRY: usize = 500;
 const CURSORS_PER_TOPIC: usize = 3;
 
 /// Watches each route. One without handovers sends no requests.
-pub(crate) async fn run(context: Context, pools: Pools<2>, reports: Arc<Reports>) -> Option<End> {
+pub(crate) async fn run(
+    context: Context,
+    pools: Pools<2>,
+    reports: Reports,
+    transactions: Arc<Mutex<TransactionWatch>>,
+) -> Option<End> {
     let work = context.table_work();
-    let routes =
-        |state: &State| state.routes().iter().map(|(name, route)| (name.clone(), route.offsets_since)).collect();
-    each_route(&context, routes, |route| {
-        let task = RouteTask { context: context.clone(), pools: pools.clone(), route, cursors_written: 0 };
-        task.run(work.clone(), reports.clone())
+    each_route(context.clone(), each_route::all_as_added, reports, move |route| StrandedTask {
+        context: context.clone(),
+        pools: pools.clone(),
+        work: work.clone(),
+        transactions: transactions.clone(),
+        route,
+        scanned: None,
+        cursors_written: 0,
     })
     .await
 }
 
-struct RouteTask {
+struct StrandedTask {
     context: Context,
     pools: Pools<2>,
+    work: TableWork,
+    transactions: Arc<Mutex<TransactionWatch>>,
     route: Incarnation,
+    /// The version of the handovers in the last round.
+    scanned: Option<Revision>,
     /// By the last scan.
     cursors_written: u32,
 }
 
-impl RouteTask {
-    async fn run(mut self, mut work: TableWork, reports: Arc<Reports>) -> Option<End> {
+impl RouteTask for StrandedTask {
+    const NAME: TaskName = TaskName::Stranded;
+    type Output = Report;
+
+    async fn round(&mut self, _: &Round<Report>) -> RoundResult<Report> {
         let (route, added) = self.route.clone();
-        while self.context.log.read().routes().get(&route).is_some_and(|row| row.offsets_since == added) {
-            let begun = Instant::now();
-            if self.version().is_none() {
-                self.pools.release();
-                let _ = timeout(PAUSE, self.wait_for_change(None)).await;
-                continue;
-            }
-            let log = self.context.log.clone();
-            let name = route.clone();
-            let Some(view) = work.run(move || View::of(&log.read(), &name).map(Arc::new)).await else { continue };
-            let scanned = view.route.handovers_changed();
-            self.cursors_written = 0;
-            let mut findings = self.scan(&view).await;
-            if let Ok(findings) = &mut findings {
-                let open = findings.open_transactions.values_mut().flatten();
-                reports.transactions.lock().measure(&view.config.source.name, open, Instant::now());
-            }
-            let is_complete = findings.as_ref().is_ok_and(|findings| findings.obstacles.is_empty());
-            let pause = if is_complete && view.recovery.is_none() { PAUSE } else { PAUSE_WHILE_BUSY };
-            if !matches!(findings, Err(Obstacle::Outdated)) {
-                reports.set(&route, Report { begun, revision: view.revision, findings });
-            }
-            drop(view);
-            let is_needed = async {
-                tokio::select! {
-                    () = reports.wait_for_request(&route, begun) => {}
-                    () = self.wait_for_change(scanned) => {}
-                }
-            };
-            let _ = timeout(pause.max(PAUSE_PER_CURSOR * self.cursors_written), is_needed).await;
+        if self.context.log.read().routes().get(&route).is_none_or(|row| row.offsets_since != added) {
+            return Err(Stop::Done);
         }
-        reports.clear(&route);
-        None
+        let begun = Instant::now();
+        self.scanned = self.version();
+        if self.scanned.is_none() {
+            self.pools.release();
+            return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(PAUSE, Duration::ZERO))));
+        }
+        let log = self.context.log.clone();
+        let Some(view) = self.work.run(move || View::of(&log.read(), &route).map(Arc::new)).await else {
+            return Ok((RoundOutcome::Incomplete, Next::now()));
+        };
+        self.scanned = view.route.handovers_changed();
+        self.cursors_written = 0;
+        let mut findings = self.scan(&view).await;
+        if let Ok(findings) = &mut findings {
+            let open = findings.open_transactions.values_mut().flatten();
+            self.transactions.lock().measure(&view.config.source.name, open, Instant::now());
+        }
+        let is_complete = findings.as_ref().is_ok_and(|findings| findings.obstacles.is_empty());
+        let pause = if is_complete && view.recovery.is_none() { PAUSE } else { PAUSE_WHILE_BUSY };
+        let outcome = match findings {
+            Err(Obstacle::Outdated) => RoundOutcome::Incomplete,
+            findings => RoundOutcome::Complete(Report { begun, revision: view.revision, findings }),
+        };
+        Ok((outcome, Next::At(Instant::now() + pause.max(PAUSE_PER_CURSOR * self.cursors_written))))
     }
 
-    async fn wait_for_change(&self, scanned: Option<Revision>) {
+    async fn changed(&mut self) {
         let mut revisions = self.context.log.revisions();
-        while self.version() == scanned {
+        while self.version() == self.scanned {
             if revisions.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
     }
+}
 
+impl StrandedTask {
     /// Scans once, and writes the result to the table.
     async fn scan(&mut self, view: &Arc<View>) -> Result<Findings, Obstacle> {
         let clusters = [&view.config.source, &view.config.target];

@@ -21,7 +21,7 @@ use kafka::transform::Transform;
 use super::count;
 use super::locate::{Located, Locator};
 use super::observe::{Committed, Observed, Offsets, committed, offsets, partitions_of};
-use super::reports::{Cleanup, Findings, Obstacle};
+use super::report::{Cleanup, Findings, Obstacle};
 use super::view::View;
 use crate::compare::Log;
 use crate::compare::transactions::{self, OpenTransaction};

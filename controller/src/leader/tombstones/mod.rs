@@ -11,29 +11,26 @@
 //! Only positions and time count, so a pause, a lack of workers, an outage and a long lag are the same case. A route
 //! that keeps up and whose trails have no gaps causes no requests.
 
-mod findings;
+mod finding;
 mod read;
 mod task;
 mod topic;
 mod window;
 
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::each_route;
+use crate::leader::base::each_route::{all_as_added, each_route};
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
-use crate::state::State;
-use task::RouteTask;
+use task::TombstonesTask;
 
-pub use findings::{Finding, Findings, RouteFindings, describe_stale_keys, describe_waiting};
+pub use finding::{Finding, Findings, RouteFindings, describe_stale_keys, describe_waiting};
 pub(super) use task::Inputs;
 
 /// Watches each route of the table. A change of its settings does not restart the task.
-pub(super) async fn run(context: Context, pools: Pools<2>, inputs: Inputs) -> Option<End> {
+pub(super) async fn run(context: Context, pools: Pools<2>, inputs: Inputs, findings: Findings) -> Option<End> {
     let work = context.table_work();
-    let routes =
-        |state: &State| state.routes().iter().map(|(name, route)| (name.clone(), route.offsets_since)).collect();
-    each_route(&context, routes, |route| {
-        RouteTask::new(context.clone(), pools.clone(), work.clone(), inputs.clone(), route).run()
+    each_route(context.clone(), all_as_added, findings, move |route| {
+        TombstonesTask::new(context.clone(), pools.clone(), work.clone(), inputs.clone(), route)
     })
     .await
 }

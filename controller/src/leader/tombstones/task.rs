@@ -8,17 +8,20 @@ use std::time::Duration;
 use common::config::{ClusterConfig, Engine};
 use common::ids::{Partition, Revision, RouteName, RoutePartition, TopicName};
 use kafka::error::Error;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::findings::{Channel, Finding, Findings, RouteFindings, describe_stale_keys, describe_waiting};
+use super::finding::{Finding, RouteFindings, describe_stale_keys, describe_waiting};
 use super::read::{Job, Reads};
 use super::topic::WatchedTopic;
 use super::window::{Gaps, Position, Request, Response};
 use crate::compare::RouteCopies;
 use crate::leader::base::context::Context;
+use crate::leader::base::each_route::{Next, RoundOutcome, RoundResult, RouteTask, Stop};
+use crate::leader::base::latest::Round;
 use crate::leader::base::table_work::TableWork;
+use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools};
 use crate::leader::lag::Lags;
@@ -38,16 +41,15 @@ const JOBS_MAX: usize = 100;
 pub(crate) struct Inputs {
     pub observations: Arc<Observations>,
     pub lags: Arc<Lags>,
-    pub findings: Arc<Findings>,
 }
 
 type Topics = BTreeMap<TopicName, WatchedTopic>;
 
-pub(super) struct RouteTask {
+pub(super) struct TombstonesTask {
     route: Arc<Route>,
     pools: Pools<2>,
     work: TableWork,
-    channel: Arc<Channel>,
+    findings: RouteFindings,
     topics: Topics,
     next_reads: Instant,
 }
@@ -60,32 +62,29 @@ struct Route {
     inputs: Inputs,
 }
 
-impl RouteTask {
+impl RouteTask for TombstonesTask {
+    const NAME: TaskName = TaskName::Tombstones;
+    type Output = RouteFindings;
+
+    async fn round(&mut self, round: &Round<RouteFindings>) -> RoundResult<RouteFindings> {
+        let Some(clusters) = self.route.clusters() else {
+            self.route.inputs.observations.first_offsets.prune(&self.route.context.log.read());
+            return Err(Stop::Done);
+        };
+        self.check(&clusters, round).await?;
+        let next = self.pools.next_tick(ROUND_INTERVAL, self.work.took * SCAN_PAUSE);
+        Ok((RoundOutcome::Complete(self.findings.clone()), Next::At(next)))
+    }
+}
+
+impl TombstonesTask {
     pub fn new(context: Context, pools: Pools<2>, work: TableWork, inputs: Inputs, id: (RouteName, Revision)) -> Self {
-        let channel = inputs.findings.open(&id.0);
         let route = Arc::new(Route { name: id.0, added: id.1, context, inputs });
-        Self { route, pools, work, channel, topics: Topics::new(), next_reads: Instant::now() }
+        Self { route, pools, work, findings: RouteFindings::new(), topics: Topics::new(), next_reads: Instant::now() }
     }
 
-    pub async fn run(mut self) -> Option<End> {
-        let mut requests = self.channel.requested.subscribe();
-        loop {
-            let requested = *requests.borrow_and_update();
-            let is_awaited = requested > *self.channel.served.borrow();
-            let Some(clusters) = self.route.clusters() else {
-                self.route.inputs.observations.first_offsets.prune(&self.route.context.log.read());
-                return None;
-            };
-            if let Err(end) = self.round(&clusters, is_awaited).await {
-                return Some(end);
-            }
-            self.channel.served.send_replace(requested);
-            let next_round = self.pools.next_tick(ROUND_INTERVAL, self.work.took * SCAN_PAUSE);
-            let _ = timeout_at(next_round, requests.changed()).await;
-        }
-    }
-
-    async fn round(&mut self, clusters: &[ClusterConfig; 2], is_awaited: bool) -> Result<(), End> {
+    async fn check(&mut self, clusters: &[ClusterConfig; 2], round: &Round<RouteFindings>) -> Result<(), End> {
+        let is_awaited = round.is_awaited();
         let now = Instant::now();
         let route = self.route.clone();
         let topics = std::mem::take(&mut self.topics);
@@ -98,7 +97,7 @@ impl RouteTask {
             self.pools.release();
         } else {
             // What the table knows must not wait for a lost source.
-            self.publish().await?;
+            self.publish(round).await?;
             self.read_settings(clusters, unknown, now).await;
         }
         let mut due = Vec::new();
@@ -113,7 +112,7 @@ impl RouteTask {
                 due.push((id, request));
             }
         }
-        self.publish().await?;
+        self.publish(round).await?;
 
         if is_awaited || now >= self.next_reads {
             let mut took = Duration::ZERO;
@@ -122,7 +121,7 @@ impl RouteTask {
                 if self.read_records(clusters, requests, now).await {
                     took += begun.elapsed();
                 }
-                self.publish().await?;
+                self.publish(round).await?;
             }
             self.next_reads = Instant::now() + took.saturating_sub(ROUND_INTERVAL) * READ_PAUSE;
         }
@@ -195,14 +194,14 @@ impl RouteTask {
     }
 
     /// Records events and what the next leader needs, and then shows the findings.
-    async fn publish(&mut self) -> Result<(), End> {
+    async fn publish(&mut self, round: &Round<RouteFindings>) -> Result<(), End> {
         let Route { name: route, context, .. } = &*self.route;
         let may_note = context.log.read().keeps_topology_state();
         let mut findings = RouteFindings::new();
         for (name, topic) in &mut self.topics {
             let finding = topic.finding();
             if let Some(retention) = finding.waiting
-                && self.channel.findings.borrow().get(name).is_none_or(|before| before.waiting.is_none())
+                && self.findings.get(name).is_none_or(|before| before.waiting.is_none())
             {
                 warn!(%route, topic = %name, "{}", describe_waiting(retention));
             }
@@ -231,7 +230,8 @@ impl RouteTask {
                 findings.insert(name.clone(), finding);
             }
         }
-        self.channel.findings.send_replace(findings);
+        round.publish(findings.clone());
+        self.findings = findings;
         Ok(())
     }
 }

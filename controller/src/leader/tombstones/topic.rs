@@ -8,7 +8,7 @@ use kafka::client::admin::TopicConfigs;
 use kafka::error::Error;
 use tokio::time::Instant;
 
-use super::findings::Finding;
+use super::finding::Finding;
 use super::window::Window;
 use crate::leader::topics::configs::is_compacted;
 use crate::state::{TombstoneCheck, TopicFacts};

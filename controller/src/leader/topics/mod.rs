@@ -74,12 +74,17 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::leader::base::context::{Context, now_ms};
-use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::each_route::{
+    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+};
+use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::table_work::TableWork;
+use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools, REUSE_MAX};
 use crate::leader::observed::Observations;
+use crate::state::State;
 use inspect::{Inspector, Memory};
 use notes::TopicNotes;
 use outcome::Inspection;
@@ -119,91 +124,140 @@ pub(crate) async fn run(
     observations: Arc<Observations>,
 ) -> Option<End> {
     let work = context.table_work();
-    let mut memories = BTreeMap::<(RouteName, Option<Revision>), Arc<Mutex<Memory>>>::new();
-    each_route(&context, each_route::all, |route| {
+    let memories = Mutex::new(BTreeMap::<(RouteName, Option<Revision>), Arc<Mutex<Memory>>>::new());
+    each_route(context.clone(), each_route::all, Latest::default(), move |route| {
+        let mut memories = memories.lock();
         let state = context.log.read();
         let added = |name: &RouteName| state.routes().get(name).map(|known| known.offsets_since);
         memories.retain(|(name, revision), _| added(name) == *revision);
-        let restore = || {
-            let memory = state.routes().get(&route.0).map(|known| Memory::restore(&known.synced));
-            Arc::new(Mutex::new(memory.unwrap_or_default()))
-        };
+        let restore = || Arc::new(Mutex::new(restore_memory(&state, &route.0)));
         let memory = memories.entry((route.0.clone(), added(&route.0))).or_insert_with(restore).clone();
         let inspector =
-            Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory, context.log.clone())));
-        let (context, pools, work) = (context.clone(), pools.clone(), work.clone());
-        RouteTask { context, pools, work, route, inspector, inspections: 0, compared: None }
-            .run(results.clone(), observations.clone())
+            Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory.clone(), context.log.clone())));
+        TopicsTask {
+            context: context.clone(),
+            pools: pools.clone(),
+            work: work.clone(),
+            results: results.clone(),
+            observations: observations.clone(),
+            route,
+            inspector,
+            memory,
+            inspections: 0,
+            failures: 0,
+            compared: None,
+            last_round: None,
+        }
     })
     .await
 }
 
+fn restore_memory(state: &State, route: &RouteName) -> Memory {
+    state.routes().get(route).map(|known| Memory::restore(&known.synced)).unwrap_or_default()
+}
+
 /// Inspects one route until it is gone.
-struct RouteTask {
+struct TopicsTask {
     context: Context,
     pools: Pools<2>,
     work: TableWork,
     route: Incarnation,
     /// Passes between this task and a blocking thread. Only one of them runs at a time.
     inspector: Arc<Mutex<Inspector>>,
+    memory: Arc<Mutex<Memory>>,
+    results: Arc<Results>,
+    observations: Arc<Observations>,
+    last_round: Option<LastRound>,
+    /// Failed inspections in a row.
+    failures: u32,
     inspections: u32,
     /// The last revision in which no topic of the route had a conflict with another route.
     compared: Option<Revision>,
 }
 
-impl RouteTask {
-    async fn run(mut self, results: Arc<Results>, observations: Arc<Observations>) -> Option<End> {
-        let ((route, incarnation), interval) = (self.route.clone(), self.context.config.topics_interval);
-        let (mut last_view, mut failures) = (None, 0_u32);
-        while let Some(view) = self.view(last_view).await {
-            let begun = Instant::now();
-            let begun_ms = now_ms();
-            let mut is_extended = false;
-            let next = match self.inspect(&view).await {
-                Ok(None) => Instant::now(),
-                Ok(Some(mut inspection)) => {
-                    failures = 0;
-                    observations.positions.note_source_seen(&route, begun_ms);
-                    observations.first_offsets.note(&route, std::mem::take(&mut inspection.committed));
-                    results.errors.clear(&route);
-                    results.notes.set(&route, std::mem::take(&mut inspection.notes));
-                    let competes = view.competes_for_targets && !inspection.reports.is_empty();
-                    let _admission = if competes { Some(results.admission.lock().await) } else { None };
-                    let inspection = self.compare(inspection).await;
-                    let is_watching = self.inspector.lock().opposite.is_watching();
-                    let regular = if is_watching { interval } else { inspection.interval(interval) };
-                    is_extended = regular > interval;
-                    let next = if inspection.only_waits() {
-                        Instant::now() + (begun.elapsed() * PAUSE_PER_INSPECTION).min(interval)
-                    } else if inspection.again {
-                        Instant::now()
-                    } else if begun.elapsed() > regular / 2 {
-                        // The next tick would leave the brokers too little rest.
-                        Instant::now() + regular
-                    } else {
-                        self.pools.next_tick(regular, Duration::ZERO)
-                    };
-                    if let Err(end) = report::report(&self.context, &route, incarnation, inspection).await {
-                        return Some(end);
-                    }
-                    next
-                }
-                Err(error) => {
-                    results.errors.note(&route, "looking at the topics", error);
-                    self.inspector.lock().restart_grace_periods();
-                    let pause = Backoff { first: interval, max: AFTER_FAILURE_MAX }.delay(failures);
-                    failures = failures.saturating_add(1);
-                    Instant::now() + pause
-                }
-            };
-            self.pause(&view, next, is_extended).await;
-            last_view = Some(view);
-        }
-        results.errors.clear(&route);
-        results.notes.clear(&route);
-        None
+/// What the pause after an inspection depends on.
+#[derive(Clone)]
+struct LastRound {
+    view: Arc<RouteView>,
+    next: Instant,
+    is_extended: bool,
+}
+
+impl RouteTask for TopicsTask {
+    const NAME: TaskName = TaskName::Topics;
+    type Output = ();
+
+    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+        let (route, incarnation) = self.route.clone();
+        let interval = self.context.config.topics_interval;
+        let results = self.results.clone();
+        let last_view = self.last_round.take().map(|last| last.view);
+        let Some(view) = self.view(last_view).await else {
+            results.errors.clear(&route);
+            results.notes.clear(&route);
+            return Err(Stop::Done);
+        };
+        let mut outcome = RoundOutcome::Incomplete;
+        let begun = Instant::now();
+        let begun_ms = now_ms();
+        let mut is_extended = false;
+        let next = match self.inspect(&view).await {
+            Ok(None) => Instant::now(),
+            Ok(Some(mut inspection)) => {
+                self.failures = 0;
+                self.observations.positions.note_source_seen(&route, begun_ms);
+                self.observations.first_offsets.note(&route, std::mem::take(&mut inspection.committed));
+                results.errors.clear(&route);
+                results.notes.set(&route, std::mem::take(&mut inspection.notes));
+                let competes = view.competes_for_targets && !inspection.reports.is_empty();
+                let _admission = if competes { Some(results.admission.lock().await) } else { None };
+                let inspection = self.compare(inspection).await;
+                let is_watching = self.inspector.lock().opposite.is_watching();
+                let regular = if is_watching { interval } else { inspection.interval(interval) };
+                is_extended = regular > interval;
+                let next = if inspection.only_waits() {
+                    Instant::now() + (begun.elapsed() * PAUSE_PER_INSPECTION).min(interval)
+                } else if inspection.again {
+                    Instant::now()
+                } else if begun.elapsed() > regular / 2 {
+                    // The next tick would leave the brokers too little rest.
+                    Instant::now() + regular
+                } else {
+                    self.pools.next_tick(regular, Duration::ZERO)
+                };
+                report::report(&self.context, &route, incarnation, inspection).await?;
+                outcome = RoundOutcome::Complete(());
+                next
+            }
+            Err(error) => {
+                results.errors.note(&route, "looking at the topics", error);
+                self.inspector.lock().restart_grace_periods();
+                let pause = Backoff { first: interval, max: AFTER_FAILURE_MAX }.delay(self.failures);
+                self.failures = self.failures.saturating_add(1);
+                Instant::now() + pause
+            }
+        };
+        self.last_round = Some(LastRound { view, next, is_extended });
+        // The pause has its own timer: its requests lock the inspector, so they must not be cancelled.
+        Ok((outcome, Next::OnChange))
     }
 
+    async fn changed(&mut self) {
+        if let Some(LastRound { view, next, is_extended }) = self.last_round.clone() {
+            self.pause(&view, next, is_extended).await;
+        }
+    }
+
+    fn on_failure(&mut self, _: &Error) {
+        let restored = restore_memory(&self.context.log.read(), &self.route.0);
+        // Another incarnation may hold the lock during a request, for which the runtime must not wait.
+        if let Some(mut memory) = self.memory.try_lock() {
+            *memory = restored;
+        }
+    }
+}
+
+impl TopicsTask {
     /// The route in the current table; `None` if it is gone.
     async fn view(&mut self, last: Option<Arc<RouteView>>) -> Option<Arc<RouteView>> {
         if last.as_ref().is_some_and(|view| view.revision == self.context.log.read().revision()) {

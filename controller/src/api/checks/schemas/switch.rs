@@ -31,7 +31,10 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     };
     let mode = view.setup.options.schemas;
     let is_failover = api.probes.has_lost_cluster();
-    if !is_failover && let Ok(Some(report)) = timeout(TIMEOUT, handle.schemas().refreshed(route)).await {
+    if !is_failover
+        && let Ok(Some(result)) = timeout(TIMEOUT, handle.schemas().refresh(route)).await
+        && let Some(report) = result.report
+    {
         return Ok(checks(&report, mode, moving));
     }
     // A pass over many subjects never ends in time. The previous one will do, because the last pass decides.

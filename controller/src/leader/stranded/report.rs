@@ -1,25 +1,18 @@
-//! What the last scan of each route has found besides the cursors, and requests for a newer one. Only in memory.
+//! What a scan has found besides the cursors. Only in memory.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use common::ids::{Revision, RouteName, TopicName};
+use common::ids::{Revision, TopicName};
 use kafka::client::admin::TopicConfigs;
 use kafka::error::Error;
-use parking_lot::Mutex;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::compare::transactions::{OpenTransaction, TransactionWatch};
+use crate::compare::transactions::OpenTransaction;
+use crate::leader::base::latest::Latest;
 use crate::leader::topics::configs::is_compacted;
 
-#[derive(Default)]
-pub struct Reports {
-    /// The checks of switches use it too, so a failback need not watch a transaction again.
-    pub transactions: Mutex<TransactionWatch>,
-    last: watch::Sender<BTreeMap<RouteName, Report>>,
-    requested: watch::Sender<BTreeMap<RouteName, Instant>>,
-}
+pub type Reports = Latest<Report>;
 
 #[derive(Clone, Debug)]
 pub struct Report {
@@ -55,35 +48,6 @@ pub struct Cleanup {
     pub retention_ms: Option<i64>,
     pub retention_bytes: Option<i64>,
     pub is_compacted: bool,
-}
-
-impl Reports {
-    pub fn last(&self, route: &RouteName) -> Option<Report> {
-        self.last.borrow().get(route).cloned()
-    }
-
-    /// Waits for a scan that has begun at this time or later. The caller must limit the wait.
-    pub async fn wait_for_scan(&self, route: &RouteName, since: Instant) {
-        self.requested.send_modify(|all| {
-            let requested = all.entry(route.clone()).or_insert(since);
-            *requested = since.max(*requested);
-        });
-        let _ = self.last.subscribe().wait_for(|all| all.get(route).is_some_and(|report| report.begun >= since)).await;
-    }
-
-    /// Waits until somebody needs a scan that begins after this time.
-    pub(super) async fn wait_for_request(&self, route: &RouteName, begun: Instant) {
-        let _ = self.requested.subscribe().wait_for(|all| all.get(route).is_some_and(|since| *since > begun)).await;
-    }
-
-    pub(super) fn set(&self, route: &RouteName, report: Report) {
-        self.last.send_modify(|all| drop(all.insert(route.clone(), report)));
-    }
-
-    pub(super) fn clear(&self, route: &RouteName) {
-        self.last.send_modify(|all| all.retain(|other, _| other != route));
-        self.requested.send_modify(|all| all.retain(|other, _| other != route));
-    }
 }
 
 impl Cleanup {

@@ -1,0 +1,65 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use common::blocking::Blocking;
+use common::config::ClusterConfig;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::batches::BatchClient;
+use kafka::client::offsets::OffsetStore;
+use kafka::error::Error;
+use tokio::time::timeout;
+
+use super::CurrentLeader;
+use super::admin::status::survey;
+use super::checks::standing::for_switch;
+use crate::condition::{Code, Condition, ConditionState};
+use crate::leader::LeaderConfig;
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::fleet_test::{SlowLog, access, clusters, lead_with, route, settings};
+
+/// Panics on the threads of the pools.
+struct Panicking {
+    inner: Arc<dyn ClusterAccess>,
+    panics: AtomicBool,
+}
+
+impl Blocking for Panicking {}
+
+impl ClusterAccess for Panicking {
+    fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
+        assert!(!self.panics.load(Ordering::Relaxed), "as the test wants");
+        self.inner.admin(cluster)
+    }
+
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        self.inner.offset_store(cluster)
+    }
+
+    fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
+        self.inner.batch_client(source, target)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panicking_check_leaves_workers_connected_and_status_names_it() {
+    let clusters = clusters(&[("a", 2)]);
+    let access = Arc::new(Panicking { inner: access(&clusters), panics: AtomicBool::new(true) });
+    let mut fleet = lead_with(access.clone(), LeaderConfig::default(), SlowLog::new(), clusters, settings()).await;
+    let worker = fleet.worker(0).await;
+    let current = CurrentLeader::default();
+    current.set(1, fleet.handle.clone(), fleet.dialer.clone());
+    let leading = current.leading().unwrap();
+    let names_it = |one: &Condition| one.code == Code::TaskFailed && one.detail.contains("task topics");
+
+    assert!(timeout(Duration::from_secs(10), fleet._leader.ended()).await.is_err());
+    assert!(fleet.handle.liveness()[&worker.session].connected);
+    assert!(survey(&leading).conditions.into_iter().find(names_it).unwrap().problem().is_some());
+    let of_switch = for_switch(&leading, &fleet.handle.state(), &route());
+    assert_eq!(of_switch.into_iter().find(names_it).unwrap().state, ConditionState::Unknown);
+
+    access.panics.store(false, Ordering::Relaxed);
+    fleet.until_all_assigned(2).await;
+    assert_eq!(fleet.owned_by(&worker), 2);
+    assert!(!survey(&leading).conditions.iter().any(names_it));
+}
