@@ -363,3 +363,28 @@ pub fn revision(reply: Response<v1::ChangeReply>) -> u64 {
 pub fn by_name<T>(rows: Vec<T>, name: impl Fn(&T) -> String) -> BTreeMap<String, T> {
     rows.into_iter().map(|row| (name(&row), row)).collect()
 }
+
+#[test]
+fn a_leader_with_a_busy_runtime_begins_no_further_leadership() {
+    let runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let runtimes = [(); 3].map(|()| runtime());
+    let addresses = [(); 3].map(|()| free_address());
+    let mut all = [1_usize, 2, 3].map(|node| {
+        let _entered = runtimes[node - 1].enter();
+        Served::start_in(node, &addresses, tempfile::tempdir().unwrap(), clusters())
+    });
+    runtime().block_on(async {
+        for served in &mut all {
+            served.ready().await;
+        }
+        let before = all[0].status().await;
+        let leader = before.controllers.iter().find(|controller| controller.role == "leader").unwrap();
+        // Longer than the lease and an election.
+        let busy = async { std::thread::sleep(Duration::from_millis(2_500)) };
+        runtimes[leader.id as usize - 1].spawn(busy).await.unwrap();
+        assert_eq!(all[0].status().await.controller_epoch, before.controller_epoch);
+        for served in all {
+            served.stop().await;
+        }
+    });
+}

@@ -14,6 +14,7 @@
 mod gate;
 mod gauges;
 mod leadership;
+mod raft_runtime;
 mod readiness;
 mod server;
 
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 use proto::wire::{Tcp, Wire};
 use tls::{Connection, Doors, Secure};
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
@@ -34,6 +36,7 @@ use crate::api::{Api, CurrentLeader};
 use crate::leader::LeaderConfig;
 use crate::leader::clusters::ClusterAccess;
 use crate::raft::{OpenError, RaftNode, RaftSettings};
+use raft_runtime::RaftRuntime;
 
 pub use server::Incoming;
 
@@ -83,7 +86,10 @@ pub async fn run(
     readiness: &watch::Sender<Option<String>>,
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
-    Node::open(config, clusters).await?.run(readiness, shutdown).await
+    let raft_runtime =
+        RaftRuntime::start().map_err(|error| RunError::Broken(format!("its log did not start: {error}")))?;
+    let node = Node::open(config, clusters, raft_runtime.handle()).await?;
+    node.run(readiness, shutdown).await
 }
 
 /// A controller with an open port and data directory that does not run yet.
@@ -97,7 +103,11 @@ pub struct Node<I> {
 
 impl Node<ReceiverStream<std::io::Result<Connection>>> {
     /// Opens the port first, so that a second process stops before it touches any file.
-    async fn open(config: ControllerConfig, clusters: Arc<dyn ClusterAccess>) -> Result<Self, RunError> {
+    async fn open(
+        config: ControllerConfig,
+        clusters: Arc<dyn ClusterAccess>,
+        raft_runtime: &Handle,
+    ) -> Result<Self, RunError> {
         let ControllerConfig { raft, listen, doors, leader } = config;
         let failed = |error| RunError::Listen { address: listen.clone(), error };
         let listener = server::listen(&listen).await.map_err(failed)?;
@@ -108,7 +118,8 @@ impl Node<ReceiverStream<std::io::Result<Connection>>> {
             Doors::Open => Arc::new(Tcp),
             Doors::Guarded { credentials, upgrade } => Arc::new(Secure::new(credentials, upgrade)),
         };
-        let raft = RaftNode::open(raft, wire).await?;
+        let opened = raft_runtime.spawn(RaftNode::open(raft, wire)).await;
+        let raft = opened.map_err(|error| RunError::Broken(format!("its log did not start: {error}")))??;
         Ok(Self::new(tls::accept(listener, doors), raft, clusters, leader))
     }
 }
@@ -137,10 +148,11 @@ impl<I: Incoming> Node<I> {
         let services = (raft.clone(), api.clone());
         let mut serving = tokio::spawn(server::serve(services, health_service, leader.lease, incoming, stop.clone()));
         let mut background = JoinSet::new();
-        background.spawn({
+        let run_raft = {
             let (raft, stop) = (raft.clone(), stop.clone());
             async move { raft.run(stop).await }
-        });
+        };
+        background.spawn_on(run_raft, raft.runtime());
         background.spawn(crate::api::advance_detached(api.clone()));
         background.spawn(gauges::publish(raft.clone(), current_leader.clone(), api));
 

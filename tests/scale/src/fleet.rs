@@ -33,6 +33,8 @@ const ENTRIES_MISSED: usize = 3_000;
 const SPREAD: Duration = Duration::from_secs(1);
 /// Time for a broken stream to reconnect; not counted as work of the controllers.
 const GRACE: Duration = Duration::from_secs(1);
+/// After an election, the last session may wait so many times as long for its assignments as the first.
+const LAST_TO_FIRST_MAX: u32 = 3;
 
 /// Runs all measurements.
 pub fn measure(shape: Shape, controllers: usize, console: Option<&Path>, figures: &mut impl Figures) -> Result<()> {
@@ -285,7 +287,15 @@ impl Fleet {
             "leader death, until the next leader has sent all sessions their assignments",
             of,
             last - begin,
-            None,
+            Some((first - begin) * LAST_TO_FIRST_MAX),
+        );
+        let after = self.epochs().max().context("there are sessions")?;
+        figures.add(
+            "leaderships begun after the leader's death",
+            of,
+            (after.0 - before.0) as f64,
+            Unit::Count,
+            Some(1.0),
         );
         Ok(())
     }

@@ -49,6 +49,8 @@ pub enum Unit {
     Bytes,
     #[serde(rename = "B/s")]
     BytesPerSecond,
+    #[serde(rename = "times")]
+    Count,
 }
 
 impl Report {
@@ -106,6 +108,7 @@ impl fmt::Display for Unit {
             Self::Cores => "cores",
             Self::Bytes => "B",
             Self::BytesPerSecond => "B/s",
+            Self::Count => "times",
         })
     }
 }

@@ -92,14 +92,15 @@ async fn without_most_workers_a_new_leader_waits_for_the_full_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_that_is_being_registered_counts_as_reconnected() {
-    let elected = Elected::new(3).await;
-    let _come = [elected.fleet.worker(0).await, elected.fleet.worker(1).await];
-    sleep(COME_WITHIN_MIN / 2).await;
-    *elected.log.takes.lock() = COME_WITHIN_MIN;
-    let _late = elected.fleet.worker(2).await;
-    sleep(Duration::from_secs(30)).await;
-    assert_eq!(elected.fleet.handle.state().sessions().len(), 3);
+async fn workers_get_their_assignments_from_a_new_leader_without_a_command() {
+    let elected = Elected::new(6).await;
+    *elected.log.takes.lock() = Duration::from_secs(60);
+    let mut workers = Vec::new();
+    for number in 0..6 {
+        workers.push(elected.fleet.worker(number).await);
+    }
+    sleep(TICK).await;
+    assert_eq!(workers.iter().map(|worker| worker.grants().len()).sum::<usize>(), 18);
 }
 
 #[tokio::test(start_paused = true)]

@@ -257,7 +257,11 @@ async fn register(context: &Context, server: &Server, hello: Hello) -> Result<()
         );
         return Err(Unregistered::Refused(RefusalKind::Fatal, text));
     }
-    let replaces = context.log.read().session_of(&worker).filter(|current| *current != session);
+    let replaces = context.log.read().session_of(&worker);
+    if replaces == Some(session) {
+        // After an election all workers reconnect, and each command would start new rounds over the table.
+        return Ok(());
+    }
     if let Some(current) = replaces {
         let in_use = |why| {
             let holder = context.log.read().sessions().get(&current).map(|session| session.address.clone());

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use common::ids::FleetId;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::block_in_place;
 
 use super::format_backups;
 use super::table::Table;
@@ -92,6 +94,15 @@ impl StateMachine {
     }
 }
 
+/// A change of the table waits for all its readers. Meanwhile, another thread runs the other tasks of the runtime.
+fn without_blocking_heartbeats<T>(change: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => block_in_place(change),
+        // A simulation has only one thread.
+        _ => change(),
+    }
+}
+
 /// The id of a fleet with these initial members.
 fn fleet_id(membership: &StoredMembership) -> Option<FleetId> {
     let (_, lowest) = membership.nodes().min_by_key(|(id, _)| **id)?;
@@ -115,7 +126,7 @@ impl RaftStateMachine<Types> for StateMachine {
         for entry in entries {
             let backed_up = self.back_up_before(&entry).await;
             backed_up.map_err(|error| StorageIOError::apply(entry.log_id, AnyError::new(&error)))?;
-            outcomes.push(self.apply_entry(entry));
+            outcomes.push(without_blocking_heartbeats(|| self.apply_entry(entry)));
         }
         Ok(outcomes)
     }
@@ -155,7 +166,7 @@ impl RaftStateMachine<Types> for StateMachine {
         };
         let installed = access(&*self.file.storage, install).await;
         let (table, format) = installed.inspect_err(|error| self.file.fail(error)).map_err(failed)?;
-        self.adopt(meta, table, format);
+        without_blocking_heartbeats(|| self.adopt(meta, table, format));
         Ok(())
     }
 

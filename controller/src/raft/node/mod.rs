@@ -21,6 +21,7 @@ use openraft::{Config, SnapshotPolicy};
 use proto::MESSAGE_BYTES_MAX;
 use proto::v1::raft_server::RaftServer;
 use proto::wire::Wire;
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -187,6 +188,11 @@ impl RaftNode {
         };
         shutdown.run_until_cancelled(run).await;
         self.0.status.send_replace(RaftStatus::default());
+    }
+
+    /// The runtime on which the node was opened. `run` belongs there too.
+    pub fn runtime(&self) -> &Handle {
+        &self.0.network.runtime
     }
 
     /// The log for commands, and the table.

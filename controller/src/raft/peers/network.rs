@@ -19,6 +19,7 @@ use proto::v1::{ProbeReply, ProbeRequest, RaftRequest};
 use proto::wire::{self, CONNECT_TIMEOUT, Wire};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
@@ -48,6 +49,8 @@ type Clients = BTreeMap<(String, Connection), RaftClient<Channel>>;
 /// The connections to peers. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
+    /// Runs the connections, whichever task first needs one.
+    pub runtime: Handle,
     own: Arc<StoreId>,
     wire: Arc<dyn Wire>,
     clients: Arc<Mutex<Clients>>,
@@ -73,6 +76,7 @@ struct Failing {
 impl Network {
     pub fn new(own: Arc<StoreId>, wire: Arc<dyn Wire>) -> Self {
         Self {
+            runtime: Handle::current(),
             own,
             wire,
             clients: Arc::default(),
@@ -126,6 +130,7 @@ impl Network {
             .http2_keep_alive_interval(KEEPALIVE)
             .keep_alive_timeout(KEEPALIVE)
             .keep_alive_while_idle(true);
+        let _entered = self.runtime.enter();
         let client = RaftClient::new(wire::channel(&self.wire, &endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
