@@ -34,9 +34,23 @@ fn check(kind: &'static str, value: &str) -> Result<(), InvalidName> {
 macro_rules! name {
     ($(#[$doc:meta])* $type:ident, $kind:literal) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Eq, Serialize, Deserialize)]
         #[serde(try_from = "String", into = "String")]
         pub struct $type(std::sync::Arc<str>);
+
+        impl PartialEq for $type {
+            /// Scans of the table mostly compare clones of one name.
+            #[inline]
+            fn eq(&self, other: &Self) -> bool {
+                std::sync::Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
+            }
+        }
+
+        impl std::hash::Hash for $type {
+            fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
+                std::hash::Hash::hash(&self.0, hasher);
+            }
+        }
 
         impl Ord for $type {
             /// Maps of partitions mostly compare clones of one name.

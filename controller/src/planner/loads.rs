@@ -63,7 +63,8 @@ impl Load<'_> {
 impl<'a> Loads<'a> {
     /// Starts with no partitions assigned.
     pub(super) fn new(input: &PlanInput, topics: usize) -> Self {
-        let load = |weight| Load { weight, count: 0, pinned: 0, running: Vec::new() };
+        let share = input.partitions.len().div_ceil(input.sessions.len().max(1));
+        let load = |weight| Load { weight, count: 0, pinned: 0, running: Vec::with_capacity(share) };
         let (sessions, loads) = input.working().map(|(session, weight)| (session, load(weight))).unzip();
         Self { sessions, loads, of_topic: vec![Vec::new(); topics] }
     }

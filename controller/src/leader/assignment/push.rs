@@ -17,7 +17,8 @@ use crate::state::{AssignmentState, PartitionRow, State, Topic};
 
 /// Pushes whenever the table changes or a session connects.
 pub(crate) async fn run(context: Context) -> Option<End> {
-    let (mut changes, mut work) = (Changes::of(&context), context.table_work());
+    let mut changes = Changes::without_reports(&context);
+    let mut work = context.table_work();
     loop {
         work.rested().await;
         changes.mark_seen();

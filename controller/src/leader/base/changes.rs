@@ -17,6 +17,11 @@ impl Changes {
         Self { table: context.log.revisions(), registry: context.registry.changes() }
     }
 
+    /// Of the registry, only new connections count.
+    pub fn without_reports(context: &Context) -> Self {
+        Self { table: context.log.revisions(), registry: context.registry.attachments() }
+    }
+
     /// A round starts, and will include all previous changes.
     pub fn mark_seen(&mut self) {
         self.table.mark_unchanged();

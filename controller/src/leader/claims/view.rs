@@ -33,12 +33,12 @@ impl View {
         let (source, group) = (state.clusters().get(&settings.source)?.clone(), settings.group.clone());
         let (mut owed, mut open) = (Vec::new(), Vec::new());
         for (id, slot) in state.slots_of_route(route) {
-            let (partition, epoch) = (id.clone(), slot.epoch);
+            let epoch = slot.epoch;
             if let Some(claim) = slot.leader_claim {
                 let is_leaving = matches!(state.desired_state(id), DesiredState::Stop(Cause::Removed, _));
-                open.push(Open { partition, epoch, has_ended: claim == LeaderClaim::Ended, is_leaving });
+                open.push(Open { partition: id.clone(), epoch, has_ended: claim == LeaderClaim::Ended, is_leaving });
             } else if state.is_to_be_claimed(id, slot) {
-                owed.push(ClaimBegin { partition, planned_on: epoch });
+                owed.push(ClaimBegin { partition: id.clone(), planned_on: epoch });
             }
         }
         Some(Self { source, group, owed, open })

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::assignment::Progress;
-use common::ids::{Epoch, RouteName, RoutePartition};
+use common::ids::{Epoch, Partition, RouteName, RoutePartition, TopicName};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, OptionalOffset};
 use parking_lot::Mutex;
@@ -17,9 +17,25 @@ pub(crate) struct Positions(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
-    partitions: BTreeMap<RoutePartition, Reached>,
+    /// By topic, because each report brings its own copies of the names.
+    routes: BTreeMap<RouteName, BTreeMap<TopicName, TopicPositions>>,
     /// When the source of each route last responded, in milliseconds since the Unix epoch.
     sources_seen_ms: BTreeMap<RouteName, i64>,
+}
+
+/// Boxed, because nearly half of a map's capacity is unused.
+type TopicPositions = BTreeMap<Partition, Box<Reached>>;
+
+impl Known {
+    fn get(&self, id: &RoutePartition) -> Option<Reached> {
+        self.routes.get(&id.route)?.get(&id.topic)?.get(&id.partition).map(|reached| **reached)
+    }
+
+    fn get_or_insert(&mut self, id: &RoutePartition, reached: Reached) -> &mut Reached {
+        let topics = self.routes.entry(id.route.clone()).or_default();
+        let positions = topics.entry(id.topic.clone()).or_default();
+        positions.entry(id.partition).or_insert_with(|| Box::new(reached)).as_mut()
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,9 +66,9 @@ impl Positions {
             let Some(next_offset) = progress.next_offset else { continue };
             let source_end = progress.source_high_watermark.or(progress.source_end);
             let reached = Reached { epoch, next_offset, source_end: source_end.into(), offset_syncs, offsets_to_fill };
-            let before = known.partitions.insert(partition.clone(), reached);
+            let before = std::mem::replace(known.get_or_insert(partition, reached), reached);
             // An end that has not moved can be old: workers notice a lost source only after a timeout.
-            if before.and_then(|before| before.source_end.get()).is_some_and(|before| source_end > Some(before)) {
+            if before.source_end.get().is_some_and(|before| source_end > Some(before)) {
                 known.sources_seen_ms.insert(partition.route.clone(), now_ms);
             }
         }
@@ -61,7 +77,7 @@ impl Positions {
     /// Takes in a committed offset and an end offset that the leader has read.
     pub fn note_read(&self, partition: RoutePartition, read: Reached) {
         let mut known = self.0.lock();
-        let reached = known.partitions.entry(partition).or_insert(read);
+        let reached = known.get_or_insert(&partition, read);
         if reached.epoch <= read.epoch {
             *reached = Reached { offsets_to_fill: reached.offsets_to_fill, ..read };
         }
@@ -80,7 +96,7 @@ impl Positions {
 
     /// What this leader has observed, or else the checkpoint of an earlier one.
     pub fn of(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Reached> {
-        let observed = self.0.lock().partitions.get(partition).copied();
+        let observed = self.0.lock().get(partition);
         let observed = observed.filter(|observed| slot.is_checkpoint_epoch(observed.epoch));
         let Some(checkpoint) = slot.checkpoint.as_deref() else { return observed };
         Some(match observed {
@@ -99,12 +115,16 @@ impl Positions {
     /// The routes whose workers have found that the target hides sequences.
     pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
         let mut routes = BTreeSet::new();
-        for (id, reached) in &self.0.lock().partitions {
-            if reached.offset_syncs.is_some_and(|offset_syncs| offset_syncs.hides_sequences)
-                && !routes.contains(&id.route)
-                && state.slots().get(id).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch))
-            {
-                routes.insert(id.route.clone());
+        for (route, topics) in &self.0.lock().routes {
+            let hides_sequences = |(topic, positions): (&TopicName, &TopicPositions)| {
+                positions.iter().any(|(&partition, reached)| {
+                    let id = || RoutePartition { route: route.clone(), topic: topic.clone(), partition };
+                    reached.offset_syncs.is_some_and(|offset_syncs| offset_syncs.hides_sequences)
+                        && state.slots().get(&id()).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch))
+                })
+            };
+            if topics.iter().any(hides_sequences) {
+                routes.insert(route.clone());
             }
         }
         routes
@@ -113,9 +133,19 @@ impl Positions {
     /// Forgets what the table no longer contains, or contains anew.
     pub fn prune(&self, state: &State) {
         let mut known = self.0.lock();
-        known
-            .partitions
-            .retain(|id, reached| state.slots().get(id).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch)));
+        known.routes.retain(|route, topics| {
+            topics.retain(|topic, positions| {
+                // Both are in the order of partitions.
+                let mut slots = state.slots_of(route, topic).peekable();
+                positions.retain(|partition, reached| {
+                    while slots.next_if(|(id, _)| id.partition < *partition).is_some() {}
+                    let found = slots.next_if(|(id, _)| id.partition == *partition);
+                    found.is_some_and(|(_, slot)| slot.is_checkpoint_epoch(reached.epoch))
+                });
+                !positions.is_empty()
+            });
+            !topics.is_empty()
+        });
         known.sources_seen_ms.retain(|route, _| state.routes().contains_key(route));
     }
 }

@@ -18,10 +18,11 @@ use super::reports::Reports;
 use super::throughput::Copied;
 
 /// Each call holds the lock only briefly.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Registry {
     live: Mutex<BTreeMap<SessionId, Live>>,
     changed: watch::Sender<u64>,
+    attached: watch::Sender<u64>,
     reported: watch::Sender<u64>,
 }
 
@@ -81,13 +82,6 @@ pub struct Liveness {
     pub rss_bytes: u64,
 }
 
-impl Default for Registry {
-    fn default() -> Self {
-        let (changed, reported) = (watch::channel(0).0, watch::channel(0).0);
-        Self { live: Mutex::default(), changed, reported }
-    }
-}
-
 impl Registry {
     fn live(&self) -> MutexGuard<'_, BTreeMap<SessionId, Live>> {
         self.live.lock()
@@ -96,6 +90,11 @@ impl Registry {
     /// Changes when a session connects, disconnects, or reports another inventory.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
+    }
+
+    /// Changes when a session connects.
+    pub fn attachments(&self) -> watch::Receiver<u64> {
+        self.attached.subscribe()
     }
 
     /// Changes when progress is reported.
@@ -126,6 +125,7 @@ impl Registry {
         (live.deadline, live.heard, live.held_until) = (deadline, Instant::now(), None);
         live.link = Some(Link { number, down, sent: None });
         drop(all);
+        self.attached.send_modify(|count| *count += 1);
         self.announce();
         number
     }

@@ -1,5 +1,6 @@
 //! The last inventory and progress of one session. A fleet has many partitions, so the rows are compact.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -17,6 +18,8 @@ pub(crate) struct Reports {
     unclean: Vec<UncleanRelease>,
     /// In the order of partitions.
     rows: Vec<Row>,
+    /// The row after the last one that was found. Reports and scans of the table go through the rows in order.
+    next_place: Cell<usize>,
     /// Whether any progress was reported. The counters of the first report can include what an earlier leader has counted.
     has_counted: bool,
 }
@@ -181,7 +184,12 @@ impl Reports {
     }
 
     fn place(&self, partition: &RoutePartition) -> Result<usize, usize> {
-        self.rows.binary_search_by(|row| row.partition.cmp(partition))
+        let mut place = self.next_place.get();
+        if self.rows.get(place).is_none_or(|row| row.partition != *partition) {
+            place = self.rows.binary_search_by(|row| row.partition.cmp(partition))?;
+        }
+        self.next_place.set(place + 1);
+        Ok(place)
     }
 
     fn row(&self, partition: &RoutePartition) -> Option<&Row> {
