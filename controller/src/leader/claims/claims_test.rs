@@ -5,6 +5,7 @@ use common::ids::FleetId;
 use common::offsets::NextOffset;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::ErrorKind;
+use tokio::time::timeout;
 
 use super::*;
 use crate::leader::LeaderConfig;
