@@ -12,6 +12,7 @@
 pub mod admin;
 pub mod arrivals;
 pub mod browser;
+pub mod bulk_client;
 pub mod certificates;
 pub mod child;
 pub mod cluster_check;

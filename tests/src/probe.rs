@@ -25,6 +25,13 @@ impl Probe {
         &self.address
     }
 
+    /// The sum of those series of a metric that have this label; `None` if there is none.
+    pub fn sum(&self, name: &str, label: &str) -> Option<f64> {
+        let (_, text) = self.get("/metrics")?;
+        let series = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name) && line.contains(label));
+        series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).reduce(|sum, value| sum + value)
+    }
+
     /// The status and the body of the response; `None` without a response.
     pub fn get(&self, path: &str) -> Option<(u16, String)> {
         let response = test_http::Request::new("GET", &self.address, path).timeout(RESPONSE_TIMEOUT).send()?;

@@ -4,6 +4,7 @@
 mod limits;
 mod messages;
 mod profiles;
+mod round_trips;
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -26,10 +27,13 @@ use kafka_protocol::protocol::{Decodable, Encodable, Request};
 use crate::wait;
 pub use messages::{Erased, Marker, Numbers};
 pub use profiles::{Allowed, BrokerConfigs, Operation, Profile};
+pub use round_trips::RoundTrips;
 
 const HOST: &str = "127.0.0.1";
 /// How many messages may be under way in one direction.
 const QUEUE_MAX: usize = 1_000;
+/// Metadata begins with the brokers. A search through thousands of partitions behind them would delay it.
+const BROKER_LIST_BYTES_MAX: usize = 1_024;
 /// A request that is held for longer ends its connection.
 const HOLD_MAX: Duration = Duration::from_secs(300);
 
@@ -37,6 +41,14 @@ const HOLD_MAX: Duration = Duration::from_secs(300);
 pub struct Proxy {
     bootstrap: String,
     rules: Arc<Rules>,
+}
+
+/// What a proxy has forwarded.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    pub requests: u64,
+    /// Of requests and responses.
+    pub bytes: u64,
 }
 
 struct Rules {
@@ -64,6 +76,7 @@ struct Changing {
     is_down: bool,
     holds_writes: bool,
     round_trip: Duration,
+    traffic: Traffic,
 }
 
 /// A request without an answer, and the answers for the batches or markers that were taken out of it.
@@ -94,6 +107,11 @@ impl Proxy {
 
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
+    }
+
+    /// The traffic since the previous call.
+    pub fn take_traffic(&self) -> Traffic {
+        std::mem::take(&mut self.rules.lock().traffic)
     }
 
     /// Offers requests only up to these versions, and ends a connection that uses a higher one. -1 removes a request.
@@ -212,6 +230,7 @@ impl Rules {
             let (queue, queued) = sync_channel(QUEUE_MAX);
             scope.spawn(move || deliver(&queued, to));
             while let Some(message) = next() {
+                self.lock().traffic.bytes += message.len() as u64;
                 let due = Instant::now() + self.lock().round_trip / 2;
                 let _ = queue.send((due, message));
             }
@@ -260,6 +279,7 @@ impl Rules {
             },
             _ => request.into(),
         };
+        changing.traffic.requests += 1;
         drop(changing);
         asked.send(Asked { key, version, refused, refused_markers, response_changes }).ok()?;
         Some(bytes)
@@ -271,9 +291,8 @@ impl Rules {
         let hides_repeats = self.lock().hides_repeats;
         let erased_in_fetch = self.lock().erased_in_fetch;
         match key {
-            ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::DescribeCluster => {
-                self.with_own_address(answer.into())
-            }
+            ApiKey::Metadata => self.with_own_address(answer.into(), BROKER_LIST_BYTES_MAX),
+            ApiKey::FindCoordinator | ApiKey::DescribeCluster => self.with_own_address(answer.into(), usize::MAX),
             ApiKey::ApiVersions => changed(answer, key, version, |answer: &mut ApiVersionsResponse| {
                 let versions = &self.lock().versions;
                 answer.api_keys.retain_mut(|api| {
@@ -311,10 +330,10 @@ impl Rules {
     }
 
     /// In all versions of all answers, a port follows its host.
-    fn with_own_address(&self, mut answer: Vec<u8>) -> Vec<u8> {
+    fn with_own_address(&self, mut answer: Vec<u8>, searched_bytes_max: usize) -> Vec<u8> {
         let address = |port: u16| [HOST.as_bytes(), &u32::from(port).to_be_bytes()].concat();
         let (broker, own) = (address(self.ports.0), address(self.ports.1));
-        for at in 0..answer.len() {
+        for at in 0..answer.len().min(searched_bytes_max) {
             if answer[at..].starts_with(&broker) {
                 answer[at..at + own.len()].copy_from_slice(&own);
             }

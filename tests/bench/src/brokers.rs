@@ -14,7 +14,7 @@ use crate::cases::Link;
 use crate::usage::{Meter, Usage};
 
 /// The buffers of sockets follow the connection, as `docs/sizing.md` advises. Deleted topics free their memory at once.
-const PROPERTIES: &[(&str, &str)] = &[
+pub const PROPERTIES: &[(&str, &str)] = &[
     ("socket.send.buffer.bytes", "-1"),
     ("socket.receive.buffer.bytes", "-1"),
     ("log.segment.delete.delay.ms", "0"),

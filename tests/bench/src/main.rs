@@ -8,12 +8,14 @@
 //! ```
 //!
 //! The ratios are the result, because the machine and the brokers are the same for all copiers.
+//! The case `lifecycle` measures the operations of a fleet instead, on brokers of its own.
 
 mod backlog;
 mod brokers;
 mod cases;
 mod copiers;
 mod failover;
+mod lifecycle;
 mod plots;
 mod registries;
 mod relay;
@@ -22,8 +24,8 @@ mod steady;
 mod traffic;
 mod usage;
 
-use std::fs;
 use std::path::PathBuf;
+use std::{env, fs};
 
 use clap::Parser;
 use replisome_tests::jars::Jars;
@@ -65,6 +67,8 @@ struct Args {
     /// Runs as the relay
     #[arg(long, hide = true)]
     relay: Option<String>,
+    #[command(flatten)]
+    lifecycle: lifecycle::Options,
 }
 
 fn setting(text: &str) -> Result<(String, String), &'static str> {
@@ -88,7 +92,7 @@ fn main() {
     }
     let cases: Vec<&Case> = CASES.iter().filter(|case| args.chooses(case.name)).collect();
     let streams = STREAMS.iter().map(|stream| stream.name);
-    let names = Vec::from_iter(CASES.iter().map(|case| case.name).chain(streams).chain(["failover"]));
+    let names = Vec::from_iter(CASES.iter().map(|case| case.name).chain(streams).chain(["failover", "lifecycle"]));
     if !names.iter().any(|name| args.chooses(name)) {
         let text = format!("no case matches --only; the cases are {}\n", names.join(", "));
         clap::Error::raw(clap::error::ErrorKind::InvalidValue, text).exit();
@@ -100,6 +104,13 @@ fn main() {
     }
     if let Some(folder) = &args.output {
         fs::create_dir_all(folder).unwrap_or_else(|error| panic!("--output {}: {error}", folder.display()));
+    }
+    if args.chooses("lifecycle") {
+        let results = lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir));
+        if names.iter().filter(|name| args.chooses(name)).count() == 1 {
+            println!("{results}");
+            return;
+        }
     }
     let report = measure(&args, &cases, &Brokers::start(has_far_links));
     if report.is_empty() {

@@ -42,6 +42,7 @@ mod quiet_partitions;
 mod rate_limit;
 mod recreated_topics;
 mod refused_producers;
+mod round_trips;
 mod safe_settings;
 mod same_configuration;
 mod schemas;

@@ -13,6 +13,7 @@ mod kafka_streams;
 mod kerberos;
 mod kubernetes;
 mod many_groups;
+mod many_keys;
 mod many_routes;
 mod many_subjects;
 mod many_topics;
