@@ -33,6 +33,8 @@ pub const PLAN_SECONDS: &str = "replisome_plan_seconds";
 pub const FSYNC_SECONDS: &str = "replisome_controller_fsync_seconds";
 /// The bytes that this controller has appended to its log.
 pub const LOG_BYTES_TOTAL: &str = "replisome_controller_log_bytes_total";
+/// The bytes of batches that this controller has fetched, by task.
+pub const FETCHED_BYTES_TOTAL: &str = "replisome_controller_fetched_bytes_total";
 
 /// The free space on the data directory's disk in bytes.
 pub const DISK_FREE: &str = "replisome_controller_disk_free_bytes";
@@ -56,6 +58,7 @@ pub fn describe() {
     );
     describe_histogram!(PLAN_SECONDS, Unit::Seconds, "Duration of planning");
     describe_counter!(LOG_BYTES_TOTAL, Unit::Bytes, "Bytes that this controller has appended to its log");
+    describe_counter!(FETCHED_BYTES_TOTAL, Unit::Bytes, "Bytes of batches that this controller has fetched, by task");
     describe_gauge!(DISK_FREE, Unit::Bytes, "Free space on the data directory's disk");
     describe_histogram!(FSYNC_SECONDS, Unit::Seconds, "Latency of syncs of the data directory");
 }

@@ -82,9 +82,9 @@ impl Budget {
 }
 
 impl FetchSize {
-    /// The limit of a partition whose route may read so many bytes per second, and whose next batch has this size.
-    pub fn of_partition(self, rate_limit: Option<u64>, batch_bytes: usize) -> usize {
-        self.partition_bytes_max.min(at_rate(rate_limit, RATE_INTERVAL).max(batch_bytes))
+    /// The limit of a partition whose read has its own limit, and whose next batch has this size.
+    pub fn of_partition(self, bytes_max: Option<usize>, batch_bytes: usize) -> usize {
+        self.partition_bytes_max.min(bytes_max.unwrap_or(usize::MAX).max(batch_bytes))
     }
 }
 
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn a_quota_limits_the_request_and_a_rate_limit_only_its_partition() {
         assert_eq!(kib(BUDGET, Demand { quota: Some(1 << 20), ..Demand::default() }), (256, 256));
-        let of_partition = |rate| BUDGET.size(far()).of_partition(rate, 0) >> 10;
+        let of_partition = |rate: Option<u64>| BUDGET.size(far()).of_partition(rate.map(fetch_bytes_at_rate), 0) >> 10;
         assert_eq!([None, Some(1 << 20), Some(1)].map(of_partition), [8 << 10, 256, 64]);
     }
 

@@ -11,6 +11,7 @@ use common::route_options::RouteOptions;
 use crate::client::Clients;
 use crate::client::admin::ClusterAdmin;
 use crate::client::offsets::OffsetStore;
+use crate::client::reader::ReadClusters;
 use crate::client::schemas::{RegistryTransport, SchemaResolver};
 use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
@@ -21,6 +22,9 @@ use crate::registry::{HttpTransport, Registries, Registry, Resolver};
 use crate::settings::Settings;
 use crate::wire::WireBatchClient;
 use crate::wire::admin::WireAdmin;
+
+/// Lets the responses of one cluster to a reader total 16 MiB. The reader's budget usually allows less.
+const READER_BOUNDS: SourceBounds = SourceBounds { queued_bytes: 32 << 20 };
 
 /// The clients for real clusters.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,6 +56,15 @@ impl Clients for KafkaClients {
         let target = Settings::of(target, Role::Producer)?;
         source.fetching(bounds);
         Ok(WireBatchClient::new(source, target)?.with_target_codec(target_codec))
+    }
+
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<WireBatchClient, Error> {
+        let (source, target, isolation_level) = clusters.client_sides();
+        let mut source = Settings::of(source, Role::Consumer)?;
+        let mut target = Settings::of(target, Role::Consumer)?;
+        source.fetching(READER_BOUNDS);
+        target.fetching(READER_BOUNDS);
+        Ok(WireBatchClient::new(source, target)?.with_target_isolation(isolation_level))
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {

@@ -81,6 +81,10 @@ pub enum ErrorKind {
     Config,
     /// The value of a topic setting is refused by the cluster.
     InvalidConfig,
+    /// A run of the reader has used up its bytes or its time. That says nothing about the cluster.
+    BudgetExhausted,
+    /// The caller has cancelled a run of the reader.
+    Cancelled,
     /// Any other error. It is treated as transient.
     Other,
 }
@@ -127,7 +131,12 @@ impl Error {
     /// Whether a retry may succeed without an operator's intervention.
     pub fn is_retryable(&self) -> bool {
         match self.kind {
-            ErrorKind::Unreachable | ErrorKind::QueueFull | ErrorKind::PolicyViolation | ErrorKind::Other => true,
+            ErrorKind::Unreachable
+            | ErrorKind::QueueFull
+            | ErrorKind::PolicyViolation
+            | ErrorKind::BudgetExhausted
+            | ErrorKind::Cancelled
+            | ErrorKind::Other => true,
             ErrorKind::Authentication
             | ErrorKind::Protocol
             | ErrorKind::TopicDenied

@@ -1,41 +1,74 @@
 //! One partition of one cluster as a sequence of batches. The caller supplies the I/O.
 
-use std::cell::Cell;
+use std::future::ready;
 use std::ops::{ControlFlow, Range};
 
+use common::ids::TopicPartition;
+use common::reason::Side;
+use futures_util::future::LocalBoxFuture;
 use kafka::batch::{Batch, Damaged};
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::Fetched;
+use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
 
 /// How often `follow` fetches records that were written since it began.
 const FOLLOW_FETCHES_MAX: u32 = 1_000;
 
+/// An async closure as a trait object.
+trait Fetch {
+    fn fetch(&self, offsets: Range<i64>) -> LocalBoxFuture<'_, Result<Fetched, Error>>;
+}
+
+impl<F: AsyncFn(Range<i64>) -> Result<Fetched, Error>> Fetch for F {
+    fn fetch(&self, offsets: Range<i64>) -> LocalBoxFuture<'_, Result<Fetched, Error>> {
+        Box::pin(async move { self(offsets).await })
+    }
+}
+
 pub struct Log<'a> {
     /// The offsets that can be read.
     pub offsets: Range<i64>,
-    /// Like `Reader::read`: each call makes progress.
-    pub fetch: &'a dyn Fn(i64) -> Result<Fetched, Error>,
+    fetch: Box<dyn Fetch + 'a>,
 }
 
-impl Log<'_> {
+impl<'a> Log<'a> {
+    pub fn new(reader: &'a Reader, side: Side, partition: &TopicPartition, offsets: Range<i64>) -> Self {
+        let partition = partition.clone();
+        Self::with_fetch(offsets, async move |range: Range<i64>| reader.read(side, &partition, range).await)
+    }
+
+    /// Like `Reader::read`, each call of `fetch` must make progress.
+    pub fn with_fetch(offsets: Range<i64>, fetch: impl AsyncFn(Range<i64>) -> Result<Fetched, Error> + 'a) -> Self {
+        Self { offsets, fetch: Box::new(fetch) }
+    }
+
+    /// A log whose `fetch` takes an offset, and is not async.
+    pub fn from_fn(offsets: Range<i64>, fetch: impl Fn(i64) -> Result<Fetched, Error> + 'a) -> Self {
+        Self::with_fetch(offsets, move |range: Range<i64>| ready(fetch(range.start)))
+    }
+
+    pub async fn fetch(&self, offsets: Range<i64>) -> Result<Fetched, Error> {
+        self.fetch.fetch(offsets).await
+    }
+
     /// Visits the batches with any of these offsets, and tells whether consumers of committed records see them.
     /// Returns `Break` if the visitor did.
-    pub fn each_batch(
+    pub async fn each_batch(
         &self,
         offsets: Range<i64>,
         mut visit: impl FnMut(&Batch, bool) -> Result<ControlFlow<()>, Damaged>,
     ) -> Result<ControlFlow<()>, Error> {
-        let damaged = |error: Damaged| Error::new(ErrorKind::Corrupt, error);
-        let fetch = |offset: i64| -> Result<Fetched, Error> {
-            let fetched = (self.fetch)(offset)?;
+        let fetch = async |range: Range<i64>| -> Result<Fetched, Error> {
+            let offset = range.start;
+            let fetched = self.fetch(range).await?;
             if fetched.log_start_offset > offset {
                 return Err(Error::new(ErrorKind::OffsetOutOfRange, format_args!("offset {offset} was just deleted")));
             }
             Ok(fetched)
         };
         let mut cursor = BatchCursor::new(offsets.start.max(self.offsets.start)..offsets.end.min(self.offsets.end));
-        while let Some(LogBatch { batch, is_visible }) = cursor.next_batch(fetch)? {
+        while let Some(LogBatch { batch, is_visible }) = cursor.next_batch(&fetch).await? {
             let flow = visit(&batch, is_visible).map_err(damaged)?;
             if flow.is_break() {
                 return Ok(flow);
@@ -46,51 +79,46 @@ impl Log<'_> {
 
     /// Visits the batches that consumers see, until a response reaches the end that it states. An earlier end would not
     /// do for a compacted log: a cleaner removes records in favour of later ones. Returns where the log starts now.
-    pub fn follow(&self, mut visit: impl FnMut(&Batch) -> Result<(), Damaged>) -> Result<i64, Error> {
-        let start = Cell::new(self.offsets.start);
-        let end = Cell::new(self.offsets.end);
-        let first_end = Cell::new(None);
-        let late_fetches = Cell::new(0);
-        let fetch = |offset: i64| {
-            if first_end.get().is_some_and(|end: i64| offset >= end) {
-                late_fetches.set(late_fetches.get() + 1);
+    pub async fn follow(&self, mut visit: impl FnMut(&Batch) -> Result<(), Damaged>) -> Result<i64, Error> {
+        let Range { mut start, mut end } = self.offsets;
+        let mut first_end = None;
+        let mut late_fetches = 0;
+        let mut cursor = BatchCursor::new(start..i64::MAX);
+        while cursor.position() < end {
+            if let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
+                if is_visible && batch.header.records > 0 {
+                    visit(&batch).map_err(damaged)?;
+                }
+                continue;
             }
-            if late_fetches.get() > FOLLOW_FETCHES_MAX {
+            if first_end.is_some_and(|first_end: i64| cursor.position() >= first_end) {
+                late_fetches += 1;
+            }
+            if late_fetches > FOLLOW_FETCHES_MAX {
                 return Err(Error::new(ErrorKind::Other, "the partition grows faster than it is read"));
             }
-            let fetched = (self.fetch)(offset)?;
-            start.set(start.get().max(fetched.log_start_offset));
-            end.set(fetched.last_stable_offset);
-            first_end.set(first_end.get().or(Some(fetched.last_stable_offset)));
-            Ok(fetched)
-        };
-        let log = Log { offsets: 0..i64::MAX, fetch: &fetch };
-        let mut next = start.get();
-        while next < end.get() {
-            let result = log.each_batch(next..i64::MAX, |batch, is_visible| {
-                if is_visible && batch.header.records > 0 {
-                    visit(batch)?;
-                }
-                next = batch.header.next_offset();
-                Ok(if next < end.get() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-            });
-            match result {
-                Ok(_) => break,
-                // Retention has overtaken the read.
-                Err(_) if start.get() > next => next = start.get(),
-                Err(error) => return Err(error),
-            }
+            let fetched = self.fetch(cursor.remaining()).await?;
+            start = start.max(fetched.log_start_offset);
+            end = fetched.last_stable_offset;
+            first_end.get_or_insert(end);
+            cursor.load(fetched);
         }
-        Ok(start.get())
+        Ok(start)
     }
 
     /// The batch that contains an offset, if consumers see one.
-    pub fn batch_at(&self, offset: i64) -> Result<Option<Batch>, Error> {
+    pub async fn batch_at(&self, offset: i64) -> Result<Option<Batch>, Error> {
         let mut found = None;
-        let _ = self.each_batch(offset..offset + 1, |batch, is_visible| {
-            found = is_visible.then(|| batch.clone());
-            Ok(ControlFlow::Break(()))
-        })?;
+        let _ = self
+            .each_batch(offset..offset + 1, |batch, is_visible| {
+                found = is_visible.then(|| batch.clone());
+                Ok(ControlFlow::Break(()))
+            })
+            .await?;
         Ok(found)
     }
+}
+
+fn damaged(error: Damaged) -> Error {
+    Error::new(ErrorKind::Corrupt, error)
 }

@@ -9,6 +9,7 @@ use common::weight::Weight;
 use kafka::client::admin::{ClusterAdmin, GroupMember};
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
+use kafka::client::reader::ReadClusters;
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::{FakeClients, FakeCluster};
 use parking_lot::{Condvar, Mutex};
@@ -206,6 +207,10 @@ impl ClusterAccess for OneHangs {
 
     fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
         ClusterAccess::offset_store(&self.clusters, cluster)
+    }
+
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<Box<dyn BatchClient>, Error> {
+        ClusterAccess::fetch_client(&self.clusters, clusters)
     }
 
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {

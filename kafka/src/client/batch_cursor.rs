@@ -37,22 +37,26 @@ impl BatchCursor {
         self.remaining.start
     }
 
+    pub fn remaining(&self) -> Range<i64> {
+        self.remaining.clone()
+    }
+
     pub fn is_at_end(&self) -> bool {
         self.remaining.is_empty()
     }
 
-    /// Returns the next batch, or `None` at the end of the range. Calls `fetch` with an offset whenever it needs a
-    /// response. Like `Reader::read`, each such call must make progress or fail.
-    pub fn next_batch(
+    /// Returns the next batch, or `None` at the end of the range. Calls `fetch` with the remaining offsets whenever it
+    /// needs a response. Like `Reader::read`, each such call must make progress or fail.
+    pub async fn next_batch(
         &mut self,
-        mut fetch: impl FnMut(i64) -> Result<Fetched, Error>,
+        mut fetch: impl AsyncFnMut(Range<i64>) -> Result<Fetched, Error>,
     ) -> Result<Option<LogBatch>, Error> {
         loop {
             let batch = self.next_loaded()?;
             if batch.is_some() || self.is_at_end() {
                 return Ok(batch);
             }
-            let fetched = fetch(self.position())?;
+            let fetched = fetch(self.remaining()).await?;
             self.load(fetched);
         }
     }
@@ -88,6 +92,8 @@ impl BatchCursor {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
     use crate::batch::{Aborted, Builder, CONTROL, Codec, RawRecord, TRANSACTIONAL};
 
@@ -114,14 +120,14 @@ mod tests {
     /// Expects exactly one fetch at each given offset. Returns the base offset and the visibility of each batch.
     fn read(offsets: Range<i64>, responses: &[(i64, Fetched)]) -> Result<Vec<(i64, bool)>, Error> {
         let mut responses = responses.iter();
-        let mut fetch = |offset: i64| -> Result<Fetched, Error> {
+        let mut fetch = async |remaining: Range<i64>| -> Result<Fetched, Error> {
             let (expected_offset, fetched) = responses.next().expect("no further fetch is needed");
-            assert_eq!(offset, *expected_offset);
+            assert_eq!(remaining.start, *expected_offset);
             Ok(fetched.clone())
         };
         let mut cursor = BatchCursor::new(offsets);
         let mut batches = Vec::new();
-        while let Some(LogBatch { batch, is_visible }) = cursor.next_batch(&mut fetch)? {
+        while let Some(LogBatch { batch, is_visible }) = cursor.next_batch(&mut fetch).now_or_never().unwrap()? {
             batches.push((batch.header.base_offset, is_visible));
         }
         assert_eq!(responses.len(), 0);

@@ -27,10 +27,16 @@ pub trait BatchClient: Send {
     /// response the client fetches again, without a time limit; see `delay`.
     fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
 
-    /// Fetches from the source, with a response size that suits a rate limit in bytes per second. The caller enforces
-    /// the limit.
-    fn fetch_at_rate(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, _rate: u64) {
-        self.fetch(request_id, Side::Source, source, from);
+    /// Like `fetch`, but requests only about this many bytes. The response has more if its first batch needs that.
+    fn fetch_up_to(
+        &mut self,
+        request_id: RequestId,
+        side: Side,
+        partition: &TopicPartition,
+        from: FetchPosition,
+        _bytes: usize,
+    ) {
+        self.fetch(request_id, side, partition, from);
     }
 
     /// Cancels a fetch.
@@ -46,6 +52,11 @@ pub trait BatchClient: Send {
 
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
     fn poll(&mut self, wait: Duration) -> Option<Event>;
+
+    /// The next event of the responses that have already arrived. A client with connections sends no request.
+    fn next_received(&mut self) -> Option<Event> {
+        self.poll(Duration::ZERO)
+    }
 
     /// Limits the size of Fetch responses from the source while memory is short. `None` lifts the limit. With 0, no
     /// further request is sent to the source, and its fetches stay pending.
@@ -102,6 +113,13 @@ pub enum LogOperation {
     /// Appends one abort marker for each of these offsets, with `marker_epoch(offset)` as its coordinator epoch. A
     /// broker refuses them after markers with a greater producer epoch.
     Markers { producer: i64, producer_epoch: i16, offsets: Range<i64> },
+}
+
+/// Whether Fetch and ListOffsets stop at the last stable offset or at the high watermark. The values are Kafka's.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum IsolationLevel {
+    ReadUncommitted = 0,
+    ReadCommitted = 1,
 }
 
 /// Where to read.

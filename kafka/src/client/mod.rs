@@ -20,6 +20,7 @@ use common::route_options::RouteOptions;
 use crate::client::admin::ClusterAdmin;
 use crate::client::batches::BatchClient;
 use crate::client::offsets::{GroupStore, OffsetStore};
+use crate::client::reader::ReadClusters;
 use crate::client::schemas::{RegistryTransport, SchemaResolver};
 use crate::client::sink::{Sink, SinkBounds};
 use crate::client::source::{Source, SourceBounds};
@@ -46,6 +47,9 @@ pub trait Clients: Blocking + 'static {
         target: &ClusterConfig,
         bounds: SourceBounds,
     ) -> Result<Self::BatchClient, Error>;
+
+    /// The client of a `Reader`. It has the settings of a consumer on both sides.
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<Self::BatchClient, Error>;
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error>;
 

@@ -7,7 +7,7 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 
 use crate::batch::SequencedBatch;
-use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, LogOperation, RequestId};
+use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, IsolationLevel, LogOperation, RequestId};
 use crate::error::{Error, ErrorKind};
 use crate::fake::batches::Write;
 use crate::fake::cluster::FakeCluster;
@@ -27,13 +27,24 @@ pub struct FakeBatchClient {
     last: RequestId,
     /// The clusters that cannot be reached over these connections.
     cut: Vec<Side>,
+    pub(super) target_isolation: IsolationLevel,
     is_source_paused: bool,
 }
 
 impl FakeBatchClient {
     pub(super) fn new(source: FakeCluster, target: FakeCluster) -> Self {
         let (reads, writes, events) = Default::default();
-        Self { source, target, reads, writes, events, last: RequestId(0), cut: Vec::new(), is_source_paused: false }
+        Self {
+            source,
+            target,
+            reads,
+            writes,
+            events,
+            last: RequestId(0),
+            cut: Vec::new(),
+            target_isolation: IsolationLevel::ReadUncommitted,
+            is_source_paused: false,
+        }
     }
 
     /// Whether requests to this cluster are open.
@@ -116,7 +127,9 @@ impl FakeBatchClient {
                 continue;
             }
             let cluster = if side == Side::Source { &self.source } else { &self.target };
-            if let Some(outcome) = read(&mut cluster.state(), side, &topic_partition, from) {
+            let isolation_level =
+                if side == Side::Source { IsolationLevel::ReadCommitted } else { self.target_isolation };
+            if let Some(outcome) = read(&mut cluster.state(), isolation_level, &topic_partition, from) {
                 self.reads.remove(&request_id);
                 self.last = request_id;
                 self.events.push_back(Event::Fetched { request_id, outcome });
@@ -150,7 +163,7 @@ fn lose(
 /// The response to a request for batches. `None` if there are none yet.
 fn read(
     state: &mut State,
-    side: Side,
+    isolation_level: IsolationLevel,
     topic_partition: &TopicPartition,
     from: FetchPosition,
 ) -> Option<Result<Fetched, Error>> {
@@ -162,7 +175,7 @@ fn read(
         return refused(ErrorKind::TopicDenied);
     }
     let Some(log) = state.log(topic_partition) else { return refused(ErrorKind::UnknownTopic) };
-    let until = if side == Side::Source { log.last_stable() } else { log.end };
+    let until = if isolation_level == IsolationLevel::ReadCommitted { log.last_stable() } else { log.end };
     if from.offset < log.start || from.offset > log.end {
         return Some(Ok(Fetched { log_start_offset: log.start, last_stable_offset: until, ..Fetched::default() }));
     }
@@ -197,7 +210,12 @@ impl BatchClient for FakeBatchClient {
         self.writes.entry(target.clone()).or_default().push_back((request_id, Write::LogOperation(operation)));
     }
 
-    fn poll(&mut self, _wait: Duration) -> Option<Event> {
+    fn poll(&mut self, wait: Duration) -> Option<Event> {
+        for (side, cluster) in [(Side::Source, &self.source), (Side::Target, &self.target)] {
+            if !wait.is_zero() && self.waits_for(side) {
+                cluster.state().waiting_polls += 1;
+            }
+        }
         self.serve_late();
         self.poll_own()
     }

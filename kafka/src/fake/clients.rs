@@ -10,6 +10,7 @@ use common::ids::ClusterName;
 use crate::client::Clients;
 use crate::client::admin::ClusterAdmin;
 use crate::client::offsets::OffsetStore;
+use crate::client::reader::ReadClusters;
 use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
@@ -57,6 +58,13 @@ impl Clients for FakeClients {
         _: SourceBounds,
     ) -> Result<FakeBatchClient, Error> {
         Ok(FakeBatchClient::new(self.cluster(source)?, self.cluster(target)?))
+    }
+
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<FakeBatchClient, Error> {
+        let (source, target, isolation_level) = clusters.client_sides();
+        let mut client = FakeBatchClient::new(self.cluster(source)?, self.cluster(target)?);
+        client.target_isolation = isolation_level;
+        Ok(client)
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {

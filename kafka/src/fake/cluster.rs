@@ -278,6 +278,11 @@ impl FakeCluster {
         self.state().is_unreachable = unreachable;
     }
 
+    /// How often batch clients have waited for this cluster. For a `Reader`, these are its sequential round trips.
+    pub fn waiting_polls(&self) -> u64 {
+        self.state().waiting_polls
+    }
+
     /// Nothing is read, written or acknowledged from now on, without any error.
     pub fn stall(&self) {
         self.state().is_stalled = true;

@@ -43,6 +43,7 @@ pub(super) struct State {
     /// The settings of topics that have none of their own.
     pub(super) defaults: BTreeMap<String, String>,
     pub(super) is_unreachable: bool,
+    pub(super) waiting_polls: u64,
     pub(super) secrets: Option<u64>,
     pub(super) lacks_admin_calls: bool,
     pub(super) is_stalled: bool,
@@ -86,6 +87,7 @@ impl State {
             refused_configs: BTreeSet::new(),
             defaults: DEFAULT_CONFIGS.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
             is_unreachable: false,
+            waiting_polls: 0,
             secrets: None,
             lacks_admin_calls: false,
             is_stalled: false,

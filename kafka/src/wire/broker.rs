@@ -8,6 +8,7 @@
 //! previous response and has started new reads, so that the request includes the busy partitions again.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -68,7 +69,7 @@ impl WriteContent {
     }
 }
 
-/// The caller's id for the write to each partition of a request.
+/// The caller's id for the write or the lookup of each partition of a request.
 pub(super) type RequestIds = BTreeMap<TopicPartition, RequestId>;
 
 #[derive(Debug)]
@@ -108,7 +109,8 @@ pub(super) struct BrokerChannel {
 pub(super) struct Lookup {
     pub read: Read,
     pub kind: LookupKind,
-    pub is_sent: bool,
+    /// Set once the request is sent.
+    pub correlation_id: Option<i32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -135,7 +137,8 @@ pub(super) enum InFlightRequest {
     /// The ids of these writes are kept with the ListOffsets request that follows.
     WriteTxnMarkers,
     EndOffsetsAfterMarkers(RequestIds),
-    Lookup(RequestId),
+    /// The lookups of one request have the same variant of `LookupKind`.
+    Lookups(LookupKind, RequestIds),
 }
 
 #[derive(Debug)]
@@ -146,6 +149,7 @@ pub(super) struct InFlightFetch {
     pub sent_at: Instant,
     /// How long the broker may wait for new records.
     long_poll_max: Duration,
+    bytes_max: usize,
     has_backlog: bool,
     priority: Priority,
 }
@@ -190,7 +194,7 @@ impl BrokerChannel {
     }
 
     pub(super) fn queue_lookup(&mut self, request_id: RequestId, read: Read, kind: LookupKind) {
-        self.lookups.insert(request_id, Lookup { read, kind, is_sent: false });
+        self.lookups.insert(request_id, Lookup { read, kind, correlation_id: None });
     }
 
     /// Whether truncation must be detected with OffsetForLeaderEpoch (KIP-320). This is also assumed while the broker's
@@ -218,7 +222,10 @@ impl BrokerChannel {
         }
         let has_reads_to_send = !self.is_fetching && !self.reads.is_empty();
         let has_writes_to_send = !self.writes.is_empty() || !self.log_operations.is_empty();
-        if !has_reads_to_send && !has_writes_to_send && self.lookups.values().all(|lookup| lookup.is_sent) {
+        if !has_reads_to_send
+            && !has_writes_to_send
+            && self.lookups.values().all(|lookup| lookup.correlation_id.is_some())
+        {
             return None;
         }
         match self.connection.open(std::slice::from_ref(&self.address), last_connection_id, context, now) {
@@ -354,38 +361,62 @@ impl BrokerChannel {
         self.connection.send(&request, NO_WAIT, context)
     }
 
+    /// Sends one request for all lookups of the same kind. A request can name a partition only once.
     fn send_lookups(&mut self, context: &ConnectionContext, events: &mut VecDeque<Event>) {
-        let needs_epoch_lookup = self.needs_epoch_lookup();
         // One in-flight slot is reserved for a Fetch request.
         while self.in_flight.len() < IN_FLIGHT_MAX - 1
-            && let Some((&request_id, lookup)) = self.lookups.iter_mut().find(|(_, lookup)| !lookup.is_sent)
+            && let Some((kind, request_ids)) = self.next_lookups()
         {
             let list_offsets =
-                |timestamp| messages::list_offsets([&lookup.read.partition], timestamp, context.isolation_level);
-            let result = match lookup.kind {
+                |timestamp| messages::list_offsets(request_ids.keys(), timestamp, context.isolation_level);
+            let result = match kind {
                 LookupKind::LogStart => self.connection.send(&list_offsets(EARLIEST), NO_WAIT, context),
                 LookupKind::End { .. } => self.connection.send(&list_offsets(LATEST), NO_WAIT, context),
-                LookupKind::EpochEnd(epoch) if needs_epoch_lookup => {
-                    self.connection.send(&messages::offset_for_leader_epoch(&lookup.read, epoch), NO_WAIT, context)
+                LookupKind::EpochEnd(_) if self.needs_epoch_lookup() => {
+                    let epochs = request_ids.values().filter_map(|id| match &self.lookups[id] {
+                        Lookup { read, kind: LookupKind::EpochEnd(epoch), .. } => Some((read, *epoch)),
+                        _ => None,
+                    });
+                    let request = messages::offset_for_leader_epoch(epochs);
+                    self.connection.send(&request, NO_WAIT, context)
                 }
                 LookupKind::EpochEnd(_) => {
-                    if let Some(lookup) = self.lookups.remove(&request_id) {
-                        self.reads.insert(request_id, lookup.read);
+                    for request_id in request_ids.into_values() {
+                        if let Some(lookup) = self.lookups.remove(&request_id) {
+                            self.reads.insert(request_id, lookup.read);
+                        }
                     }
                     continue;
                 }
             };
             match result {
                 Ok(correlation_id) => {
-                    lookup.is_sent = true;
-                    self.in_flight.insert(correlation_id, InFlightRequest::Lookup(request_id));
+                    for request_id in request_ids.values() {
+                        self.lookups
+                            .entry(*request_id)
+                            .and_modify(|lookup| lookup.correlation_id = Some(correlation_id));
+                    }
+                    self.in_flight.insert(correlation_id, InFlightRequest::Lookups(kind, request_ids));
                 }
                 Err(error) => {
-                    self.lookups.remove(&request_id);
-                    events.push_back(Event::Fetched { request_id, outcome: Err(error) });
+                    for request_id in request_ids.into_values() {
+                        self.lookups.remove(&request_id);
+                        events.push_back(Event::Fetched { request_id, outcome: Err(error.clone()) });
+                    }
                 }
             }
         }
+    }
+
+    /// The oldest unsent lookup, and those that can share its request.
+    fn next_lookups(&self) -> Option<(LookupKind, RequestIds)> {
+        let mut unsent = self.lookups.iter().filter(|(_, lookup)| lookup.correlation_id.is_none()).peekable();
+        let kind = unsent.peek()?.1.kind;
+        let mut request_ids = RequestIds::new();
+        for (request_id, lookup) in unsent.filter(|(_, lookup)| discriminant(&lookup.kind) == discriminant(&kind)) {
+            request_ids.entry(lookup.read.partition.clone()).or_insert(*request_id);
+        }
+        Some((kind, request_ids))
     }
 
     /// Sends a Fetch request. If all reads are paused, it sends none and returns when the first pause ends.
@@ -420,7 +451,7 @@ impl BrokerChannel {
         let demand = Demand {
             round_trip: self.round_trip,
             broker_time: needs.broker_time,
-            lagging_partitions: reads().filter(|read| read.may_have_lag() && read.rate_limit.is_none()).count(),
+            lagging_partitions: reads().filter(|read| read.may_have_lag() && !read.is_rate_limited()).count(),
             quota: self.quota.bytes_per_second(now),
             batch_bytes: reads().map(|read| read.batch_bytes).max().unwrap_or_default(),
         };
@@ -441,6 +472,7 @@ impl BrokerChannel {
             reads: selected.iter().map(|(request_id, read)| (read.partition.clone(), *request_id)).collect(),
             sent_at: now,
             long_poll_max: if needs.has_lag { Duration::ZERO } else { wait.time_max },
+            bytes_max: options.size.bytes_max,
             has_backlog: reads().any(Read::has_backlog),
             priority,
         };
@@ -486,6 +518,7 @@ impl BrokerChannel {
             batches: partitions.iter().flat_map(|data| reads::batches(&data.batches)).take(flow::DENSE_BATCHES).count(),
             waited: (now - fetch.sent_at).saturating_sub(self.round_trip),
         };
+        let unused_bytes = fetch.bytes_max.saturating_sub(stats.bytes);
         self.flow = self.flow.after(stats, fetch.priority);
         let broker_time = first_byte_at
             .saturating_duration_since(processing_started_at)
@@ -514,6 +547,8 @@ impl BrokerChannel {
                 if !matches!(outcome, Outcome::Pending) {
                     let read = self.reads.remove(&request_id).expect("the read was just found");
                     finished.push(FinishedRead { request_id, read, outcome });
+                } else if !has_records {
+                    read.raise_limit(unused_bytes);
                 }
             }
             info.has_earlier_records |= has_records;

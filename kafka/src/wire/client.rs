@@ -81,6 +81,11 @@ impl WireBatchClient {
         self
     }
 
+    pub(crate) fn with_target_isolation(mut self, isolation_level: IsolationLevel) -> Self {
+        self.target.context.isolation_level = isolation_level;
+        self
+    }
+
     fn cluster(&mut self, side: Side) -> &mut Cluster {
         match side {
             Side::Source => &mut self.source,
@@ -159,10 +164,17 @@ impl BatchClient for WireBatchClient {
         self.cluster(side).fetch(request_id, partition, position);
     }
 
-    fn fetch_at_rate(&mut self, request_id: RequestId, source: &TopicPartition, position: FetchPosition, rate: u64) {
-        let mut read = Read::new(source.clone(), position);
-        read.rate_limit = Some(rate);
-        self.source.read(request_id, read);
+    fn fetch_up_to(
+        &mut self,
+        request_id: RequestId,
+        side: Side,
+        partition: &TopicPartition,
+        position: FetchPosition,
+        bytes: usize,
+    ) {
+        let mut read = Read::new(partition.clone(), position);
+        read.bytes_max = Some(bytes);
+        self.cluster(side).read(request_id, read);
     }
 
     fn cancel(&mut self, request_id: RequestId) {
@@ -195,6 +207,10 @@ impl BatchClient for WireBatchClient {
         self.runtime = Some(runtime);
         self.last_run_at = Instant::now();
         event
+    }
+
+    fn next_received(&mut self) -> Option<Event> {
+        self.events.pop_front()
     }
 
     fn last_error(&self, side: Side) -> Option<&str> {

@@ -23,6 +23,7 @@ use super::reads::Read;
 use super::session::SessionIdAndEpoch;
 use crate::batch::{SequencedBatch, varint};
 use crate::budget::FetchSize;
+pub(super) use crate::client::batches::IsolationLevel;
 use crate::error::{Error, ErrorKind};
 
 /// A request type that this client can send.
@@ -122,13 +123,6 @@ const ACKS_ALL: i16 = -1;
 /// The special ListOffsets timestamps for the log start offset and the end offset.
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
-
-/// Whether Fetch and ListOffsets stop at the last stable offset or at the high watermark. The values are Kafka's.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) enum IsolationLevel {
-    ReadUncommitted = 0,
-    ReadCommitted = 1,
-}
 
 /// An encoded request. It consists of several buffers, so that the records of batches need not be copied.
 #[derive(Clone, Debug, Default)]
@@ -255,8 +249,8 @@ pub(super) fn fetch<'a>(
             .with_fetch_offset(read.position.offset)
             .with_last_fetched_epoch(last_fetched_epoch.map_or(-1, |epoch| epoch.0))
             .with_current_leader_epoch(read.current_leader_epoch)
-            // A rate limit lowers this maximum, but not below the known size of the next batch.
-            .with_partition_max_bytes(size.of_partition(read.rate_limit, read.batch_bytes) as i32)
+            // The read's own limit lowers this maximum, but not below the known size of the next batch.
+            .with_partition_max_bytes(size.of_partition(read.bytes_max, read.batch_bytes) as i32)
     };
     // The version decides whether the id or the name is sent.
     let reads = Vec::from_iter(reads);
@@ -280,16 +274,20 @@ pub(super) fn fetch<'a>(
         .with_topics(topics.collect())
 }
 
-/// A request for the end offset of a leader epoch in the partition of a read.
-pub(super) fn offset_for_leader_epoch(read: &Read, epoch: i32) -> OffsetForLeaderEpochRequest {
-    let query = OffsetForLeaderPartition::default()
-        .with_partition(read.partition.partition.0 as i32)
-        .with_current_leader_epoch(read.current_leader_epoch)
-        .with_leader_epoch(epoch);
-    let topic = OffsetForLeaderTopic::default().with_topic(wire_name(&read.partition.topic));
-    OffsetForLeaderEpochRequest::default()
-        .with_replica_id(BrokerId(-1))
-        .with_topics(vec![topic.with_partitions(vec![query])])
+/// A request for the end offset of a leader epoch in the partition of each read.
+pub(super) fn offset_for_leader_epoch<'a>(
+    reads: impl IntoIterator<Item = (&'a Read, i32)>,
+) -> OffsetForLeaderEpochRequest {
+    let queries = reads.into_iter().map(|(read, epoch)| {
+        let query = OffsetForLeaderPartition::default().with_current_leader_epoch(read.current_leader_epoch);
+        (&read.partition, query.with_leader_epoch(epoch))
+    });
+    let topics = by_topic(queries).map(|(topic, queries)| {
+        OffsetForLeaderTopic::default()
+            .with_topic(wire_name(topic))
+            .with_partitions(queries.into_iter().map(|(index, query)| query.with_partition(index)).collect())
+    });
+    OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.collect())
 }
 
 /// A request for the offset of each partition at a timestamp, such as `EARLIEST` or `LATEST`.

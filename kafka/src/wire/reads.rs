@@ -41,6 +41,8 @@ const QUIET_AFTER: Duration = Duration::from_secs(1);
 const QUIET_AFTER_RESPONSES: u32 = 50;
 /// A quiet partition is busy again if it gets records twice within this time.
 const BUSY_WITHIN: Duration = Duration::from_millis(250);
+/// By this factor, the limit of a read grows if its next batch does not fit.
+const LIMIT_GROWTH: usize = 8;
 /// Byte positions in a record batch: its base offset is followed by the length field, which counts the bytes after it.
 /// The magic byte is the fifth of those.
 const LENGTH_START: usize = 8;
@@ -67,8 +69,8 @@ pub(super) struct Read {
     pub partition_state: PartitionState,
     /// The size of the next batch, if a response contained only a part of it.
     pub batch_bytes: usize,
-    /// The rate limit of its route, in bytes per second.
-    pub rate_limit: Option<u64>,
+    /// The caller's limit for the batches of one response.
+    pub bytes_max: Option<usize>,
     /// Set while something other than a lack of new records keeps the read from completing.
     pub delay: Option<ReadDelay>,
     /// The index of the Fetch request since which this read waits to be listed first.
@@ -237,7 +239,7 @@ impl Read {
             topic_missing_since: None,
             partition_state: PartitionState::default(),
             batch_bytes: 0,
-            rate_limit: None,
+            bytes_max: None,
             delay: None,
             skipped_since: None,
             empty_responses: 0,
@@ -267,6 +269,22 @@ impl Read {
     /// at the end offset, because its caller is blocked.
     pub(super) fn has_backlog(&self) -> bool {
         self.lag() >= BACKLOG_LAG_MIN && !self.position.returns_at_end
+    }
+
+    /// Whether the read replicates under a rate limit. The limit of a read that returns at the end is only an estimate.
+    pub(super) fn is_rate_limited(&self) -> bool {
+        self.bytes_max.is_some() && !self.position.returns_at_end
+    }
+
+    /// Raises an estimated limit after a response that had room for it, but no records of this partition. Kafka omits a
+    /// first batch above the limit without stating its size, except for one partition of each response.
+    pub(super) fn raise_limit(&mut self, unused_bytes: usize) {
+        if let Some(bytes_max) = &mut self.bytes_max
+            && self.position.returns_at_end
+            && *bytes_max <= unused_bytes
+        {
+            *bytes_max = bytes_max.saturating_mul(LIMIT_GROWTH);
+        }
     }
 
     /// Records why the read is delayed. An existing delay keeps its start time.

@@ -11,6 +11,7 @@ use std::time::Duration;
 use common::ids::TopicName;
 use common::offsets::NextOffset;
 use common::reason::Side;
+use kafka::budget::fetch_bytes_at_rate;
 use kafka::client::batches::{BatchClient, Event as Response};
 use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
@@ -117,7 +118,8 @@ impl<C: BatchClient> BatchLane<C> {
                 }
                 Request::Write(id, batch) => self.client.write(id, partition.topic_partition(Side::Target), batch),
                 Request::FetchAtRate(id, position, rate) => {
-                    self.client.fetch_at_rate(id, partition.topic_partition(Side::Source), position, rate)
+                    let source = partition.topic_partition(Side::Source);
+                    self.client.fetch_up_to(id, Side::Source, source, position, fetch_bytes_at_rate(rate))
                 }
                 Request::LogOperation(id, operation) => {
                     self.client.send_log_operation(id, partition.topic_partition(Side::Target), operation)

@@ -180,6 +180,13 @@ mod tests {
             unreachable!("a probe reads no offsets")
         }
 
+        fn fetch_client(
+            &self,
+            _: kafka::client::reader::ReadClusters<'_>,
+        ) -> Result<Box<dyn kafka::client::batches::BatchClient>, Error> {
+            unreachable!("a probe reads no batches")
+        }
+
         fn batch_client(
             &self,
             _: &ClusterConfig,

@@ -8,6 +8,7 @@ use common::config::ClusterConfig;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
+use kafka::client::reader::ReadClusters;
 use kafka::error::Error;
 use kafka::registry::Registry;
 use parking_lot::Mutex;
@@ -39,6 +40,10 @@ impl ClusterAccess for SharedAdmins {
 
     fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
         self.access.offset_store(cluster)
+    }
+
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<Box<dyn BatchClient>, Error> {
+        self.access.fetch_client(clusters)
     }
 
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {

@@ -8,10 +8,13 @@ use kafka::client::Clients;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
+use kafka::client::reader::{ReadClusters, Reader};
 use kafka::client::schemas::no_registry;
 use kafka::client::source::SourceBounds;
 use kafka::error::Error;
 use kafka::registry::Registry;
+
+use crate::metrics::FETCHED_BYTES_TOTAL;
 
 /// Creates Kafka clients for the leader. Implemented for all `Clients`. Calls to these clients block.
 pub trait ClusterAccess: Blocking + 'static {
@@ -19,7 +22,7 @@ pub trait ClusterAccess: Blocking + 'static {
 
     fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error>;
 
-    /// Reads batches of both clusters.
+    /// A client that can write to the target. To read, use `reader`.
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error>;
 
     /// Sends no request.
@@ -27,9 +30,13 @@ pub trait ClusterAccess: Blocking + 'static {
         Err(no_registry(&cluster.name))
     }
 
-    /// Reads batches of a target whose source may be lost, together with the files that its properties name.
-    fn target_reader(&self, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
-        self.batch_client(target, target)
+    /// The client of `reader`.
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<Box<dyn BatchClient>, Error>;
+
+    /// A new reader. `task` labels the metric of its fetched bytes.
+    fn reader(&self, task: &'static str, clusters: ReadClusters<'_>) -> Result<Reader, Error> {
+        let counter = metrics::counter!(FETCHED_BYTES_TOTAL, "task" => task);
+        Ok(Reader::new(self.fetch_client(clusters)?, clusters).with_counter(move |bytes| counter.increment(bytes)))
     }
 }
 
@@ -51,5 +58,9 @@ impl<C: Clients> ClusterAccess for C {
 
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
         Ok(Box::new(Clients::batch_client(self, source, target, SourceBounds { queued_bytes: READ_BYTES })?))
+    }
+
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<Box<dyn BatchClient>, Error> {
+        Ok(Box::new(Clients::fetch_client(self, clusters)?))
     }
 }

@@ -17,6 +17,7 @@ use kafka::client::admin::{
 };
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
+use kafka::client::reader::{IsolationLevel, ReadClusters, Reader};
 use kafka::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 
@@ -101,7 +102,13 @@ impl Cluster {
         &*self.client.0.admin
     }
 
-    /// A new client that reads batches of this cluster as the source, and of `target`.
+    /// A new reader of this cluster as the source, and of `target` with this isolation level.
+    pub fn reader(&self, task: &'static str, target: &Self, isolation_level: IsolationLevel) -> Result<Reader, Error> {
+        let clusters = ReadClusters::Both(&self.client.0.config, &target.client.0.config, isolation_level);
+        self.client.0.access.reader(task, clusters)
+    }
+
+    /// A new client that can write to `target`.
     pub fn batch_client(&self, target: &Self) -> Result<Box<dyn BatchClient>, Error> {
         self.client.0.access.batch_client(&self.client.0.config, &target.client.0.config)
     }

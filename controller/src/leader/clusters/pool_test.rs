@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
+use kafka::client::reader::ReadClusters;
 use kafka::error::Error;
 use kafka::fake::{FakeClients, FakeCluster};
 use parking_lot::Mutex;
@@ -43,6 +44,10 @@ impl ClusterAccess for Slow {
 
     fn offset_store(&self, _: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
         unreachable!("the tests read no offsets")
+    }
+
+    fn fetch_client(&self, _: ReadClusters<'_>) -> Result<Box<dyn BatchClient>, Error> {
+        unreachable!("the tests read no batches")
     }
 
     fn batch_client(&self, _: &ClusterConfig, _: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {

@@ -101,7 +101,8 @@ fn truncation_is_detected_with_offset_for_leader_epoch_before_fetch_version_12()
         let mut response = Vec::new();
         assert!(!client.source.channels[&ChannelId::main(1)].is_fetching);
         let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
-        let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);
+        let name = crate::wire::messages::wire_name(&TopicName::new("t").unwrap());
+        let topic = OffsetForLeaderTopicResult::default().with_topic(name).with_partitions(vec![found]);
         OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut response, 3).unwrap();
         let event = ConnectionEvent::Response { correlation_id: 1, response: response.into(), first_byte_at: now };
         client.source.on_event(client.source.last_connection_id, event, now, &mut events);

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
+use super::offset_lookups::decode_lookups;
 use super::{Cluster, RACK_PAUSE};
 use crate::client::batches::Event;
 use crate::error::{Error, ErrorKind};
@@ -75,7 +76,12 @@ impl Cluster {
                 self.on_finished_reads(channel_id, finished, now, events);
                 Ok(())
             }
-            InFlightRequest::Lookup(id) => self.on_lookup_response(channel_id, id, response, now, events),
+            InFlightRequest::Lookups(kind, ids) => {
+                for (request_id, result) in decode_lookups(&channel.connection, kind, ids, response)? {
+                    self.on_lookup_result(channel_id, correlation_id, request_id, result, now, events);
+                }
+                Ok(())
+            }
             InFlightRequest::Produce(ids) => self.on_produce_response(channel_id, ids, response, now, events),
             InFlightRequest::DeleteRecords(ids) => self.on_delete_records_response(channel_id, ids, response, events),
             InFlightRequest::WriteTxnMarkers => self.on_markers_response(channel_id, correlation_id, response, events),
@@ -142,7 +148,9 @@ impl Cluster {
                         read.partition_state.broker_time = now - fetch.sent_at;
                     }
                 }
-                InFlightRequest::QuietFetch { .. } | InFlightRequest::Lookup(_) | InFlightRequest::WriteTxnMarkers => {}
+                InFlightRequest::QuietFetch { .. }
+                | InFlightRequest::Lookups(..)
+                | InFlightRequest::WriteTxnMarkers => {}
             }
         }
         // The queued writes fail too, because they must not overtake the failed ones.

@@ -160,6 +160,7 @@ impl Cluster {
     /// Stores the leaders that are newer than the known ones. Only a known broker is stored as a leader.
     fn update_leaders(&mut self, response: &MetadataResponse) -> LeaderErrors {
         let mut errors = LeaderErrors::new();
+        let mut topic_codes = BTreeMap::new();
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };
             for data in &topic.partitions {
@@ -190,10 +191,11 @@ impl Cluster {
             }
             let topic_code = Code(topic.error_code.into());
             let code = if topic_code == Code::NONE { Code::UNKNOWN_TOPIC_OR_PART } else { topic_code };
-            for partition in self.unrouted_partitions() {
-                if partition.topic.as_str() == name.as_str() && !self.leaders.contains_key(partition) {
-                    errors.entry(partition.clone()).or_insert(code);
-                }
+            topic_codes.insert(name.as_str(), code);
+        }
+        for partition in self.unrouted_partitions().filter(|partition| !self.leaders.contains_key(*partition)) {
+            if let Some(code) = topic_codes.get(partition.topic.as_str()) {
+                errors.entry(partition.clone()).or_insert(*code);
             }
         }
         errors

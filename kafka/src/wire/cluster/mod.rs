@@ -55,7 +55,7 @@ const RACK_PAUSE: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(super) struct Cluster {
-    context: ConnectionContext,
+    pub context: ConnectionContext,
     leaders: BTreeMap<TopicPartition, Leader>,
     /// For each partition, the epoch of a leader that has rejected a request or lost its connection. A successful
     /// request removes the entry. Metadata that still has this epoch may be stale.

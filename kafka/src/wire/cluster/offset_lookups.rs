@@ -6,7 +6,7 @@
 //! The responses show whether the log was truncated before the fetch offset (KIP-320), whether the fetch offset is out
 //! of range, and whether the high watermark of a new leader has caught up (KIP-207).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -15,38 +15,34 @@ use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
 use super::{Cluster, EpochEnd, Leader};
 use crate::client::batches::{Event, FetchPosition, Fetched, RequestId};
 use crate::code::Code;
-use crate::wire::broker::{InFlightRequest, Lookup, LookupKind};
+use crate::wire::broker::{Lookup, LookupKind, RequestIds};
 use crate::wire::connection::Connection;
 use crate::wire::connection_selector::ChannelId;
+use crate::wire::messages::topic_partition;
 use crate::wire::reads::{Read, is_retriable, partition_error};
 
 /// The fields that both kinds of response have for a partition.
-struct LookupResult {
+pub(super) struct LookupResult {
     error_code: i16,
     leader_epoch: i32,
     offset: i64,
 }
 
 impl Cluster {
-    pub(super) fn on_lookup_response(
+    pub(super) fn on_lookup_result(
         &mut self,
         channel_id: ChannelId,
+        correlation_id: i32,
         request_id: RequestId,
-        response: Bytes,
+        result: LookupResult,
         now: Instant,
         events: &mut VecDeque<Event>,
-    ) -> Result<(), String> {
+    ) {
         let channel = self.channels.get_mut(&channel_id).expect("channels are never removed");
-        let Some(lookup) = channel.lookups.get(&request_id) else { return Ok(()) };
         // The read may have left this channel and returned with another lookup. This response is then outdated.
-        let has_newer_request = channel
-            .in_flight
-            .values()
-            .any(|request| matches!(request, InFlightRequest::Lookup(id) if *id == request_id));
-        if !lookup.is_sent || has_newer_request {
-            return Ok(());
+        if channel.lookups.get(&request_id).is_none_or(|lookup| lookup.correlation_id != Some(correlation_id)) {
+            return;
         }
-        let result = decode(&channel.connection, lookup.kind, response)?;
         let Lookup { read, kind, .. } = channel.lookups.remove(&request_id).expect("the lookup was just found");
         if result.error_code != 0 {
             let error = partition_error(Code(result.error_code.into()), &read.partition);
@@ -55,7 +51,7 @@ impl Cluster {
             } else {
                 events.push_back(Event::Fetched { request_id, outcome: Err(error) });
             }
-            return Ok(());
+            return;
         }
         match kind {
             LookupKind::EpochEnd(epoch) => self.check_truncation(request_id, read, epoch, &result, events),
@@ -70,7 +66,6 @@ impl Cluster {
                 self.on_end_offset(request_id, read, log_start_offset, result.offset, events);
             }
         }
-        Ok(())
     }
 
     /// Fails the read if the leader's log lacks the last fetched epoch, or if that epoch ends before the fetch offset.
@@ -138,15 +133,34 @@ impl Leader {
     }
 }
 
-fn decode(connection: &Connection, kind: LookupKind, response: Bytes) -> Result<LookupResult, String> {
-    const PARTITION_OMITTED: &str = "the broker's response omits the partition";
+/// Returns the result of each lookup of a request.
+pub(super) fn decode_lookups(
+    connection: &Connection,
+    kind: LookupKind,
+    request_ids: RequestIds,
+    response: Bytes,
+) -> Result<Vec<(RequestId, LookupResult)>, String> {
+    let mut results = BTreeMap::new();
     if let LookupKind::EpochEnd(_) = kind {
-        let response = connection.decode_response::<OffsetForLeaderEpochRequest>(response)?;
-        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(PARTITION_OMITTED)?;
-        Ok(LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.end_offset })
+        for topic in connection.decode_response::<OffsetForLeaderEpochRequest>(response)?.topics {
+            for data in &topic.partitions {
+                let result = LookupResult {
+                    error_code: data.error_code,
+                    leader_epoch: data.leader_epoch,
+                    offset: data.end_offset,
+                };
+                results.insert(topic_partition(&topic.topic, data.partition), result);
+            }
+        }
     } else {
-        let response = connection.decode_response::<ListOffsetsRequest>(response)?;
-        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(PARTITION_OMITTED)?;
-        Ok(LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.offset })
+        for topic in connection.decode_response::<ListOffsetsRequest>(response)?.topics {
+            for data in &topic.partitions {
+                let result =
+                    LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.offset };
+                results.insert(topic_partition(&topic.name, data.partition_index), result);
+            }
+        }
     }
+    let found = request_ids.into_iter().map(|(partition, id)| Some((id, results.remove(&Some(partition))?)));
+    found.collect::<Option<_>>().ok_or_else(|| "the broker's response omits the partition".to_owned())
 }

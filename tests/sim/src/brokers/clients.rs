@@ -7,6 +7,7 @@ use common::config::ClusterConfig;
 use kafka::client::Clients;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::offsets::OffsetStore;
+use kafka::client::reader::ReadClusters;
 use kafka::client::sink::SinkBounds;
 use kafka::client::source::SourceBounds;
 use kafka::error::Error;
@@ -78,6 +79,12 @@ impl Clients for View {
         bounds: SourceBounds,
     ) -> Result<ViewedBatchClient, Error> {
         let inner = self.clients.batch_client(source, target, bounds)?;
+        Ok(ViewedBatchClient::new(self.clone(), source.name.as_str(), target.name.as_str(), inner))
+    }
+
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<ViewedBatchClient, Error> {
+        let (source, target, _) = clusters.client_sides();
+        let inner = self.clients.fetch_client(clusters)?;
         Ok(ViewedBatchClient::new(self.clone(), source.name.as_str(), target.name.as_str(), inner))
     }
 

@@ -1,0 +1,113 @@
+//! Tests the reader with a cluster in memory.
+
+use std::time::Duration;
+
+use common::config::{ClientProperties, ClusterConfig};
+use common::ids::{Partition, TopicName};
+use futures_util::FutureExt;
+
+use super::*;
+use crate::client::batch_cursor::BatchCursor;
+use crate::fake::{FakeClients, FakeCluster};
+
+const RECORDS: i64 = 60;
+
+fn open(partitions: u32) -> (FakeCluster, Reader) {
+    let cluster = FakeCluster::new("east");
+    cluster.create_topic("t", partitions);
+    for index in 0..partitions {
+        for _ in 0..RECORDS {
+            cluster.append_text("t", index, "key", "value", 1);
+        }
+    }
+    let config = ClusterConfig { name: "east".parse().unwrap(), properties: ClientProperties::default() };
+    let clients = FakeClients::new([(config.name.clone(), cluster.clone())]);
+    (cluster, Reader::open(&clients, ReadClusters::Target(&config, IsolationLevel::ReadCommitted)).unwrap())
+}
+
+fn partition(index: u32) -> TopicPartition {
+    TopicPartition::new(TopicName::new("t").unwrap(), Partition(index))
+}
+
+/// Reads a whole partition, and returns where it ends.
+async fn scan(reader: &Reader, index: u32) -> Result<i64, ErrorKind> {
+    let partition = partition(index);
+    let mut cursor = BatchCursor::new(0..RECORDS);
+    let fetch = |offsets: Range<i64>| reader.read(Side::Target, &partition, offsets);
+    while cursor.next_batch(fetch).await.map_err(|error| error.kind)?.is_some() {}
+    Ok(cursor.position())
+}
+
+#[test]
+fn round_trips_do_not_grow_with_the_partitions() {
+    let round_trips = |partitions: u32| {
+        let (cluster, reader) = open(partitions);
+        let ends = reader.run(&Budget::default(), (0..partitions).map(|index| scan(&reader, index)));
+        assert_eq!(ends, vec![Ok(RECORDS); partitions as usize]);
+        cluster.waiting_polls()
+    };
+    assert!(round_trips(2) > 1);
+    assert_eq!(round_trips(200), round_trips(2));
+}
+
+#[test]
+fn a_stalled_partition_fails_alone_even_if_the_others_wait_for_memory() {
+    for memory in [1, 1 << 20] {
+        let (cluster, reader) = open(3);
+        cluster.stall_partition("t", 0);
+        let ends = reader.run(&Budget { memory, ..Budget::default() }, (0..3).map(|index| scan(&reader, index)));
+        assert_eq!(ends, [Err(ErrorKind::Unreachable), Ok(RECORDS), Ok(RECORDS)]);
+    }
+}
+
+#[test]
+fn a_run_ends_at_its_limits_and_keeps_its_results() {
+    let (cluster, reader) = open(2);
+    cluster.stall_partition("t", 0);
+    let budget = Budget { bytes: 1, ..Budget::default() };
+    assert_eq!(reader.run_one(&budget, scan(&reader, 1)), Err(ErrorKind::BudgetExhausted));
+    let budget =
+        Budget { run_timeout: Some(Duration::from_secs(60)), read_timeout: Duration::MAX, ..Budget::default() };
+    let ends = reader.run(&budget, (0..2).map(|index| scan(&reader, index)));
+    assert_eq!(ends, [Err(ErrorKind::BudgetExhausted), Ok(RECORDS)]);
+}
+
+#[test]
+fn searches_that_hold_responses_stay_within_the_memory() {
+    let (_, reader) = open(200);
+    let budget = Budget { memory: 16 << 10, ..Budget::default() };
+    let held = || reader.scheduler.borrow().memory.bytes();
+    let search = async |index: u32| {
+        let _first = reader.read(Side::Target, &partition(index), 0..1).await.unwrap();
+        scan(&reader, index).await.unwrap();
+        held()
+    };
+    let peak = reader.run(&budget, (0..200).map(|index| search(199 - index))).into_iter().max().unwrap();
+    assert!((1..=budget.memory).contains(&peak), "{peak}");
+    assert_eq!(held(), 0);
+}
+
+#[test]
+fn cancelled_and_dropped_reads_fetch_nothing() {
+    let (_, reader) = open(1);
+    let budget = Budget::default();
+    reader.run_one(&budget, async {
+        assert_eq!(scan(&reader, 0).now_or_never(), None);
+        reader.read_or_end(Side::Target, &partition(0), RECORDS..i64::MAX).await.unwrap();
+    });
+    drop(budget.cancellation.on_drop());
+    let thread = std::thread::spawn(move || (reader.run_one(&budget, scan(&reader, 0)), reader.fetched_bytes()));
+    assert_eq!(thread.join().unwrap(), (Err(ErrorKind::Cancelled), 0));
+}
+
+#[test]
+fn searches_share_a_lookup() {
+    let (_, reader) = open(1);
+    let requests = Cell::new(0);
+    let lookup = Lookup::new(&reader, |keys: &[u32]| {
+        requests.set(requests.get() + 1);
+        Ok(keys.iter().map(|key| Ok(key * 2)).collect())
+    });
+    assert_eq!(reader.run(&Budget::default(), [3, 1, 3].map(|key| lookup.get(key))), [Ok(6), Ok(2), Ok(6)]);
+    assert_eq!(requests.get(), 1);
+}
