@@ -23,6 +23,9 @@ const TLS_VARIABLE: &str = "REPLISOME_TLS";
 const TOKEN_VARIABLE: &str = "REPLISOME_TOKEN";
 /// The default of `--timeout`: twice the longest election.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// Without `--timeout`: how long the leader may work on a request. A plan waits for clusters three times, each for up to
+/// half a minute.
+const RESPONSE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
 /// The options of every fleet command.
 #[derive(clap::Args, Clone, Debug)]
@@ -36,7 +39,7 @@ pub struct FleetArgs {
           help_heading = HEADING, display_order = 1001)]
     output: Option<Format>,
 
-    /// How long to search for the leader and wait for its response [default: 10s]
+    /// How long to search for the leader and wait for its response [default: 10s and 2m]
     #[arg(long, global = true, value_name = "TIME", value_parser = duration, help_heading = HEADING,
           display_order = 1002)]
     timeout: Option<Duration>,
@@ -72,7 +75,11 @@ impl FleetArgs {
                  as 127.0.0.1:7401"
             )));
         }
-        let client = Client::new(self.access()?, controllers, self.timeout.unwrap_or(TIMEOUT_DEFAULT));
+        let client = match self.timeout {
+            Some(timeout) => Client::new(self.access()?, controllers, timeout),
+            None => Client::new(self.access()?, controllers, TIMEOUT_DEFAULT)
+                .with_response_timeout(RESPONSE_TIMEOUT_DEFAULT),
+        };
         Ok(Fleet { client, format: self.format() })
     }
 

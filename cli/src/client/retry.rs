@@ -30,6 +30,8 @@ pub struct Client {
     access: Access,
     controllers: Vec<String>,
     timeout: Duration,
+    /// How long a controller that responds to pings may work on a request, even after `timeout`.
+    response_timeout: Duration,
     /// Whether the note about waiting for a leader was already printed.
     is_wait_told: Cell<bool>,
     /// The last controller that responded. It gets the next request first, because each lost one costs a timeout.
@@ -47,7 +49,18 @@ enum NoAnswer {
 impl Client {
     /// Creates a client for these controllers. `timeout` limits each request, including all attempts.
     pub fn new(access: Access, controllers: Vec<String>, timeout: Duration) -> Self {
-        Self { access, controllers, timeout, is_wait_told: Cell::new(false), leader: RefCell::default() }
+        Self {
+            access,
+            controllers,
+            timeout,
+            response_timeout: Duration::ZERO,
+            is_wait_told: Cell::new(false),
+            leader: RefCell::default(),
+        }
+    }
+
+    pub fn with_response_timeout(self, response_timeout: Duration) -> Self {
+        Self { response_timeout, ..self }
     }
 
     /// Also asks these controllers from now on, so that a long command outlasts those that the user has named.
@@ -138,7 +151,7 @@ impl Client {
         let mut search = Search::new(&self.controllers);
         let mut found: Option<R> = None;
         while let Some(address) = search.next() {
-            match self.once(&address, deadline, &call).await {
+            match self.once(&address, deadline, Duration::ZERO, &call).await {
                 Ok(reply) if is_best(&reply) => return Ok(reply),
                 Ok(reply) => {
                     search.ask_next(leader(&reply));
@@ -161,7 +174,9 @@ impl Client {
         loop {
             while let Some(address) = search.next() {
                 let limit = deadline.max(Instant::now() + ATTEMPT_MIN.min(self.timeout));
-                match self.once(&address, limit, &call).await {
+                // A leader without a quorum needs seconds for each attempt, and more time does not help it.
+                let response_timeout = if search.unanswered.is_none() { self.response_timeout } else { Duration::ZERO };
+                match self.once(&address, limit, response_timeout, &call).await {
                     Ok(reply) => {
                         self.leader.replace(Some(address));
                         return Ok(reply);
@@ -190,10 +205,11 @@ impl Client {
         &self,
         address: &str,
         deadline: Instant,
+        response_timeout: Duration,
         call: &impl AsyncFn(Admin) -> Result<Response<R>, Status>,
     ) -> Result<R, AttemptError> {
         let admin = attempt::connect(&self.access, address, deadline).await?;
-        attempt::answer(address, deadline, call(admin)).await
+        attempt::answer(address, deadline.max(Instant::now() + response_timeout), call(admin)).await
     }
 
     /// Prints once that the command waits for a leader.

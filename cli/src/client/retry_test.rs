@@ -181,3 +181,12 @@ async fn a_survey_asks_each_controller_once_including_a_named_leader() {
     assert_eq!((failure.exit, failing.times_asked(), named.times_asked()), (Exit::NoController, 1, 0));
     assert!(failure.text.contains("127.0.0.1:1: connection refused"), "{failure}");
 }
+
+#[tokio::test]
+async fn a_working_leader_may_exceed_the_timeout_only_with_a_response_timeout() {
+    let leader = Fake::slow(Duration::from_secs(4), |_| judged()).await;
+    let strict = client(&[&leader.address]);
+    let extended = client(&[&leader.address]).with_response_timeout(Duration::from_secs(60));
+    let (timed_out, completed) = tokio::join!(change(&strict), change(&extended));
+    assert_eq!((timed_out.exit, completed.exit), (Exit::Unknown, Exit::Conflict));
+}

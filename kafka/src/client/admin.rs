@@ -37,6 +37,12 @@ pub trait ClusterAdmin: Send + Sync {
     /// Returns the cluster id, or `None` if the cluster has none.
     fn cluster_id(&self) -> Result<Option<String>, Error>;
 
+    /// How long ago this client has last received a part of a response. `None` before the first one, and once a broker
+    /// has failed to respond. Does not block.
+    fn time_since_response(&self) -> Option<Duration> {
+        None
+    }
+
     /// Connects to each broker at its advertised address. Returns `Ok(Some(error))` if only some brokers can be
     /// reached.
     fn check_brokers(&self) -> Result<Option<Error>, Error> {
@@ -152,9 +158,9 @@ pub trait ClusterAdmin: Send + Sync {
         Err(Error::new(ErrorKind::Unsupported, "the cluster does not validate settings"))
     }
 
-    /// Lists offsets, within about five seconds in total. Each returned offset comes from the partition's leader. A
-    /// partition that is missing or unauthorized, or whose leader does not respond (`Unreachable`), fails only its own
-    /// entry.
+    /// Lists offsets, and waits about five seconds in total for silent brokers. Each returned offset comes from the
+    /// partition's leader. A partition that is missing or unauthorized, or whose leader does not respond
+    /// (`Unreachable`), fails only its own entry.
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error>;
 
     /// Like `offsets`, with the same query for any number of partitions. Sends no request if there are none.

@@ -153,7 +153,7 @@ impl Link {
         let mut fastest = Duration::MAX;
         for _ in 0..ROUND_TRIP_SAMPLES {
             let sent_at = Instant::now();
-            let response = timeout(settings.negotiation_timeout, self.request_all(&request, settings)).await;
+            let response = timeout(settings.negotiation_timeout, self.request_all(&request, settings, || ())).await;
             response.map_err(|_| unreachable("the broker does not respond"))??;
             fastest = fastest.min(sent_at.elapsed());
             if fastest < FAR_ROUND_TRIP {
@@ -164,16 +164,17 @@ impl Link {
         Ok(())
     }
 
-    /// Pipelines the requests, and returns their responses in the same order.
+    /// Pipelines the requests, and returns their responses in the same order. Calls `on_progress` when bytes arrive.
     pub(super) async fn request_all<R: Versioned>(
         &mut self,
         requests: &[R],
         settings: &Settings,
+        on_progress: impl FnMut(),
     ) -> Result<Vec<R::Response>, Error> {
         if self.reauthenticate_at.is_some_and(|at| at <= Instant::now()) {
             self.authenticate(settings).await?;
         }
-        pipeline(&mut *self.stream, requests, self.versions.of::<R>()?, settings).await
+        pipeline(&mut *self.stream, requests, self.versions.of::<R>()?, settings, on_progress).await
     }
 
     /// Authenticates or re-authenticates with SASL. No request may be in flight.
@@ -361,7 +362,7 @@ async fn request_one<R: Versioned>(
     version: i16,
     settings: &Settings,
 ) -> Result<R::Response, Error> {
-    Ok(pipeline(stream, &[request], version, settings).await?.remove(0))
+    Ok(pipeline(stream, &[request], version, settings, || ()).await?.remove(0))
 }
 
 /// Writes requests and reads responses concurrently, because a broker reads no more requests until it has sent the
@@ -371,6 +372,7 @@ async fn pipeline<R: Versioned>(
     requests: &[R],
     version: i16,
     settings: &Settings,
+    mut on_progress: impl FnMut(),
 ) -> Result<Vec<R::Response>, Error> {
     let mut bytes = Vec::new();
     for (correlation_id, request) in (0..).zip(requests) {
@@ -386,7 +388,7 @@ async fn pipeline<R: Versioned>(
         let mut buffer = BytesMut::new();
         let mut responses = Vec::with_capacity(count);
         for expected in (0..).take(count) {
-            match read_response(&mut reader, &mut buffer, &mut || ()).await.map_err(unreachable)? {
+            match read_response(&mut reader, &mut buffer, &mut on_progress).await.map_err(unreachable)? {
                 (correlation_id, response) if correlation_id == expected => responses.push(response),
                 _ => return Err(unreachable("the broker has sent a response with an unexpected correlation id")),
             }

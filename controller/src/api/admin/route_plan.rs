@@ -21,6 +21,7 @@ use crate::leader::topics::view::RouteView;
 use crate::state::Command;
 
 pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
+    let api = &api.with_shared_admins();
     let asked = asked.route.unwrap_or_default();
     let route: RouteName = parse::name(&asked.name)?;
     let exists = api.confirmed().await?.handle.state().routes().contains_key(&route);

@@ -30,6 +30,7 @@ use crate::switch::reverse;
 /// Adds a route. Clusters that do not respond are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
 pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+    let api = &api.with_shared_admins();
     let received_at = Instant::now();
     let context = parse::asked(asked.context.clone())?;
     // A repeated request could select another engine, so it gets the first response.
@@ -164,6 +165,7 @@ async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -
 
 /// Changes settings of a route.
 pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+    let api = &api.with_shared_admins();
     let received_at = Instant::now();
     let context = parse::asked(asked.context.clone())?;
     if let Some(reply) = api.repeated(&context).await? {

@@ -152,6 +152,11 @@ impl Api {
         Ok(Self { confirmed: Some(self.confirmed().await?), ..self.clone() })
     }
 
+    /// The same for one request that sends several probes to a cluster.
+    pub(super) fn with_shared_admins(&self) -> Self {
+        Self { probes: self.probes.with_shared_admins(), ..self.clone() }
+    }
+
     /// Reads the whole table outside of the runtime's threads.
     pub(super) async fn look<T: Send + 'static>(
         &self,

@@ -1,7 +1,10 @@
 //! Sends requests to Kafka clusters while an operator waits, with short timeouts.
+//!
+//! A timeout counts from the last response, so a large route far away gets the time that it needs. It counts from the
+//! start for optional information, for a lost cluster, and once a broker has failed to respond.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use common::blocking::call;
@@ -11,7 +14,7 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::shared_admins::SharedAdmins;
 use crate::leader::clusters::ClusterAccess;
@@ -21,6 +24,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The timeout for optional information.
 pub const BRIEFLY: Duration = Duration::from_secs(1);
+
+/// How long clusters that keep responding may exceed a timeout.
+const EXTENSION_MAX: Duration = Duration::from_secs(30);
 
 /// The maximum number of concurrent requests to one cluster. After a timeout, the thread continues until its client times
 /// out, so a limit for all clusters would let a lost one block the others.
@@ -86,7 +92,14 @@ impl Probes {
     ) -> Result<T, Error> {
         let clusters = self.clusters.clone();
         let probes = Self { threads: self.reading_threads.clone(), ..self.clone() };
-        probes.ask(source, max_wait, move |source| question(source, &*clusters.admin(&target)?)).await
+        let admins = UsedAdmins::default();
+        let used = admins.clone();
+        let request = move |source: &dyn ClusterAdmin| {
+            let target = clusters.admin(&target)?;
+            used.add(&target);
+            question(source, &*target)
+        };
+        probes.send(source, max_wait, admins, request).await
     }
 
     /// Sends requests to the schema registry of a cluster.
@@ -118,6 +131,17 @@ impl Probes {
         max_wait: Duration,
         question: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
+        self.send(cluster, max_wait, UsedAdmins::default(), question).await
+    }
+
+    async fn send<T: Send + 'static>(
+        &self,
+        cluster: ClusterConfig,
+        max_wait: Duration,
+        admins: UsedAdmins,
+        question: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let used = admins.clone();
         let clusters = self.clusters.clone();
         let threads = self.threads_of(&cluster.name);
         let max_wait = if self.lost.as_ref() == Some(&cluster.name) { max_wait.min(BRIEFLY) } else { max_wait };
@@ -126,6 +150,7 @@ impl Probes {
             let access = clusters.clone();
             let asking = call(&*clusters, move || {
                 let admin = access.admin(&cluster)?;
+                used.add(&admin);
                 Ok((question(admin.as_ref()), admin, permit))
             });
             let failed = |error| Err(Error::new(ErrorKind::Other, format_args!("asking: {error}")));
@@ -134,9 +159,42 @@ impl Probes {
             drop(clusters.run(Box::new(move || drop((admin, permit)))));
             answer
         };
-        let no_answer = || Error::new(ErrorKind::Unreachable, format_args!("no response within {max_wait:?}"));
-        timeout(max_wait, answer).await.unwrap_or_else(|_| Err(no_answer()))
+        tokio::select! {
+            biased;
+            result = answer => result,
+            limit = expired(max_wait, move || admins.time_since_response()) => {
+                Err(Error::new(ErrorKind::Unreachable, format_args!("no response within {limit:?}")))
+            }
+        }
     }
+}
+
+/// The clients of one probe. Clones share the list.
+#[derive(Clone, Default)]
+struct UsedAdmins(Arc<Mutex<Vec<Weak<dyn ClusterAdmin>>>>);
+
+impl UsedAdmins {
+    fn add(&self, admin: &Arc<dyn ClusterAdmin>) {
+        self.0.lock().push(Arc::downgrade(admin));
+    }
+
+    fn time_since_response(&self) -> Option<Duration> {
+        self.0.lock().iter().filter_map(|admin| admin.upgrade()?.time_since_response()).min()
+    }
+}
+
+/// Waits until a probe has timed out. Returns the limit that it has exceeded.
+async fn expired(max_wait: Duration, time_since_response: impl Fn() -> Option<Duration>) -> Duration {
+    sleep(max_wait).await;
+    if max_wait <= BRIEFLY {
+        return max_wait;
+    }
+    let deadline = Instant::now() + EXTENSION_MAX;
+    while Instant::now() < deadline {
+        let Some(silence) = time_since_response().filter(|silence| *silence < max_wait) else { return max_wait };
+        sleep((max_wait - silence).min(deadline.saturating_duration_since(Instant::now()))).await;
+    }
+    max_wait + EXTENSION_MAX
 }
 
 #[cfg(test)]
@@ -193,6 +251,18 @@ mod tests {
             _: &ClusterConfig,
         ) -> Result<Box<dyn kafka::client::batches::BatchClient>, Error> {
             unreachable!("a probe reads no batches")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_timeout_counts_from_the_last_response_unless_it_is_brief() {
+        for (max_wait, responding_seconds, expected_seconds) in
+            [(TIMEOUT, None, 4), (TIMEOUT, Some(9), 13), (TIMEOUT, Some(100), 34), (BRIEFLY, Some(100), 1)]
+        {
+            let started_at = Instant::now();
+            let silence = |seconds: u64| started_at.elapsed().saturating_sub(Duration::from_secs(seconds));
+            expired(max_wait, || responding_seconds.map(silence)).await;
+            assert_eq!(started_at.elapsed().as_secs(), expected_seconds);
         }
     }
 

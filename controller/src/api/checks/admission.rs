@@ -14,7 +14,9 @@ use crate::condition::{Code, Condition, ConditionState, merge_topics};
 use crate::leader::topics::preview::Planned;
 use crate::state::Command;
 
-/// The CLI waits ten seconds for the response to a change, which has other checks too.
+/// Earlier CLIs wait ten seconds for the response to a change, which has other checks too.
+const DURATION_MAX: Duration = Duration::from_secs(5);
+/// For a cluster that has stopped responding.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub async fn notes(api: &Api, route: &RouteName, command: Command) -> Result<Vec<String>, ApiError> {
@@ -25,11 +27,11 @@ pub async fn notes(api: &Api, route: &RouteName, command: Command) -> Result<Vec
     };
     let settings = preview.view.settings.clone();
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
-    let (planned, access) = tokio::join!(
-        api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
-        timeout(TIMEOUT, Access::of_both(api, &settings, clusters))
-    );
-    let (Ok(Planned { mut conditions, topics, .. }), Ok(access)) = (planned, access) else {
+    let planning =
+        api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target));
+    let (planned, access) =
+        tokio::join!(timeout(DURATION_MAX, planning), timeout(DURATION_MAX, Access::of_both(api, &settings, clusters)));
+    let (Ok(Ok(Planned { mut conditions, topics, .. })), Ok(access)) = (planned, access) else {
         let plan = command!("replisome route plan {}", route);
         return Ok(vec![format!("the target is not compared with the source yet; to do that: {plan}")]);
     };

@@ -100,8 +100,10 @@ fn all_queries() -> Vec<(TopicPartition, OffsetQuery)> {
 }
 
 fn assert_second_fails_alone(admin: &WireAdmin) {
+    assert!(admin.time_since_response().is_some());
     let begin = Instant::now();
     let found = admin.offsets(&all_queries()).unwrap();
+    assert_eq!(admin.time_since_response(), None, "the other broker's responses do not hide the failure");
     time_limit::check("offsets of two brokers, requested at the same time", begin.elapsed(), 2 * READ_TIMEOUT);
     for ((partition, query), found) in all_queries().iter().zip(found) {
         let expected = if partition.partition.0 % 2 == 0 { Ok(NextOffset(0)) } else { Err(ErrorKind::Unreachable) };

@@ -21,6 +21,7 @@ mod offsets;
 mod pool;
 mod producer_expiry;
 mod producers;
+mod progress;
 mod quotas;
 mod responses;
 mod share_groups;
@@ -70,6 +71,10 @@ impl WireAdmin {
 impl ClusterAdmin for WireAdmin {
     fn cluster_id(&self) -> Result<Option<String>, Error> {
         Ok(topics::cluster(&self.0)?.cluster_id.as_deref().filter(|id| !id.is_empty()).map(str::to_owned))
+    }
+
+    fn time_since_response(&self) -> Option<Duration> {
+        self.0.time_since_response()
     }
 
     fn check_brokers(&self) -> Result<Option<Error>, Error> {

@@ -8,7 +8,7 @@
 //! Then one call tries again.
 //!
 //! A connection must be set up within the call's timeout. If that was too short, as with slow DNS, later connections
-//! get the time of `socket.connection.setup.timeout.ms`.
+//! get the time of `socket.connection.setup.timeout.ms`. Responses that are arriving may exceed the timeout.
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::pin;
@@ -22,8 +22,9 @@ use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Runtime;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 
+use super::progress::Progress;
 use super::started_partitions::StartedPartitions;
 use crate::error::{Error, ErrorKind, Suspect};
 use crate::wire::link::{self, Link, unreachable};
@@ -33,7 +34,7 @@ use crate::wire::settings::{Address, Settings};
 
 /// The maximum number of idle connections to one broker.
 const IDLE_CONNECTIONS_MAX: usize = 16;
-/// A request that any broker can handle is also sent on a new connection after this time.
+/// A request that any broker can handle is also sent on a new connection after this time without a response.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 /// How long a leader, a coordinator or a connection failure is cached.
 const CACHE_TTL: Duration = Duration::from_secs(60);
@@ -50,6 +51,10 @@ pub(super) struct Pool {
     failures: Cache<Option<Address>, ConnectFailure>,
     /// Whether the last attempt to connect ended after the deadline of its call.
     connects_slowly: AtomicBool,
+    /// That of all calls.
+    progress: Progress,
+    /// Whether any call has ended without its responses.
+    has_missed_response: AtomicBool,
     /// The brokers in the last metadata, by id.
     brokers: Mutex<Arc<BTreeMap<i32, Broker>>>,
     /// The coordinator of each group.
@@ -97,6 +102,8 @@ impl Pool {
             idle: Mutex::default(),
             failures: Cache::default(),
             connects_slowly: AtomicBool::new(false),
+            progress: Progress::default(),
+            has_missed_response: AtomicBool::new(false),
             brokers: Mutex::default(),
             coordinators: Cache::default(),
             denied_share_states: Cache::default(),
@@ -170,6 +177,14 @@ impl Pool {
         self.failures.lock().contains_key(&None)
     }
 
+    /// See `ClusterAdmin::time_since_response`.
+    pub fn time_since_response(&self) -> Option<Duration> {
+        if self.has_missed_response.load(Ordering::Relaxed) {
+            return None;
+        }
+        Some(self.progress.received_at()?.elapsed())
+    }
+
     /// The API versions of any one broker, from a new connection.
     pub fn versions(&self, deadline: Instant) -> Result<Versions, Error> {
         Ok(self.block_on(self.connect(None, deadline))?.versions)
@@ -193,14 +208,32 @@ impl Pool {
         requests: &impl Fn(i16) -> Vec<R>,
         deadline: Instant,
     ) -> CallResult<R> {
+        let outcome = self.send_hedged(broker, requests, deadline).await;
+        if is_unreachable(&outcome) {
+            self.has_missed_response.store(true, Ordering::Relaxed);
+        }
+        outcome
+    }
+
+    async fn send_hedged<R: Versioned>(
+        &self,
+        broker: Option<&Broker>,
+        requests: &impl Fn(i16) -> Vec<R>,
+        deadline: Instant,
+    ) -> CallResult<R> {
         if Instant::now() >= deadline {
             return Err(unreachable("no response in time"));
         }
         let Some(link) = self.take_idle(broker) else { return self.connect_and_send(broker, requests, deadline).await };
-        let mut first_attempt = pin!(self.send(link, requests, deadline).fuse());
+        let progress = Progress::default();
+        let mut first_attempt = pin!(self.send(link, requests, deadline, &progress).fuse());
         let outcome = match broker {
             Some(_) => Some((&mut first_attempt).await),
-            None => timeout(HEDGE_AFTER, &mut first_attempt).await.ok(),
+            None => tokio::select! {
+                biased;
+                outcome = &mut first_attempt => Some(outcome),
+                () = progress.expired(Instant::now() + HEDGE_AFTER) => None,
+            },
         };
         // A connection error is retried on a new connection, because the broker may have closed the idle one.
         if let Some(outcome) = outcome.filter(|outcome| !is_unreachable(outcome) || Instant::now() >= deadline) {
@@ -234,13 +267,22 @@ impl Pool {
         mut link: Link,
         requests: &impl Fn(i16) -> Vec<R>,
         deadline: Instant,
+        progress: &Progress,
     ) -> CallResult<R> {
+        let on_progress = || {
+            progress.on_received();
+            self.progress.on_received();
+        };
         let exchange = async {
             let version = link.versions.of::<R>()?;
-            let responses = link.request_all(&requests(version), &self.settings).await?;
-            Ok(Reply { responses, version })
+            let responses = link.request_all(&requests(version), &self.settings, on_progress).await?;
+            Ok::<_, Error>(Reply { responses, version })
         };
-        let outcome = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(unreachable("no response in time")));
+        let outcome = tokio::select! {
+            biased;
+            outcome = exchange => outcome,
+            () = progress.expired(deadline) => Err(unreachable("no response in time")),
+        };
         let mut idle = self.idle.lock();
         match outcome {
             Err(error) if error.kind != ErrorKind::Unsupported => {
@@ -263,7 +305,7 @@ impl Pool {
         let link = self.connect(broker, deadline).await?;
         let deadline = if self.connects_slowly.load(Ordering::Relaxed) { Instant::now() + time_left } else { deadline };
         let address = link.address.clone();
-        let outcome = self.send(link, requests, deadline).await;
+        let outcome = self.send(link, requests, deadline, &Progress::default()).await;
         if is_unreachable(&outcome) {
             Link::check_sasl_required(&address, deadline, &self.settings).await?;
         }
