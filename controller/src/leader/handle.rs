@@ -274,6 +274,11 @@ impl LeaderHandle {
         self.groups.refresh(route).await
     }
 
+    /// Reads the lag of a route's partitions that no worker reports. The caller must limit the wait.
+    pub async fn read_lag(&self, route: &RouteName) {
+        self.lags.reads.refresh(route).await;
+    }
+
     /// The health of each route's tasks.
     pub fn tasks(&self) -> BTreeMap<TaskId, Health> {
         self.context.health.all()

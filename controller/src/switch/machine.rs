@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use common::bug::{self, Bug};
 use common::command;
 use common::plural::listed;
-use common::states::SwitchState;
+use common::states::{GroupState, SwitchState};
 use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{self, RouteCheck};
 
@@ -24,6 +24,8 @@ use crate::state::{Risk, SwitchPlan};
 
 /// For how long nothing may change before the producers count as stopped. Offsets are committed and read every few seconds.
 pub const QUIET: Duration = Duration::from_secs(6);
+/// The clusters are checked so long before the end of `QUIET`, because applications stand still meanwhile.
+const EARLY_CHECKS_MS: u64 = 2_000;
 /// How long a failover waits for workers. Those that are alive finish their writes in less, but cannot confirm that
 /// without the source.
 const FAILOVER_RELEASE_WAIT: Duration = Duration::from_secs(3);
@@ -52,6 +54,13 @@ pub enum Step {
     Complete,
 }
 
+/// A result of the leader that a switch requests, instead of waiting for the next regular one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refresh {
+    Groups,
+    Lag,
+}
+
 #[derive(Default)]
 pub struct Machine {
     previous: Option<Observation>,
@@ -61,9 +70,27 @@ pub struct Machine {
     clusters_checked_at: Option<Instant>,
     /// Whether a step was decided with these checks. The first one is, however late it comes.
     are_checks_used: bool,
+    /// Whether they began before the end of `QUIET`. They are then repeated unless they pass.
+    are_checks_early: bool,
 }
 
 impl Machine {
+    /// What to refresh before `next`. A failover does not wait for the source.
+    pub fn refresh(&self, stage: Stage, plan: &SwitchPlan, observed: &Observation) -> Option<Refresh> {
+        if plan.now {
+            return None;
+        }
+        let is_copied = observed.topics.behind.is_empty();
+        if stage != Stage::Draining {
+            let is_unconfirmed = !is_copied && observed.topics.paused.is_empty();
+            return (is_unconfirmed && !observed.has_workers).then_some(Refresh::Lag);
+        }
+        // The last commits of the consumers would otherwise appear later, and restart the quiet time.
+        let may_lack_commits = self.previous.is_none() && observed.groups.is_some();
+        let awaits_groups = is_copied && observed.groups_left().any(|group| group.state != GroupState::Failing);
+        (may_lack_commits || awaits_groups).then_some(Refresh::Groups)
+    }
+
     pub fn next(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
         if stage == Stage::Draining {
             self.paused_since = None;
@@ -97,6 +124,7 @@ impl Machine {
             lag_records: observed.lag.records(),
             lag_state: observed.lag.state().to_owned(),
             source_seen_ms: observed.source_seen_ms,
+            groups_left: observed.groups_left().count() as u32,
             partitions: if is_last { observed.positions } else { Vec::new() },
             notes: Vec::new(),
         }
@@ -109,7 +137,12 @@ impl Machine {
         if !plan.now && !splits_groups {
             let unquiet = self.watch_source(observed, now);
             if let Some(obstacle) = paused_behind(observed).or(unquiet) {
-                self.clusters_checked_at = None;
+                self.are_checks_early = matches!(obstacle, Obstacle::QuietLeftMs(..=EARLY_CHECKS_MS));
+                if !self.are_checks_early {
+                    self.clusters_checked_at = None;
+                } else if self.clusters_checked_at.is_none() {
+                    return Step::CheckClusters;
+                }
                 return Step::Stay(obstacle);
             }
         }
@@ -171,6 +204,10 @@ impl Machine {
     fn if_checks_pass(&mut self, step: Step, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
         let checks = readiness(observed, &self.cluster_checks, plan);
         let refusal = refusal(&checks);
+        let are_checks_early = std::mem::take(&mut self.are_checks_early);
+        if are_checks_early && refusal.is_some() {
+            self.clusters_checked_at = None;
+        }
         let age_max =
             if refusal.is_some() && self.are_checks_used { CLUSTER_CHECKS_RETRY } else { CLUSTER_CHECKS_AGE_MAX };
         if self.clusters_checked_at.is_none_or(|checked_at| now - checked_at > age_max) {

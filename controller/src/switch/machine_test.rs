@@ -95,3 +95,41 @@ fn a_failover_needs_the_target_but_no_worker() {
     assert_waits(switch.at(4, Stage::Paused, &lost), "workers still copy");
     assert_eq!(switch.at(7, Stage::Paused, &lost), Step::Complete);
 }
+
+#[test]
+fn checks_during_the_quiet_time_count_only_if_they_pass_and_it_lasts() {
+    let quiet = listing(Lag::ZERO, Vec::new());
+    let checked_early = |outcome| {
+        let mut switch = Switch { target: outcome, ..Switch::new(false) };
+        switch.at(0, Stage::Draining, &quiet);
+        assert_eq!(switch.at(4, Stage::Draining, &quiet), Step::Stay(Obstacle::QuietLeftMs(2_000)));
+        switch
+    };
+    let at_end = |mut switch: Switch, seconds| {
+        let now = switch.start + Duration::from_secs(seconds);
+        switch.machine.next(Stage::Draining, &switch.plan, &Observation::of(&quiet, &switch.plan), now)
+    };
+    assert_eq!(at_end(checked_early(CheckOutcome::Passed), 6), Step::Pause);
+    assert_eq!(at_end(checked_early(CheckOutcome::Unknown), 6), Step::CheckClusters);
+    let mut disturbed = checked_early(CheckOutcome::Passed);
+    disturbed.at(5, Stage::Draining, &listing(Lag::new(1, Basis::Current), Vec::new()));
+    disturbed.at(6, Stage::Draining, &quiet);
+    assert_eq!(at_end(disturbed, 12), Step::CheckClusters);
+}
+
+#[test]
+fn only_a_planned_switch_requests_the_results_that_it_waits_for() {
+    let refresh = |switch: &Switch, stage, listing: &Listing| {
+        switch.machine.refresh(stage, &switch.plan, &Observation::of(listing, &switch.plan))
+    };
+    let mut switch = Switch::new(false);
+    let mut copied = listing(Lag::ZERO, vec![group("g", "synced", 50, 0)]);
+    assert_eq!(refresh(&switch, Stage::Draining, &copied), Some(Refresh::Groups));
+    switch.at(0, Stage::Draining, &copied);
+    assert_eq!(refresh(&switch, Stage::Draining, &copied), None);
+    copied.groups.groups[0].offsets[0].target_offset = None;
+    assert_eq!(refresh(&switch, Stage::Draining, &copied), Some(Refresh::Groups));
+    assert_eq!(refresh(&switch, Stage::Paused, &released(Lag::UNKNOWN)), Some(Refresh::Lag));
+    assert_eq!(refresh(&switch, Stage::Paused, &released(Lag::ZERO)), None);
+    assert_eq!(refresh(&Switch::new(true), Stage::Paused, &released(Lag::UNKNOWN)), None);
+}

@@ -25,7 +25,7 @@ pub mod request;
 pub mod reverse;
 
 pub use check::{Check, Verdict, refusal, refusal_by};
-pub use machine::{Machine, QUIET, Stage, Step};
+pub use machine::{Machine, QUIET, Refresh, Stage, Step};
 pub use neighbours::Neighbours;
 pub use observation::{Listing, Observation};
 pub use own_topics::OwnTopics;

@@ -177,6 +177,12 @@ impl Observation {
         self.groups.iter().flat_map(|groups| &groups.all)
     }
 
+    /// The groups whose offsets a planned switch waits for.
+    pub(super) fn groups_left(&self) -> impl Iterator<Item = &Group> {
+        let behind = self.groups().filter(|group| group.state == GroupState::Failing || group.is_behind());
+        behind.filter(|group| !group.is_unsupported)
+    }
+
     /// Why the source is not quiet or not completely copied. `before` is the previous observation.
     pub(super) fn obstacles(&self, before: &Self) -> Vec<String> {
         let earlier: BTreeSet<_> =
@@ -194,8 +200,7 @@ impl Observation {
                 listed(&self.topics.waiting)
             ));
         }
-        let behind = self.groups().filter(|group| group.state == GroupState::Failing || group.is_behind());
-        let behind: Vec<&String> = behind.filter(|group| !group.is_unsupported).map(|group| &group.name).collect();
+        let behind: Vec<&String> = self.groups_left().map(|group| &group.name).collect();
         if !behind.is_empty() {
             texts.push(format!("the offsets of these groups are not at the target yet: {}", listed(behind)));
         } else if self.committed_offsets().ne(before.committed_offsets()) {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicName;
 use common::lag::Lag;
+use common::plural::counted;
 use common::states::SwitchState;
 use controller::switch::QUIET;
 use controller::switch::request::Validity;
@@ -246,9 +247,12 @@ fn progress_line(open: &[&mut Switch], lag: Lag, estimate: &Estimate) -> Vec<Par
         let what = Part::new(Rank::Important, "all copied; checking that nothing changes");
         return vec![what, Part::new(Rank::Essential, format!("{} s left", u64::div_ceil(left_ms, 1_000)))];
     }
-    estimate.around(
-        estimate.rate_part().into_iter().chain([Part::new(Rank::Important, format!("lag {}", lag.text(grouped)))]),
-    )
+    let mut left = vec![Part::new(Rank::Important, format!("lag {}", lag.text(grouped)))];
+    let groups: u32 = open.iter().filter_map(|switch| switch.reply.as_ref()).map(|reply| reply.groups_left).sum();
+    if groups > 0 {
+        left.push(Part::new(Rank::Important, format!("{} left", counted(groups, "group"))));
+    }
+    estimate.around(estimate.rate_part().into_iter().chain(left))
 }
 
 fn names(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {

@@ -25,7 +25,7 @@ use crate::leader::base::context::{Context, now_ms};
 use crate::leader::base::each_route::{
     self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
-use crate::leader::base::latest::{Latest, Round};
+use crate::leader::base::latest::Round;
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::task_health::TaskName;
@@ -55,7 +55,7 @@ pub(crate) async fn run(
     observations: Arc<Observations>,
 ) -> Option<End> {
     let work = context.table_work();
-    each_route(context.clone(), each_route::all, Latest::default(), move |route| LagTask {
+    each_route(context.clone(), each_route::all, lags.reads.clone(), move |route| LagTask {
         context: context.clone(),
         work: work.clone(),
         pools: pools.clone(),
@@ -83,7 +83,7 @@ impl RouteTask for LagTask {
     const NAME: TaskName = TaskName::Lag;
     type Output = ();
 
-    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+    async fn round(&mut self, round: &Round<()>) -> RoundResult<()> {
         let route = &self.route.0;
         let context = self.context.clone();
         let incarnation = self.route.clone();
@@ -101,7 +101,7 @@ impl RouteTask for LagTask {
             self.unreported_since = None;
             return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(CHECK_INTERVAL, rest))));
         }
-        if self.unreported_since.get_or_insert(scanned_at).elapsed() < READ_AFTER {
+        if self.unreported_since.get_or_insert(scanned_at).elapsed() < READ_AFTER && !round.is_awaited() {
             return Ok((RoundOutcome::Incomplete, Next::At(Instant::now() + READ_AFTER)));
         }
         let to_expect = query.clone();

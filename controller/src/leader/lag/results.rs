@@ -7,9 +7,14 @@ use common::lag::{Basis, Lag};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::leader::base::latest::Latest;
+
 /// The results, by route.
 #[derive(Debug, Default)]
-pub(crate) struct Lags(Mutex<BTreeMap<RouteName, RouteLags>>);
+pub(crate) struct Lags {
+    routes: Mutex<BTreeMap<RouteName, RouteLags>>,
+    pub reads: Latest<()>,
+}
 
 /// The results for one route.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -27,19 +32,19 @@ pub(super) struct RouteLags {
 impl Lags {
     /// The lag of a partition that no worker reports.
     pub fn of(&self, id: &RoutePartition) -> Option<Lag> {
-        self.0.lock().get(&id.route)?.partitions.get(&id.source()).copied()
+        self.routes.lock().get(&id.route)?.partitions.get(&id.source()).copied()
     }
 
     /// The lag of the partitions of a topic that the table does not contain.
     pub fn beyond(&self, route: &RouteName, topic: &TopicName) -> Lag {
-        let all = self.0.lock();
+        let all = self.routes.lock();
         let listed = all.get(route).and_then(|lags| lags.beyond.as_ref());
         listed.map_or(Lag::UNKNOWN, |topics| topics.get(topic).copied().unwrap_or(Lag::ZERO))
     }
 
     /// The lag of each topic with partitions that the table does not contain, and how certain it is that there are no others.
     pub fn all_beyond(&self, route: &RouteName) -> (BTreeMap<TopicName, Lag>, Basis) {
-        match self.0.lock().get(route) {
+        match self.routes.lock().get(route) {
             Some(RouteLags { beyond: Some(topics), .. }) => (topics.clone(), Basis::Current),
             // When the source last answered, the table contained all topics.
             Some(RouteLags { silent: true, .. }) => (BTreeMap::new(), Basis::LastKnown),
@@ -49,19 +54,19 @@ impl Lags {
 
     /// Since when records have been waiting in these partitions.
     pub fn behind_since(&self, route: &RouteName) -> Option<Instant> {
-        self.0.lock().get(route)?.behind_since
+        self.routes.lock().get(route)?.behind_since
     }
 
     pub(super) fn set(&self, route: &RouteName, mut lags: RouteLags) {
         let beyond = lags.beyond.iter().flat_map(BTreeMap::values);
         let is_behind = lags.partitions.values().chain(beyond).any(|lag| lag.records() > 0);
         lags.behind_since = is_behind.then(|| self.behind_since(route).unwrap_or_else(Instant::now));
-        self.0.lock().insert(route.clone(), lags);
+        self.routes.lock().insert(route.clone(), lags);
     }
 
     /// Marks the results as old, because the source did not answer.
     pub(super) fn set_silent(&self, route: &RouteName) {
-        let mut all = self.0.lock();
+        let mut all = self.routes.lock();
         let lags = all.entry(route.clone()).or_default();
         lags.silent = true;
         let beyond = lags.beyond.iter_mut().flat_map(BTreeMap::values_mut);
@@ -71,6 +76,6 @@ impl Lags {
     }
 
     pub(super) fn clear(&self, route: &RouteName) {
-        self.0.lock().remove(route);
+        self.routes.lock().remove(route);
     }
 }

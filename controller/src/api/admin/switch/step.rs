@@ -1,13 +1,14 @@
 //! Executes one step of a switch. Each step starts from the table, so any leader can execute the next one.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use common::ids::{RouteName, TopicName};
 use common::lag::Lag;
 use common::states::SwitchState;
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{cutover, handover};
 use crate::api::admin::{assignments, groups, routes, topics};
@@ -19,7 +20,10 @@ use crate::leader::last_copy::Searches;
 use crate::leader::{Asked, LeaderHandle};
 use crate::state::{Command, Rejection, Risk, State, Switch, SwitchChange};
 use crate::switch::request::RouteRows;
-use crate::switch::{Listing, Observation, Stage, Step, reverse};
+use crate::switch::{Listing, Observation, Refresh, Stage, Step, reverse};
+
+/// How long a step waits for a result that it has requested. A later step gets a slower one.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct StepRequest {
     /// For the command that completes the switch.
@@ -68,13 +72,19 @@ struct Execution<'a> {
 impl Execution<'_> {
     async fn step(mut self) -> Result<v1::AdvanceSwitchReply, ApiError> {
         let route = &self.request.route;
-        let listing = listing(self.api, route).await?;
-        let mut observed = Observation::of(&listing, &self.switch.plan);
         let stage = match &self.switch.pause {
             None => Stage::Draining,
             Some(pause) if pause.start_offsets.is_empty() => Stage::Paused,
             Some(_) => Stage::CutOver,
         };
+        let mut listing = read_listing(self.api, route).await?;
+        let mut observed = Observation::of(&listing, &self.switch.plan);
+        if let Some(result) = self.work.machine.refresh(stage, &self.switch.plan, &observed) {
+            // The listing shows whether the result has arrived.
+            let _ = timeout(REFRESH_TIMEOUT, refresh(&self.leading.handle, route, result)).await;
+            listing = read_listing(self.api, route).await?;
+            observed = Observation::of(&listing, &self.switch.plan);
+        }
         let mut state = self.switch.state();
         let mut obstacle = None;
         let step = self.decide(stage, &mut observed).await?;
@@ -270,7 +280,14 @@ pub async fn route_rows(api: &Api, name: &RouteName) -> Result<RouteRows, ApiErr
     Ok(RouteRows { route, topics: topics.topics })
 }
 
-async fn listing(api: &Api, name: &RouteName) -> Result<Listing, ApiError> {
+async fn refresh(handle: &LeaderHandle, route: &RouteName, result: Refresh) {
+    match result {
+        Refresh::Groups => _ = handle.sync_groups(route).await,
+        Refresh::Lag => handle.read_lag(route).await,
+    }
+}
+
+async fn read_listing(api: &Api, name: &RouteName) -> Result<Listing, ApiError> {
     // The partitions first: if no worker has them, the lag of their topics is what the source has told the leader.
     let partitions =
         assignments::list(api, v1::ListAssignmentsRequest { route: name.to_string(), ..Default::default() }).await?;
