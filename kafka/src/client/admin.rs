@@ -332,7 +332,7 @@ pub struct NewTopic {
 }
 
 /// The offset that a ListOffsets request looks up.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum OffsetQuery {
     /// The log start offset.
     Earliest,

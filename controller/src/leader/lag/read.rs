@@ -1,7 +1,7 @@
 //! Reads the stored offsets of a route and the ends of the source's partitions. Blocks, so it runs outside of the runtime's
 //! threads.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use common::continuation::{Continuation, StartPolicy, continuation};
 use common::identity::CommittedOffset;
@@ -19,9 +19,6 @@ use super::unreported::{LagQuery, Listing, Unreported};
 use crate::leader::clusters::{Cluster, Expected};
 use crate::leader::observed::positions::Reached;
 use crate::leader::topics::NameMatcher;
-
-/// The number of partitions in one request.
-const PARTITIONS_MAX: usize = 1_000;
 
 /// The result of one read.
 pub(super) struct Found {
@@ -102,22 +99,23 @@ fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Res
     let partitions: Vec<TopicPartition> = unreported.iter().map(|one| one.partition.clone()).collect();
     let keys: Vec<_> = partitions.iter().map(|partition| (query.group.clone(), partition.clone())).collect();
     let parse = |offset: GroupOffset| CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
-    let (mut nexts, mut lookups) = (Vec::new(), Vec::new());
+    let mut nexts = Vec::new();
+    let mut lookups = BTreeMap::<OffsetQuery, Vec<TopicPartition>>::new();
     for (one, stored) in unreported.iter().zip(source.stored(&keys)?) {
         let next = next(one, query, stored?.map(parse));
         if let Next::Ask(lookup) = next {
-            lookups.push((one.partition.clone(), lookup));
+            lookups.entry(lookup).or_default().push(one.partition.clone());
         }
         nexts.push(next);
     }
-    let mut looked_up = VecDeque::new();
-    for lookups in lookups.chunks(PARTITIONS_MAX) {
-        looked_up.extend(source.admin().offsets(lookups)?);
+    let mut looked_up = BTreeMap::new();
+    for (lookup, partitions) in lookups {
+        looked_up.insert(lookup, source.admin().partition_offsets(&partitions, lookup)?.into_iter());
     }
     let offsets = |(next, end): (Next, Result<NextOffset, Error>)| {
         let (next, offset_syncs) = match next {
             Next::At(next, offset_syncs) => (next, offset_syncs),
-            Next::Ask(_) => (looked_up.pop_front()?.ok()?, None),
+            Next::Ask(lookup) => (looked_up.get_mut(&lookup)?.next()?.ok()?, None),
             Next::Unknown => return None,
         };
         Some(Offsets { next, end: end.ok()?, offset_syncs })

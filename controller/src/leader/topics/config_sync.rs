@@ -40,7 +40,7 @@ use crate::state::{ConfigBaseline, SyncChange, Synced};
 /// How many topics one inspection reads the settings of.
 const TOPICS_MAX: usize = 200;
 /// The same for topics that this leader has not read yet, because their copies may wait for it.
-const UNREAD_TOPICS_MAX: usize = 1_000;
+pub(super) const UNREAD_TOPICS_MAX: usize = 2_000;
 
 /// A service can give the same unspecific error to each request, which must not prevent the copy for ever.
 const UNEXPLAINED_ERRORS_MAX: u32 = 20;

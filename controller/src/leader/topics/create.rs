@@ -12,6 +12,7 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::alter::is_transient;
+use super::config_sync::{UNREAD_TOPICS_MAX, settings};
 use super::configs::{Defaults, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, Selection, Setting, select};
 use super::decide::not_created;
 use super::outcome::{Findings, Inspection};
@@ -103,10 +104,15 @@ impl TopicCreator {
         let Ok(replica_defaults) = target.replica_defaults() else { return };
         let mut rest = &missing[..];
         let mut is_first = true;
+        let mut at_source = source_configs(source.admin(), rest);
         while !rest.is_empty() && inspection.may_change() {
+            let length = batch_length(rest.iter().map(|one| one.partitions));
+            if !at_source.contains_key(&rest[length - 1].topic) {
+                at_source = source_configs(source.admin(), rest);
+            }
             let batch;
-            (batch, rest) = rest.split_at(batch_length(rest.iter().map(|one| one.partitions)));
-            let mut selected = selections(source.admin(), batch, &defaults, replica_defaults);
+            (batch, rest) = rest.split_at(length);
+            let mut selected = selections(&mut at_source, batch, &defaults, replica_defaults);
             for (one, selection) in &mut selected {
                 if self.has_rejected_factor(one, selection) {
                     use_default_factor(selection, replica_defaults);
@@ -323,14 +329,18 @@ fn batch_length(partition_counts: impl Iterator<Item = u32>) -> usize {
     partition_counts.take(TOPICS_MAX).take_while(fits).count().max(1)
 }
 
+/// Reads the settings of the first topics in one round trip, for several requests to the target.
+fn source_configs(source: &dyn ClusterAdmin, topics: &[Missing]) -> BTreeMap<TopicName, Result<TopicConfigs, Error>> {
+    settings(|names| source.topic_configs(names), topics.iter().take(UNREAD_TOPICS_MAX).map(|one| &one.topic))
+}
+
 /// The settings for each topic, without the topics for which the source may still tell them.
 fn selections<'a>(
-    source: &dyn ClusterAdmin,
+    at_source: &mut BTreeMap<TopicName, Result<TopicConfigs, Error>>,
     topics: &'a [Missing],
     defaults: &Defaults,
     replica_defaults: ReplicaDefaults,
 ) -> Vec<(&'a Missing, Selection)> {
-    let names: Vec<TopicName> = topics.iter().map(|one| one.topic.clone()).collect();
     let selection = |one: &Missing, configs: Result<TopicConfigs, Error>| match configs {
         Ok(configs) => Some(one.selection(&configs, defaults, replica_defaults)),
         Err(error) if error.is_retryable() || error.kind == ErrorKind::UnknownTopic => None,
@@ -342,8 +352,7 @@ fn selections<'a>(
             Some(selection)
         }
     };
-    let configs = each(source.topic_configs(&names), names.len());
-    topics.iter().zip(configs).filter_map(|(one, configs)| Some((one, selection(one, configs)?))).collect()
+    topics.iter().filter_map(|one| Some((one, selection(one, at_source.remove(&one.topic)?)?))).collect()
 }
 
 /// The outcome for each of `count` items of a request. If the whole request has failed, each item has.
