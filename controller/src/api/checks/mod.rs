@@ -34,4 +34,5 @@ pub mod standing;
 pub mod stranded;
 pub mod switches;
 pub mod task_errors;
+mod task_result;
 mod tombstones;

@@ -8,11 +8,11 @@ use common::config::Engine;
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted, listed};
 use proto::v1::{self, ListStrandedReply, StrandedTopic};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::open_transactions;
+use super::task_result;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::now_ms;
@@ -29,8 +29,7 @@ async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<Li
     let handle = api.leading().await?.handle;
     let is_scanned = lookup::route(&handle.state(), &route)?.handovers_changed().is_some();
     if is_scanned {
-        let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
-        let _ = timeout(limit, handle.stranded().refresh_unless(&route, |report| report.begun >= since)).await;
+        task_result::wait(api, &route, handle.stranded().refresh_unless(&route, |report| report.begun >= since)).await;
     }
     // An earlier failure still explains why there is no newer count.
     let report = handle.stranded().last(&route).filter(|report| report.begun >= since || report.findings.is_err());

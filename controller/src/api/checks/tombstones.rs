@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::ids::{RouteName, TopicName};
-use tokio::time::timeout;
 
+use super::task_result;
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::condition::{Code, Condition};
 use crate::leader::tombstones::{RouteFindings, describe_stale_keys, describe_waiting};
 use crate::leader::{LeaderHandle, TaskName};
@@ -60,8 +59,7 @@ fn of_unstarted_reverse_route(state: &State, leader: &LeaderHandle, name: &Route
 /// `None` if there is nothing to say. `moving` is empty for the whole route.
 pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
     let leading = api.leading().await?;
-    let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
-    let is_current = timeout(limit, leading.handle.tombstones().refresh(route)).await.is_ok_and(|new| new.is_some());
+    let is_current = task_result::wait(api, route, leading.handle.tombstones().refresh(route)).await.is_some();
     let mut findings = leading.handle.tombstones().of(route);
     findings.retain(|topic, _| moving.is_empty() || moving.contains(topic));
     if let Some(stale) = stale(route, &findings) {
