@@ -20,6 +20,10 @@ use crate::output::print::{self, Column, Row};
 use crate::output::{self, units};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Controllers accept requests of 256 KiB.
+const REQUEST_BYTES_MAX: usize = 250 << 10;
+/// The encoded size of an offset without the name of its topic.
+const OFFSET_BYTES_MAX: usize = 24;
 
 /// Translate offsets that applications keep outside Kafka
 #[derive(clap::Args)]
@@ -159,8 +163,17 @@ async fn ask(fleet: &Fleet, args: &TranslateArgs) -> Result<TranslateOffsetsRepl
             let SourceOffset { topic, partition, offset } = args.offsets[*at].clone();
             v1::SourceOffset { topic: topic.into(), partition, offset }
         });
-        let request = TranslateOffsetsRequest { route: args.route.to_string(), offsets: asked.collect() };
-        let reply = fleet.client.read(async |mut admin| admin.translate_offsets(request.clone()).await).await?;
+        let wanted = Vec::from_iter(asked);
+        let longest_name = wanted.iter().map(|offset| offset.topic.len()).max().unwrap_or(0);
+        let mut reply = TranslateOffsetsReply::default();
+        for chunk in wanted.chunks(REQUEST_BYTES_MAX / (longest_name + OFFSET_BYTES_MAX)) {
+            let request = TranslateOffsetsRequest { route: args.route.to_string(), offsets: chunk.to_vec() };
+            let part = fleet.client.read(async |mut admin| admin.translate_offsets(request.clone()).await).await?;
+            reply.offsets.extend(part.offsets);
+            if reply.source_trouble.is_empty() {
+                reply.source_trouble = part.source_trouble;
+            }
+        }
         if reply.offsets.len() != open.len() {
             return Err(Failure::failed(format!(
                 "the leader has returned {} of {} offsets",
