@@ -166,7 +166,12 @@ async fn ask(fleet: &Fleet, args: &TranslateArgs) -> Result<TranslateOffsetsRepl
         let wanted = Vec::from_iter(asked);
         let longest_name = wanted.iter().map(|offset| offset.topic.len()).max().unwrap_or(0);
         let mut reply = TranslateOffsetsReply::default();
-        for chunk in wanted.chunks(REQUEST_BYTES_MAX / (longest_name + OFFSET_BYTES_MAX)) {
+        let mut chunks = Vec::from_iter(wanted.chunks(REQUEST_BYTES_MAX / (longest_name + OFFSET_BYTES_MAX)));
+        if chunks.is_empty() {
+            // The leader still checks the route.
+            chunks.push(&[]);
+        }
+        for chunk in chunks {
             let request = TranslateOffsetsRequest { route: args.route.to_string(), offsets: chunk.to_vec() };
             let part = fleet.client.read(async |mut admin| admin.translate_offsets(request.clone()).await).await?;
             reply.offsets.extend(part.offsets);
