@@ -365,7 +365,7 @@ pub fn by_name<T>(rows: Vec<T>, name: impl Fn(&T) -> String) -> BTreeMap<String,
 }
 
 #[test]
-fn a_leader_with_a_busy_runtime_begins_no_further_leadership() {
+fn a_busy_leader_stays_and_one_that_hangs_is_replaced() {
     let runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let runtimes = [(); 3].map(|()| runtime());
     let addresses = [(); 3].map(|()| free_address());
@@ -383,6 +383,18 @@ fn a_leader_with_a_busy_runtime_begins_no_further_leadership() {
         let busy = async { std::thread::sleep(Duration::from_millis(2_500)) };
         runtimes[leader.id as usize - 1].spawn(busy).await.unwrap();
         assert_eq!(all[0].status().await.controller_epoch, before.controller_epoch);
+
+        let (resume, resumed) = std::sync::mpsc::sync_channel::<()>(1);
+        runtimes[leader.id as usize - 1].spawn(async move { resumed.recv() });
+        let follower = &all[leader.id as usize % all.len()];
+        until(|| async {
+            let mut admin = follower.admin().await;
+            let response = timeout(Duration::from_secs(4), admin.get_status(v1::GetStatusRequest {})).await;
+            let status = response.ok()?.ok()?.into_inner();
+            (status.controller_epoch > before.controller_epoch).then_some(())
+        })
+        .await;
+        drop(resume);
         for served in all {
             served.stop().await;
         }

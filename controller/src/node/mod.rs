@@ -17,6 +17,7 @@ mod leadership;
 mod raft_runtime;
 mod readiness;
 mod server;
+mod watchdog;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -89,6 +90,7 @@ pub async fn run(
     let raft_runtime =
         RaftRuntime::start().map_err(|error| RunError::Broken(format!("its log did not start: {error}")))?;
     let node = Node::open(config, clusters, raft_runtime.handle()).await?;
+    raft_runtime.handle().spawn(watchdog::run(Handle::current(), node.raft.clone()));
     node.run(readiness, shutdown).await
 }
 

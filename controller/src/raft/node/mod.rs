@@ -195,6 +195,11 @@ impl RaftNode {
         &self.0.network.runtime
     }
 
+    /// A muted node sends no heartbeats, entries or vote requests.
+    pub fn set_muted(&self, is_muted: bool) {
+        self.0.network.set_muted(is_muted);
+    }
+
     /// The log for commands, and the table.
     pub fn log(&self) -> Arc<dyn CommandLog> {
         self.0.log.clone()

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -56,6 +57,7 @@ pub(crate) struct Network {
     clients: Arc<Mutex<Clients>>,
     failing: Arc<Mutex<BTreeMap<u64, Failing>>>,
     followers: watch::Sender<Followers>,
+    is_muted: Arc<AtomicBool>,
     /// Set once openraft runs.
     metrics: Arc<OnceLock<watch::Receiver<Metrics>>>,
 }
@@ -82,6 +84,7 @@ impl Network {
             clients: Arc::default(),
             failing: Arc::default(),
             followers: watch::Sender::default(),
+            is_muted: Arc::default(),
             metrics: Arc::default(),
         }
     }
@@ -89,6 +92,10 @@ impl Network {
     /// Supplies the membership. No append request is sent before this call.
     pub fn watch_metrics(&self, metrics: watch::Receiver<Metrics>) {
         self.metrics.set(metrics).expect("a network belongs to one node");
+    }
+
+    pub fn set_muted(&self, is_muted: bool) {
+        self.is_muted.store(is_muted, Ordering::Relaxed);
     }
 
     pub fn target(&self, id: u64, member: &Member) -> Target {
@@ -236,6 +243,9 @@ impl Target {
         A: DeserializeOwned,
         E: Error + DeserializeOwned,
     {
+        if self.network.is_muted.load(Ordering::Relaxed) {
+            return Err(RPCError::Unreachable(Unreachable::new(&Status::unavailable("this controller is muted"))));
+        }
         let sent_at = Instant::now();
         let has_data = matches!(rpc, Rpc::Append | Rpc::InstallSnapshot);
         let limit = if has_data { TRANSFER_TIMEOUT } else { REQUEST_TIMEOUT };
