@@ -39,6 +39,12 @@ fn recovering() -> (State, Command) {
 }
 
 #[test]
+fn a_scan_wakes_the_leader_because_grants_contain_its_cursors() {
+    let (_, scan) = recovering();
+    assert!(scan.is_news());
+}
+
+#[test]
 fn a_switch_keeps_no_account_before_the_format_is_enabled() {
     assert_eq!(switched(fleet()).routes()[&route(0)].handovers, []);
 }

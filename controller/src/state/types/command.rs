@@ -306,11 +306,11 @@ pub enum Command {
 
 impl Command {
     /// Whether the leader's tasks must wake up. Noted progress matters only for a later grant or a failover.
+    /// A scan for stranded records is news, because its cursors are the starts and filters of current grants.
     pub fn is_news(&self) -> bool {
         !matches!(
             self,
             Self::NoteOffsets(_)
-                | Self::Stranded { action: StrandedAction::Note { .. }, .. }
                 | Self::NoteCheckpoints(_)
                 | Self::NoteSources(_)
                 | Self::NoteTombstones { .. }
