@@ -117,9 +117,9 @@ common::families! {
     /// Records that switches have left at the source of the route; NaN if none is counted, but there may be some
     ROUTE_STRANDED_RECORDS = gauge("replisome_route_stranded_records");
     /// Seconds since the start of the last complete round of a task of the leader; 0 while it has nothing to do
-    TASK_AGE = gauge("replisome_leader_task_age_seconds");
+    TASK_AGE = gauge("replisome_controller_task_age_seconds");
     /// Seconds that the last round of a task of the leader took
-    TASK_DURATION = gauge("replisome_leader_task_duration_seconds");
+    TASK_DURATION = gauge("replisome_controller_task_duration_seconds");
     /// Subjects that a route with --schemas covers; NaN if a registry does not tell
     ROUTE_SCHEMA_SUBJECTS = gauge("replisome_route_schema_subjects");
     /// Schema versions that are missing or different at the target; NaN if none is known, but there may be some

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 use super::admin;
 use super::base::reachability::{Answers, Reachability};
 use super::base::{Api, Leadership};
-use crate::leader::LeaderHandle;
 use crate::leader::clusters::{ClusterAccess, KafkaThreads, Pools};
+use crate::leader::{LeaderHandle, catch_panic};
 
 /// The pause between two rounds of requests.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -50,8 +50,12 @@ async fn ask_clusters(
         let round = clusters.into_iter().map(|(name, cluster)| {
             let mut client = clients.remove(&name).unwrap_or_else(|| threads.pools());
             async move {
-                let answer = reach(&mut client, &cluster).await;
-                answers.send_modify(|answers| _ = answers.clusters.insert(name.clone(), answer));
+                let response = catch_panic(reach(&mut client, &cluster)).await;
+                answers.send_modify(|answers| match response {
+                    Ok(reachability) => _ = answers.clusters.insert(name.clone(), reachability),
+                    // A panic says nothing about the cluster.
+                    Err(_) => _ = answers.clusters.remove(&name),
+                });
                 (name, client)
             }
         });

@@ -247,7 +247,28 @@ mod tests {
 
     use super::*;
     use crate::condition::Code;
+    use crate::leader::TaskName;
     use crate::leader::groups::{GroupState, GroupStatus};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_ages_until_the_scrape_unless_it_is_idle() {
+        let duration = std::time::Duration::from_millis(1_500);
+        let busy = Health { current_at: Some(Instant::now()), duration, failure: None };
+        let id = |task| (task, RouteName::new("r").unwrap());
+        let tasks = [(id(TaskName::Groups), busy), (id(TaskName::Lag), Health::default())].into();
+        let metrics = Metrics { tasks, ..Metrics::default() };
+        tokio::time::advance(duration * 2).await;
+        let mut scrape = Scrape::default();
+        metrics.write(&mut scrape);
+        let text = scrape.to_string();
+        for expected in [
+            r#"replisome_controller_task_age_seconds{task="groups",route="r"} 3"#,
+            r#"replisome_controller_task_age_seconds{task="lag",route="r"} 0"#,
+            r#"replisome_controller_task_duration_seconds{task="groups",route="r"} 1.5"#,
+        ] {
+            assert!(text.lines().any(|line| line == expected), "{expected} in {text}");
+        }
+    }
 
     #[test]
     fn a_failover_loses_nothing_only_if_that_is_certain_and_a_switched_route_has_no_such_series() {

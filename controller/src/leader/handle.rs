@@ -16,7 +16,7 @@ use super::base::config::LeaderConfig;
 use super::base::context::{Context, envelope, now_ms};
 use super::base::route_errors::RouteErrors;
 use super::base::table_work::TableWork;
-use super::base::task_health::{Health, TaskId};
+use super::base::task_health::{Health, TaskId, TaskName};
 use super::groups::{self, SyncResult};
 use super::lag::{self, Lags};
 use super::observed::Observations;
@@ -282,6 +282,11 @@ impl LeaderHandle {
     /// The health of each route's tasks.
     pub fn tasks(&self) -> BTreeMap<TaskId, Health> {
         self.context.health.all()
+    }
+
+    /// Adds an entry to `tasks`, until the result is dropped.
+    pub(crate) fn register_task(&self, task: TaskName, route: &RouteName) -> Arc<Mutex<Health>> {
+        self.context.health.open(task, route)
     }
 
     /// Scans for stranded records and checks of switches share it, so a failback need not watch a transaction again.

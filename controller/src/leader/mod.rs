@@ -63,6 +63,7 @@ use clusters::{ClusterAccess, KafkaThreads};
 use command_log::{CommandLog, ProposeError};
 use net::Net;
 
+pub(crate) use base::catch_panic::catch_panic;
 pub use base::config::LeaderConfig;
 pub use base::context::now_ms;
 pub(crate) use base::context::own_envelope;

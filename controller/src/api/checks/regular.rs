@@ -1,11 +1,17 @@
 //! Repeats checks of a switch, so that a standby shows a loss before a failover does.
+//!
+//! Routes share requests here, so one loop serves them all. A panic fails the task `checks` of the routes concerned.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::slice;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicName};
+use kafka::error::Error;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::access::{Access, compare};
@@ -17,6 +23,7 @@ use crate::api::base::probes::{Probes, TIMEOUT};
 use crate::api::base::{Api, Leadership};
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
+use crate::leader::{Health, TaskName, catch_panic};
 use crate::state::State;
 
 /// A new leader first needs the reports of its workers.
@@ -32,30 +39,64 @@ const ACCESS_INTERVAL: Duration = Duration::from_secs(300);
 pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
     let mut pause = FIRST_DELAY;
     let mut access_due_at = Instant::now();
+    let mut tasks = BTreeMap::<RouteName, Arc<Mutex<Health>>>::new();
     loop {
         sleep(pause).await;
         let started_at = Instant::now();
         let api = &with_shared_admins(api);
         let routes = active_routes(&leading.handle.state());
         leading.checked.lock().retain(|route, _| routes.contains(route));
+        tasks.retain(|route, _| routes.contains(route));
+        for route in &routes {
+            let health =
+                tasks.entry(route.clone()).or_insert_with(|| leading.handle.register_task(TaskName::Checks, route));
+            health.lock().current_at.get_or_insert(started_at);
+        }
+        let mut failures = Failures::default();
         for route in leading.handle.topic_errors().keys() {
-            compare_without_source(api, leading, route).await;
+            failures.catch(slice::from_ref(route), compare_without_source(api, leading, route)).await;
         }
         for route in &routes {
             // Only a count ends a known loss.
             let depth = if has_problem(leading, route) { Depth::Full } else { Depth::Suspicious };
             // It fails only if the route or the leadership has ended.
-            let _ = deleted_records::check(api, route, &BTreeSet::new(), depth).await;
+            failures.catch(slice::from_ref(route), deleted_records::check(api, route, &BTreeSet::new(), depth)).await;
         }
-        compare_partitions(api, leading, &routes).await;
+        failures.catch(&routes, compare_partitions(api, leading, &routes)).await;
         if started_at >= access_due_at && !routes.is_empty() {
-            compare_access(api, leading, &routes).await;
-            access_due_at = started_at + ACCESS_INTERVAL;
+            let has_returned = failures.catch(&routes, compare_access(api, leading, &routes)).await;
+            if has_returned {
+                access_due_at = started_at + ACCESS_INTERVAL;
+            }
+        }
+        for (route, health) in &tasks {
+            failures.update_health(route, &mut health.lock(), started_at);
         }
         // An operator waits for the end of a problem.
-        let has_problems = routes.iter().any(|route| has_problem(leading, route));
+        let has_problems = !failures.0.is_empty() || routes.iter().any(|route| has_problem(leading, route));
         let pause_max = if has_problems { INTERVAL } else { INTERVAL_MAX };
         pause = (started_at.elapsed() * PAUSE_PER_ROUND).clamp(INTERVAL, pause_max);
+    }
+}
+
+/// The panics of one round.
+#[derive(Default)]
+struct Failures(BTreeMap<RouteName, Error>);
+
+impl Failures {
+    /// Runs a check of these routes. False if it panics.
+    async fn catch<T>(&mut self, routes: &[RouteName], check: impl Future<Output = T>) -> bool {
+        let Err(error) = catch_panic(check).await else { return true };
+        self.0.extend(routes.iter().map(|route| (route.clone(), error.clone())));
+        false
+    }
+
+    fn update_health(&self, route: &RouteName, health: &mut Health, started_at: Instant) {
+        health.duration = started_at.elapsed();
+        health.failure = self.0.get(route).cloned();
+        if health.failure.is_none() {
+            health.current_at = Some(started_at);
+        }
     }
 }
 
@@ -132,5 +173,26 @@ async fn compare_without_source(api: &Api, leading: &Leadership, route: &RouteNa
     conditions.retain(|one| one.state != ConditionState::Unknown && DECIDED_WITHOUT_SOURCE.contains(&one.code));
     if !conditions.is_empty() {
         leading.handle.note_uninspected(route, conditions);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::state_test::route;
+
+    #[tokio::test]
+    async fn a_panic_fails_only_the_routes_of_its_check() {
+        let started_at = Instant::now();
+        let mut failures = Failures::default();
+        for number in [0, 1] {
+            let check = async move { assert_eq!(number, 1, "as the test wants") };
+            assert_eq!(failures.catch(&[route(number)], check).await, number == 1);
+        }
+        let mut health = Health::default();
+        failures.update_health(&route(0), &mut health, started_at);
+        assert_eq!((health.failure.is_some(), health.current_at), (true, None));
+        failures.update_health(&route(1), &mut health, started_at);
+        assert_eq!((health.failure.is_some(), health.current_at), (false, Some(started_at)));
     }
 }

@@ -27,6 +27,8 @@ pub fn of_tasks_at_switch(tasks: &BTreeMap<TaskId, Health>) -> Vec<Condition> {
             TaskName::Schemas => Code::SchemasMissing,
             TaskName::Stranded => Code::StrandedRecords,
             TaskName::Purges => Code::TargetGrows,
+            // The switch runs these checks itself.
+            TaskName::Checks => return None,
             TaskName::Topics | TaskName::Groups | TaskName::Lag | TaskName::Claims | TaskName::Retire => {
                 Code::TaskFailed
             }

@@ -11,20 +11,18 @@
 //! - An error of a cluster is no failure of the task. Its round reports that, and chooses when to retry.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::{pending, poll_fn};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
+use std::future::pending;
 use std::sync::Arc;
-use std::task::Poll;
 
 use common::backoff::Backoff;
 use common::ids::{Revision, RouteName};
-use kafka::error::{Error, ErrorKind};
+use kafka::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
+use super::catch_panic::catch_panic;
 use super::context::Context;
 use super::latest::{Channel, Latest, Round};
 use super::task_health::{Health, TaskName};
@@ -145,7 +143,7 @@ impl<T: RouteTask> Driver<T> {
             let started_at = Instant::now();
             let is_last_attempt = self.removed.is_cancelled();
             let mut task = None;
-            let error = match catch_panic(self.run_rounds(&mut task)).await {
+            let error = match catch_panic(self.run_rounds(&mut task)).await.unwrap_or_else(Stop::Failed) {
                 Stop::Done => return None,
                 Stop::Leadership(end) => return Some(end),
                 Stop::Failed(error) => error,
@@ -215,20 +213,11 @@ impl Next {
     }
 }
 
-/// The message of a panic can contain any value, so only the log gets it.
-async fn catch_panic(rounds: impl Future<Output = Stop>) -> Stop {
-    let mut rounds = pin!(rounds);
-    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| rounds.as_mut().poll(context))) {
-        Ok(poll) => poll,
-        Err(_) => Poll::Ready(Stop::Failed(Error::new(ErrorKind::Other, "the task panicked"))),
-    })
-    .await
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
+    use kafka::error::ErrorKind;
     use tokio::task::JoinHandle;
     use tokio::time::sleep;
 

@@ -1,6 +1,7 @@
 //! What the tasks of a leader are built on: the log, the connections of workers, and the rules for spawning and blocking.
 
 pub mod call_queue;
+pub mod catch_panic;
 pub mod changes;
 pub mod command_log;
 pub mod config;

@@ -26,6 +26,7 @@ common::named_enums! {
         Schemas = "schemas",
         Claims = "claims",
         Retire = "retire",
+        Checks = "checks",
     }
 }
 
@@ -44,7 +45,7 @@ impl TaskHealth {
         self.0.lock().iter().filter_map(|(id, health)| Some((id.clone(), health.upgrade()?.lock().clone()))).collect()
     }
 
-    pub(super) fn open(&self, task: TaskName, route: &RouteName) -> Arc<Mutex<Health>> {
+    pub fn open(&self, task: TaskName, route: &RouteName) -> Arc<Mutex<Health>> {
         let health = Arc::default();
         let mut all = self.0.lock();
         all.retain(|_, health| health.strong_count() > 0);
