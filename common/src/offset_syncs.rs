@@ -270,24 +270,38 @@ impl OffsetSyncs {
             None => (entries, None),
         };
         let producer = i64::from_str_radix(producer, 16).ok().filter(|id| *id >= COMPUTED_ID_BIT.cast_signed())?;
-        let sync = |text: &str| {
-            let mut numbers = text.split(':').map(number);
-            let mut next = || numbers.next().flatten();
-            let source = next()?.cast_signed();
-            let sequence = next()?;
-            let target = next()?.cast_signed();
-            numbers.next().is_none().then_some(OffsetSync { source, sequence, target })
-        };
-        let found = entries.split(',').map(sync).collect::<Option<Vec<OffsetSync>>>()?;
-        let oldest = *found.last()?;
-        let is_ordered = found.is_sorted_by(|newer, older| newer.sequence >= older.sequence);
-        if found.len() > ENTRY_COUNT || !is_ordered {
-            return None;
-        }
-        let mut entries = [oldest; ENTRY_COUNT];
-        entries[..found.len()].copy_from_slice(&found);
+        let entries = parse_entries(entries.as_bytes())?;
         Some(Self { producer, entries, rotations: 0, diverged, hides_sequences: text.starts_with('+') })
     }
+}
+
+/// Repeats the oldest entry if there are too few. A leader parses these for each partition of each report, so this takes
+/// one pass and no allocation.
+fn parse_entries(text: &[u8]) -> Option<[OffsetSync; ENTRY_COUNT]> {
+    let mut entries = [OffsetSync::default(); ENTRY_COUNT];
+    let mut unparsed = text;
+    for index in 0..ENTRY_COUNT {
+        let (source, rest) = split_number(unparsed)?;
+        let (sequence, rest) = split_number(rest.strip_prefix(b":")?)?;
+        let (target, rest) = split_number(rest.strip_prefix(b":")?)?;
+        entries[index..].fill(OffsetSync { source: source.cast_signed(), sequence, target: target.cast_signed() });
+        if rest.is_empty() {
+            return entries.is_sorted_by(|newer, older| newer.sequence >= older.sequence).then_some(entries);
+        }
+        unparsed = rest.strip_prefix(b",")?;
+    }
+    None
+}
+
+/// Returns a leading decimal number below 2^62, and the text after it.
+fn split_number(text: &[u8]) -> Option<(u64, &[u8])> {
+    let mut number = 0_u64;
+    let mut rest = text;
+    while let [digit @ b'0'..=b'9', after @ ..] = rest {
+        number = number.checked_mul(10)?.checked_add(u64::from(*digit - b'0'))?;
+        rest = after;
+    }
+    (rest.len() < text.len() && number >> 62 == 0).then_some((number, rest))
 }
 
 /// Returns the producer id that replaces `producer` after it has written `records` records.

@@ -19,11 +19,12 @@ use crate::state::{AssignmentState, PartitionRow, State, Topic};
 pub(crate) async fn run(context: Context) -> Option<End> {
     let mut changes = Changes::without_reports(&context);
     let mut work = context.table_work();
+    let mut pushed = None;
     loop {
         work.rested().await;
         changes.mark_seen();
         let of = context.clone();
-        work.run(move || push(&of.log.read(), &of.registry)).await;
+        pushed = Some(work.run(move || push(&of.log.read(), &of.registry, pushed)).await);
         if let Err(end) = changes.next().await {
             return Some(end);
         }
@@ -31,15 +32,20 @@ pub(crate) async fn run(context: Context) -> Option<End> {
 }
 
 /// Scans the table twice: first for sessions with changes, then to build their snapshots. Usually nearly all sessions
-/// are unchanged, and nothing is built for them.
-fn push(state: &State, registry: &Registry) {
+/// are unchanged, and nothing is built for them. Returns the revision, which the next round gets as `pushed`.
+fn push(state: &State, registry: &Registry, pushed: Option<Revision>) -> Revision {
     let version = Version {
         incarnation: state.incarnation(),
         controller_epoch: state.controller_epoch(),
         revision: state.revision(),
     };
     let routes = state.routes().keys().filter_map(|route| Some((route.clone(), state.route_config(route)?))).collect();
-    let changed = changed(state, &routes, registry.sent());
+    let mut sent = registry.sent();
+    if pushed == Some(version.revision) {
+        // Only new connections lack something.
+        sent.retain(|_, sent| sent.is_none());
+    }
+    let changed = changed(state, &routes, sent);
     for (session, (grants, digest)) in fill(state, changed) {
         let mut named: Vec<_> = grants.iter().map(|grant| &grant.partition.route).collect();
         named.dedup();
@@ -49,6 +55,7 @@ fn push(state: &State, registry: &Registry) {
             debug!(%session, %revision, granted, "pushed a snapshot");
         }
     }
+    version.revision
 }
 
 /// The configurations of routes for workers.

@@ -28,10 +28,11 @@ const AFTER_FAILURE: Duration = Duration::from_millis(200);
 /// Runs a round whenever the table or an inventory has changed. Combines changes that arrive together.
 pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Option<End> {
     let (mut changes, mut work) = (Changes::of(&context), context.table_work());
+    let mut settled_at = None;
     loop {
         work.rested().await;
         changes.mark_seen();
-        let max_wait = match reconcile(&context, &observations, &mut work).await {
+        let max_wait = match reconcile(&context, &observations, &mut work, &mut settled_at).await {
             Ok(true) => Duration::MAX,
             Ok(false) => AFTER_FAILURE,
             Err(end) => return Some(end),
@@ -44,7 +45,13 @@ pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Op
 }
 
 /// Runs one round. Proposes nothing if there is nothing to do. Returns whether the outcomes of all proposals are known.
-async fn reconcile(context: &Context, observations: &Arc<Observations>, work: &mut TableWork) -> Result<bool, End> {
+/// `settled_at` is a revision whose plan is empty, whatever workers report.
+async fn reconcile(
+    context: &Context,
+    observations: &Arc<Observations>,
+    work: &mut TableWork,
+    settled_at: &mut Option<Revision>,
+) -> Result<bool, End> {
     let (of, observed) = (context.clone(), observations.clone());
     let Seen { released, superseded } = work.run(move || observe(&of, &observed)).await;
     let mut all_stand = true;
@@ -59,8 +66,16 @@ async fn reconcile(context: &Context, observations: &Arc<Observations>, work: &m
             Err(ProposeError::NotLeader) => return Err(End::NotLeader),
         }
     }
+    let revision = context.log.read().revision();
+    if *settled_at == Some(revision) {
+        return Ok(all_stand);
+    }
     let (of, observed) = (context.clone(), observations.clone());
     let (moves, settled) = work.run(move || replan(&of, &observed)).await;
+    // During a hold, the plan also depends on which sessions are connected.
+    if moves.is_empty() && settled.is_none() && context.log.read().holds().is_empty() {
+        *settled_at = Some(revision);
+    }
     log_plan(&moves);
     for moves in entries_by_session(moves) {
         let outcome = context.propose_or_log(Command::Moves(moves.clone())).await?;

@@ -99,7 +99,6 @@ fn traffic(
     if inputs.is_empty() {
         return Vec::new();
     }
-    let copying = context.registry.copying();
     let cool_down = context.config.load_cool_down;
     let flow = |candidate: &Candidate| {
         let Place::On(session) = candidate.place else { return None };
@@ -108,8 +107,8 @@ fn traffic(
         let has_cooled = |meter: &Meter| meter.epoch == candidate.epoch && meter.has_cooled(now, cool_down);
         let may_move = candidate.desired == DesiredState::Run && candidate.pin.is_none();
         // Moving a stalled partition would help neither of the two workers.
-        let is_copied = copying.get(&session).is_some_and(|all| all.binary_search(&partition).is_ok());
-        let is_free = meter.as_ref().is_some_and(has_cooled) && may_move && is_copied;
+        let is_free =
+            meter.as_ref().is_some_and(has_cooled) && may_move && context.registry.is_copying(session, &partition);
         Some(Flow { partition, epoch: candidate.epoch, session, rate: meter.map_or(0, |meter| meter.rate), is_free })
     };
     let traffic = |input: PlanInput| {

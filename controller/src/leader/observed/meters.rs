@@ -10,6 +10,8 @@ use common::offsets::OptionalOffset;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::search_hint::SearchHint;
+
 /// The interval of measurements.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
@@ -18,7 +20,13 @@ const SMOOTHING: u8 = 4;
 
 /// The meters of all partitions, in the order of the table. A vector needs less memory than a map.
 #[derive(Debug, Default)]
-pub(crate) struct Meters(Mutex<Vec<(RoutePartition, Option<Meter>)>>);
+pub(crate) struct Meters(Mutex<Sorted>);
+
+#[derive(Debug, Default)]
+struct Sorted {
+    rows: Vec<(RoutePartition, Option<Meter>)>,
+    hint: SearchHint,
+}
 
 /// The rate of one partition.
 #[derive(Clone, Debug)]
@@ -42,11 +50,11 @@ pub(crate) struct Meter {
 impl Meters {
     /// Adds and removes meters to match these partitions, which must be in order.
     pub fn align<'a>(&self, all: impl Iterator<Item = &'a RoutePartition> + Clone) {
-        let mut meters = self.0.lock();
+        let meters = &mut self.0.lock().rows;
         if meters.iter().map(|(partition, _)| partition).eq(all.clone()) {
             return;
         }
-        let mut before = std::mem::take(&mut *meters).into_iter().peekable();
+        let mut before = std::mem::take(meters).into_iter().peekable();
         meters.extend(all.map(|partition| {
             while before.next_if(|(known, _)| known < partition).is_some() {}
             let meter = before.next_if(|(known, _)| known == partition).and_then(|(_, meter)| meter);
@@ -59,7 +67,7 @@ impl Meters {
     pub fn observe(&self, reported: &[Progress], now: Instant) {
         let mut meters = self.0.lock();
         for progress in reported {
-            let Some(meter) = place(&meters, &progress.partition).map(|place| &mut meters[place].1) else { continue };
+            let Some(meter) = meters.get_mut(&progress.partition) else { continue };
             match meter {
                 Some(meter) if meter.epoch <= progress.epoch => meter.observe(progress, now),
                 Some(_) => {}
@@ -73,18 +81,19 @@ impl Meters {
         let rate = |(partition, meter): &(RoutePartition, Option<Meter>)| {
             Some((partition.clone(), meter.as_ref().filter(|meter| meter.samples > 0)?.rate))
         };
-        self.0.lock().iter().filter_map(rate).collect()
+        self.0.lock().rows.iter().filter_map(rate).collect()
     }
 
     pub fn of(&self, partition: &RoutePartition) -> Option<Meter> {
-        let meters = self.0.lock();
-        place(&meters, partition).and_then(|place| meters[place].1.clone())
+        self.0.lock().get_mut(partition)?.clone()
     }
 }
 
-/// The index of a partition's meter.
-fn place(meters: &[(RoutePartition, Option<Meter>)], partition: &RoutePartition) -> Option<usize> {
-    meters.binary_search_by(|(known, _)| known.cmp(partition)).ok()
+impl Sorted {
+    fn get_mut(&mut self, partition: &RoutePartition) -> Option<&mut Option<Meter>> {
+        let index = self.hint.search(&self.rows, partition, |row| &row.0).ok()?;
+        Some(&mut self.rows[index].1)
+    }
 }
 
 impl Meter {

@@ -10,6 +10,7 @@ pub(crate) mod quick_returns;
 pub(crate) mod registry;
 pub(crate) mod releases;
 mod reports;
+mod search_hint;
 pub(crate) mod shares;
 pub mod throughput;
 

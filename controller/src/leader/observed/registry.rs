@@ -358,9 +358,8 @@ impl Registry {
         self.live().get(&session).is_some_and(|live| live.reports.reports_lag(partition, epoch))
     }
 
-    /// What each session copies, in the order of partitions.
-    pub fn copying(&self) -> BTreeMap<SessionId, Vec<RoutePartition>> {
-        self.live().iter().map(|(session, live)| (*session, live.reports.copying())).collect()
+    pub fn is_copying(&self, session: SessionId, partition: &RoutePartition) -> bool {
+        self.live().get(&session).is_some_and(|live| live.reports.is_copying(partition))
     }
 
     /// The number of sessions.

@@ -1,6 +1,5 @@
 //! The last inventory and progress of one session. A fleet has many partitions, so the rows are compact.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use common::ids::{Epoch, RouteName, RoutePartition};
 use common::offsets::OptionalOffset;
 use common::reason::Reason;
 
+use super::search_hint::SearchHint;
 use super::throughput::Copied;
 
 /// What one session reported.
@@ -18,8 +18,7 @@ pub(crate) struct Reports {
     unclean: Vec<UncleanRelease>,
     /// In the order of partitions.
     rows: Vec<Row>,
-    /// The row after the last one that was found. Reports and scans of the table go through the rows in order.
-    next_place: Cell<usize>,
+    hint: SearchHint,
     /// Whether any progress was reported. The counters of the first report can include what an earlier leader has counted.
     has_counted: bool,
 }
@@ -165,10 +164,8 @@ impl Reports {
         self.rows.iter().filter_map(progress).collect()
     }
 
-    /// The partitions that are being copied, in order.
-    pub fn copying(&self) -> Vec<RoutePartition> {
-        let copying = |row: &&Row| matches!(row.running, Some((_, Phase::Copying)));
-        self.rows.iter().filter(copying).map(|row| row.partition.clone()).collect()
+    pub fn is_copying(&self, partition: &RoutePartition) -> bool {
+        self.row(partition).is_some_and(|row| matches!(row.running, Some((_, Phase::Copying))))
     }
 
     /// The partitions whose claim found an equal or greater epoch, with the granted and the stored one. Omits partitions that
@@ -184,12 +181,7 @@ impl Reports {
     }
 
     fn place(&self, partition: &RoutePartition) -> Result<usize, usize> {
-        let mut place = self.next_place.get();
-        if self.rows.get(place).is_none_or(|row| row.partition != *partition) {
-            place = self.rows.binary_search_by(|row| row.partition.cmp(partition))?;
-        }
-        self.next_place.set(place + 1);
-        Ok(place)
+        self.hint.search(&self.rows, partition, |row| &row.partition)
     }
 
     fn row(&self, partition: &RoutePartition) -> Option<&Row> {
