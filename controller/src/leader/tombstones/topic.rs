@@ -20,7 +20,8 @@ const REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct WatchedTopic {
     pub facts: TopicFacts,
-    pub windows: BTreeMap<Partition, Window>,
+    /// Boxed, because much of a map's capacity is unused.
+    pub windows: BTreeMap<Partition, Box<Window>>,
     /// What the table has.
     pub noted: Vec<TombstoneCheck>,
     /// The number in the last event.
@@ -46,18 +47,20 @@ impl WatchedTopic {
 
     /// The window of a partition. A new one begins where the table says, or else at `from`.
     pub fn window(&mut self, partition: Partition, now: Instant, from: impl FnOnce() -> Option<i64>) -> &mut Window {
-        self.windows.entry(partition).or_insert_with(|| {
+        let window = self.windows.entry(partition).or_insert_with(|| {
             let noted = self.noted.iter().find(|check| check.partition == partition);
             let unchecked_from = noted.and_then(|check| check.unchecked_from);
             let mut window = Window::new(unchecked_from.or_else(from), now);
             window.unchecked_from = unchecked_from;
             window.stale_keys = noted.map_or(0, |check| check.stale_keys);
-            window
-        })
+            Box::new(window)
+        });
+        window.as_mut()
     }
 
     pub fn needs_settings(&self, now: Instant) -> bool {
-        let age_max = self.windows.values().filter(|window| window.is_open()).map(Window::settings_age_max).min();
+        let age_max =
+            self.windows.values().filter(|window| window.is_open()).map(|window| window.settings_age_max()).min();
         age_max.is_some_and(|age_max| self.settings_read_at.is_none_or(|read_at| now - read_at > age_max))
     }
 
@@ -95,8 +98,8 @@ impl WatchedTopic {
     pub fn finding(&self) -> Finding {
         Finding {
             stale_keys: self.windows.values().map(|window| window.stale_keys).sum(),
-            waiting: self.windows.values().find_map(Window::waiting),
-            is_unchecked: self.windows.values().any(Window::is_unchecked),
+            waiting: self.windows.values().find_map(|window| window.waiting()),
+            is_unchecked: self.windows.values().any(|window| window.is_unchecked()),
             error: self.last_error.as_ref().map(|(_, error)| error.clone()),
         }
     }
