@@ -75,6 +75,9 @@ impl Metrics {
         }
         let waiting = state.waiting_topics().map(|(route, name, reason)| (route.clone(), name.clone(), reason.kind()));
         let groups = groups::keepers(&state).map(|route| (route.clone(), looked.remove(route).unwrap_or_default()));
+        let mut tasks = handle.tasks();
+        // A task can take minutes to notice the end of its route.
+        tasks.retain(|(_, route), _| state.routes().contains_key(route) || state.retired().contains_key(route));
         let used = clusters::users(&state).into_keys();
         let reachable = |name: &ClusterName| Some((name.clone(), *answered.get(name)? == Reachability::AllBrokers));
         Self {
@@ -92,7 +95,7 @@ impl Metrics {
             reachable: state.clusters().keys().filter_map(reachable).collect(),
             throttled: used.map(|name| (name.clone(), throttled.contains(&name))).collect(),
             tokens: tokens::all(&state),
-            tasks: handle.tasks(),
+            tasks,
         }
     }
 
