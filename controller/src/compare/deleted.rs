@@ -5,8 +5,8 @@
 //!   target            ░░░░░ deleted ░░░ start ───────── end
 //! ```
 //!
-//! The trail gives `until` if offsets are identical or have no gaps. Otherwise the first records of the target are
-//! searched at the source.
+//! The offset syncs give `until` if offsets are identical or have no gaps. Otherwise the first records of the target
+//! are searched at the source.
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -15,12 +15,12 @@ use common::offset_syncs::DivergedRange;
 use common::offsets::StartPosition;
 use common::reason::Side;
 use kafka::batch::{Damaged, RawRecord};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::reader::MemoryGuard;
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::IdComparison;
 
 use super::keys::key_hash;
-use super::{CopiedPartition, Log, list_offset};
+use super::{CopiedPartition, Log};
 
 /// What a record counts for a limit in addition to its content: about the memory of its hashes.
 const RECORD_OVERHEAD_BYTES: usize = 32;
@@ -52,12 +52,12 @@ pub enum Location {
 /// known where the copies begin.
 pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64) -> Option<Location> {
     let CopiedPartition { offset_syncs, copied_until, .. } = *partition;
-    let originals = partition.originals.as_ref().filter(|_| offset_syncs.is_none());
+    let originals = if offset_syncs.is_none() { partition.originals.as_ref() } else { None };
     if target_start <= originals.map_or(0, |originals| originals.end) {
         return None;
     }
     let copied_from = match (partition.start, offset_syncs) {
-        // Before the trail, the target has deleted fillers.
+        // Before the first offset sync, the target has deleted fillers.
         (_, Some(offset_syncs)) if offset_syncs.diverged.is_some() => offset_syncs.identical_from(),
         (StartPosition::Offset(offset), _) => offset.0,
         (StartPosition::Earliest, _) | (StartPosition::Time(_), None) => 0,
@@ -71,14 +71,14 @@ pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64)
     }) {
         return range(target_start).map(Location::Within);
     }
-    // A trail begins again with each producer id, so it may not cover the first copies.
+    // Offset syncs begin again with each producer id, so they may not cover the first copies.
     let Some(offset_syncs) = offset_syncs.filter(|offset_syncs| offset_syncs.first().source <= from) else {
         return Some(Location::From(from));
     };
     if target_start <= offset_syncs.first().target {
         None
-    } else if let Some(mark) = offset_syncs.at_target_offset(target_start) {
-        range(mark.source).map(Location::Gapless)
+    } else if let Some(sync) = offset_syncs.at_target_offset(target_start) {
+        range(sync.source).map(Location::Gapless)
     } else if offset_syncs.diverged.is_some_and(|diverged| diverged.is_empty() || target_start <= diverged.from) {
         range(target_start).map(Location::Within)
     } else if target_start >= offset_syncs.newest().target && offset_syncs.newest().source >= copied_until {
@@ -92,7 +92,6 @@ pub struct Counter<'a> {
     pub partition: &'a CopiedPartition,
     pub source: &'a Log<'a>,
     pub target: &'a Log<'a>,
-    pub source_admin: &'a dyn ClusterAdmin,
     /// Whether one of the two topics is.
     pub is_compacted: bool,
     /// How much of each side is read.
@@ -109,59 +108,70 @@ struct Head {
     max_timestamp_ms: i64,
     /// Whether the target has no further records.
     is_complete: bool,
+    memory: MemoryGuard,
 }
 
 impl Counter<'_> {
+    /// `source_offset_at` looks up a timestamp in the source partition, like `OffsetQuery::Time`.
+    ///
     /// # Errors
     /// `Unsupported` if the limit does not suffice for an estimate.
-    pub fn count(&self) -> Result<Deleted, Error> {
+    pub async fn count(&self, source_offset_at: impl AsyncFn(i64) -> Result<i64, Error>) -> Result<Deleted, Error> {
         let mut source_start = self.source.offsets.start;
         if let StartPosition::Time(ms) = self.partition.start {
-            source_start = self.source_offset_at(ms)?;
+            source_start = source_offset_at(ms.max(0)).await?;
         }
         match locate(self.partition, source_start, self.target.offsets.start) {
             None => Ok(Deleted::default()),
             Some(Location::Gapless(offsets)) if !self.is_compacted => {
                 Ok(Deleted { records: offsets.end.abs_diff(offsets.start), until: offsets.end, ..Deleted::default() })
             }
-            Some(Location::Gapless(offsets) | Location::Within(offsets)) => self.count_within(offsets),
-            Some(Location::From(offset)) => self.search(offset),
+            Some(Location::Gapless(offsets) | Location::Within(offsets)) => self.count_within(offsets).await,
+            Some(Location::From(offset)) => self.search(offset, source_offset_at).await,
         }
     }
 
-    fn count_within(&self, offsets: Range<i64>) -> Result<Deleted, Error> {
+    async fn count_within(&self, offsets: Range<i64>) -> Result<Deleted, Error> {
         let until = offsets.end;
         let mut records = 0;
         let mut max_timestamp_ms = None;
-        let unread_from = self.each_copy(Side::Source, offsets, self.bytes_max, |record, _| {
-            records += 1;
-            max_timestamp_ms = max_timestamp_ms.max(Some(record.timestamp_ms));
-            ControlFlow::Continue(())
-        })?;
+        let unread_from = self
+            .each_copy(Side::Source, offsets, self.bytes_max, |record, _| {
+                records += 1;
+                max_timestamp_ms = max_timestamp_ms.max(Some(record.timestamp_ms));
+                ControlFlow::Continue(())
+            })
+            .await?;
         records += unread_from.map_or(0, |offset| until.abs_diff(offset));
         let is_estimate = unread_from.is_some();
-        Ok(Deleted { records, until, is_estimate, max_timestamp_ms: max_timestamp_ms.filter(|_| !is_estimate) })
+        Ok(Deleted { records, until, is_estimate, max_timestamp_ms: if is_estimate { None } else { max_timestamp_ms } })
     }
 
-    fn search(&self, from: i64) -> Result<Deleted, Error> {
-        let head = self.head()?;
+    async fn search(
+        &self,
+        from: i64,
+        source_offset_at: impl AsyncFn(i64) -> Result<i64, Error>,
+    ) -> Result<Deleted, Error> {
+        let head = self.head().await?;
         let copied_until = self.partition.copied_until;
         let mut deleted = Deleted::default();
         let mut is_found = false;
-        let unread_from = self.each_copy(Side::Source, from..copied_until, self.bytes_max, |record, _| {
-            let source_starts_later =
-                deleted.records == 0 && !head.is_complete && record.timestamp_ms >= head.max_timestamp_ms;
-            is_found = source_starts_later || head.contains(record);
-            if is_found {
-                return ControlFlow::Break(());
-            }
-            if !self.is_compacted || !head.may_have_compacted(record) {
-                deleted.records += 1;
-                deleted.until = record.offset + 1;
-                deleted.max_timestamp_ms = deleted.max_timestamp_ms.max(Some(record.timestamp_ms));
-            }
-            ControlFlow::Continue(())
-        })?;
+        let unread_from = self
+            .each_copy(Side::Source, from..copied_until, self.bytes_max, |record, _| {
+                let source_starts_later =
+                    deleted.records == 0 && !head.is_complete && record.timestamp_ms >= head.max_timestamp_ms;
+                is_found = source_starts_later || head.contains(record);
+                if is_found {
+                    return ControlFlow::Break(());
+                }
+                if !self.is_compacted || !head.may_have_compacted(record) {
+                    deleted.records += 1;
+                    deleted.until = record.offset + 1;
+                    deleted.max_timestamp_ms = deleted.max_timestamp_ms.max(Some(record.timestamp_ms));
+                }
+                ControlFlow::Continue(())
+            })
+            .await?;
         let is_read = is_found || head.is_complete && unread_from.is_none();
         if is_read && (deleted.records == 0 || head.is_complete || !self.is_compacted) {
             return Ok(deleted);
@@ -171,34 +181,37 @@ impl Counter<'_> {
         } else if self.is_compacted || self.partition.is_shared || unread_from.is_none() {
             return Err(Error::new(ErrorKind::Unsupported, "too many records would have to be compared"));
         } else {
-            self.source_offset_at(head.first_timestamp_ms)?.clamp(from, copied_until)
+            source_offset_at(head.first_timestamp_ms.max(0)).await?.clamp(from, copied_until)
         };
         Ok(Deleted { records: until.abs_diff(from), until, is_estimate: true, max_timestamp_ms: None })
     }
 
-    fn head(&self) -> Result<Head, Error> {
+    async fn head(&self) -> Result<Head, Error> {
         let is_plain = !self.is_compacted && self.partition.has_only_copies();
         let bytes_max = if is_plain { PLAIN_HEAD_BYTES.min(self.bytes_max) } else { self.bytes_max };
-        let mut head = Head::default();
+        let mut head = Head { memory: self.target.memory_guard(), ..Head::default() };
         let offsets = self.target.offsets.clone();
-        let unread_from = self.each_copy(Side::Target, offsets, bytes_max, |record, has_append_time| {
-            if head.fingerprints.is_empty() {
-                head.first_timestamp_ms = record.timestamp_ms;
-            }
-            head.max_timestamp_ms = head.max_timestamp_ms.max(record.timestamp_ms);
-            head.fingerprints.insert(record.fingerprint(has_append_time));
-            if self.is_compacted {
-                head.keys.extend(record.read(|record| record.key.map(key_hash)).flatten());
-            }
-            ControlFlow::Continue(())
-        })?;
+        let unread_from = self
+            .each_copy(Side::Target, offsets, bytes_max, |record, has_append_time| {
+                if head.fingerprints.is_empty() {
+                    head.first_timestamp_ms = record.timestamp_ms;
+                }
+                head.max_timestamp_ms = head.max_timestamp_ms.max(record.timestamp_ms);
+                head.fingerprints.insert(record.fingerprint(has_append_time));
+                if self.is_compacted {
+                    head.keys.extend(record.read(|record| record.key.map(key_hash)).flatten());
+                }
+                head.memory.resize(head.fingerprints.len() * RECORD_OVERHEAD_BYTES);
+                ControlFlow::Continue(())
+            })
+            .await?;
         head.is_complete = unread_from.is_none();
         Ok(head)
     }
 
     /// Visits the route's records, and tells whether the broker has set their time. Returns the next offset if the
     /// limit has ended that.
-    fn each_copy(
+    async fn each_copy(
         &self,
         side: Side,
         offsets: Range<i64>,
@@ -208,31 +221,29 @@ impl Counter<'_> {
         let log = if side == Side::Source { self.source } else { self.target };
         let mut bytes = 0;
         let mut unread_from = None;
-        let _ = log.each_batch(offsets.clone(), |batch, is_visible| {
-            if bytes >= bytes_max {
-                unread_from = Some(batch.header.base_offset);
-                return Ok(ControlFlow::Break(()));
-            }
-            bytes += batch.size() + RECORD_OVERHEAD_BYTES * batch.header.records.unsigned_abs() as usize;
-            let mut flow = ControlFlow::Continue(());
-            if is_visible
-                && batch.header.records > 0
-                && let Some(copies) = self.partition.transform.copies_in(side, batch, IdComparison::Ignore)?
-            {
-                copies.each_record::<Damaged>(|record| {
-                    if flow.is_continue() && offsets.contains(&record.offset) {
-                        flow = visit(&record, batch.header.has_append_time());
-                    }
-                    Ok(())
-                })?;
-            }
-            Ok(flow)
-        })?;
+        let _ = log
+            .each_batch(offsets.clone(), |batch, is_visible| {
+                if bytes >= bytes_max {
+                    unread_from = Some(batch.header.base_offset);
+                    return Ok(ControlFlow::Break(()));
+                }
+                bytes += batch.size() + RECORD_OVERHEAD_BYTES * batch.header.records.unsigned_abs() as usize;
+                let mut flow = ControlFlow::Continue(());
+                if is_visible
+                    && batch.header.records > 0
+                    && let Some(copies) = self.partition.transform.copies_in(side, batch, IdComparison::Ignore)?
+                {
+                    copies.each_record::<Damaged>(|record| {
+                        if flow.is_continue() && offsets.contains(&record.offset) {
+                            flow = visit(&record, batch.header.has_append_time());
+                        }
+                        Ok(())
+                    })?;
+                }
+                Ok(flow)
+            })
+            .await?;
         Ok(unread_from)
-    }
-
-    fn source_offset_at(&self, timestamp_ms: i64) -> Result<i64, Error> {
-        list_offset(self.source_admin, &self.partition.source, OffsetQuery::Time(timestamp_ms.max(0)))
     }
 }
 

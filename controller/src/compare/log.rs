@@ -9,7 +9,7 @@ use futures_util::future::LocalBoxFuture;
 use kafka::batch::{Batch, Damaged};
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::Fetched;
-use kafka::client::reader::Reader;
+use kafka::client::reader::{MemoryGuard, Reader};
 use kafka::error::{Error, ErrorKind};
 
 /// How often `follow` fetches records that were written since it began.
@@ -30,22 +30,29 @@ pub struct Log<'a> {
     /// The offsets that can be read.
     pub offsets: Range<i64>,
     fetch: Box<dyn Fetch + 'a>,
+    reader: Option<&'a Reader>,
 }
 
 impl<'a> Log<'a> {
     pub fn new(reader: &'a Reader, side: Side, partition: &TopicPartition, offsets: Range<i64>) -> Self {
         let partition = partition.clone();
-        Self::with_fetch(offsets, async move |range: Range<i64>| reader.read(side, &partition, range).await)
+        let fetch = async move |range: Range<i64>| reader.read(side, &partition, range).await;
+        Self { offsets, fetch: Box::new(fetch), reader: Some(reader) }
     }
 
     /// Like `Reader::read`, each call of `fetch` must make progress.
     pub fn with_fetch(offsets: Range<i64>, fetch: impl AsyncFn(Range<i64>) -> Result<Fetched, Error> + 'a) -> Self {
-        Self { offsets, fetch: Box::new(fetch) }
+        Self { offsets, fetch: Box::new(fetch), reader: None }
     }
 
     /// A log whose `fetch` takes an offset, and is not async.
     pub fn from_fn(offsets: Range<i64>, fetch: impl Fn(i64) -> Result<Fetched, Error> + 'a) -> Self {
         Self::with_fetch(offsets, move |range: Range<i64>| ready(fetch(range.start)))
+    }
+
+    /// An empty guard for a table that is built from this log. It counts against the memory of the log's reader.
+    pub fn memory_guard(&self) -> MemoryGuard {
+        self.reader.map(|reader| reader.hold(0)).unwrap_or_default()
     }
 
     pub async fn fetch(&self, offsets: Range<i64>) -> Result<Fetched, Error> {

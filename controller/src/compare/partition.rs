@@ -17,7 +17,7 @@ use crate::topology::{OtherWriters, Topology, Writer};
 pub struct CopiedPartition {
     pub source: TopicPartition,
     pub target: TopicPartition,
-    /// Where the route began to copy. `Latest` if only the trail can tell.
+    /// Where the route began to copy. `Latest` if only the offset syncs can tell.
     pub start: StartPosition,
     /// The target had acknowledged the records before this source offset when the comparison began.
     pub copied_until: i64,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use common::command;
 use common::ids::{ClusterName, TopicPartition};
 use common::plural::counted;
-use kafka::client::admin::{ActiveProducer, ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ActiveProducer, ClusterAdmin, KEYS_MAX, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
@@ -20,8 +20,6 @@ pub const WATCH_TIME: Duration = Duration::from_secs(2);
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// A transaction is forgotten if no check has seen it for this time.
 const UNSEEN_MAX: Duration = Duration::from_secs(600);
-/// The number of partitions in one request.
-const PARTITIONS_MAX: usize = 10_000;
 
 /// The oldest open transaction of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -107,20 +105,16 @@ impl OpenTransaction {
 /// The open transactions of those partitions that exist.
 pub fn find(admin: &dyn ClusterAdmin, partitions: &[TopicPartition]) -> Result<Vec<OpenTransaction>, Error> {
     let mut open = Vec::new();
-    for partitions in partitions.chunks(PARTITIONS_MAX) {
-        let offsets =
-            |query| admin.offsets(&Vec::from_iter(partitions.iter().map(|partition| (partition.clone(), query))));
-        // In the other order, records that arrive in between would look like a transaction.
-        let high_watermarks = offsets(OffsetQuery::HighWatermark)?;
-        let last_stable = offsets(OffsetQuery::LastStable)?;
-        for (partition, ends) in partitions.iter().zip(last_stable.into_iter().zip(high_watermarks)) {
-            match ends {
-                (Ok(stable), Ok(end)) if stable < end => {
-                    open.push(OpenTransaction::new(partition.clone(), stable.0));
-                }
-                (Err(error), _) | (_, Err(error)) if error.kind != ErrorKind::UnknownTopic => return Err(error),
-                _ => {}
+    // In the other order, records that arrive in between would look like a transaction.
+    let high_watermarks = admin.partition_offsets(partitions, OffsetQuery::HighWatermark)?;
+    let last_stable = admin.partition_offsets(partitions, OffsetQuery::LastStable)?;
+    for (partition, ends) in partitions.iter().zip(last_stable.into_iter().zip(high_watermarks)) {
+        match ends {
+            (Ok(stable), Ok(end)) if stable < end => {
+                open.push(OpenTransaction::new(partition.clone(), stable.0));
             }
+            (Err(error), _) | (_, Err(error)) if error.kind != ErrorKind::UnknownTopic => return Err(error),
+            _ => {}
         }
     }
     add_producers(admin, &mut open);
@@ -140,7 +134,7 @@ pub fn unchanged(admin: &dyn ClusterAdmin, earlier: &[OpenTransaction]) -> Resul
 
 /// A failed request leaves producers unknown: the offsets alone show that consumers are blocked.
 pub fn add_producers(admin: &dyn ClusterAdmin, open: &mut [OpenTransaction]) {
-    for open in open.chunks_mut(PARTITIONS_MAX) {
+    for open in open.chunks_mut(KEYS_MAX) {
         let partitions = Vec::from_iter(open.iter().map(|open| open.partition.clone()));
         for (open, producer) in open.iter_mut().zip(admin.oldest_transactions(&partitions).unwrap_or_default()) {
             // Retention can move the last stable offset into a transaction.

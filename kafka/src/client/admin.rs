@@ -169,10 +169,17 @@ pub trait ClusterAdmin: Send + Sync {
         partitions: &[TopicPartition],
         query: OffsetQuery,
     ) -> Result<Vec<Result<NextOffset, Error>>, Error> {
-        let mut offsets = Vec::with_capacity(partitions.len());
-        for chunk in partitions.chunks(KEYS_MAX) {
-            let queries = Vec::from_iter(chunk.iter().map(|partition| (partition.clone(), query)));
-            offsets.extend(self.offsets(&queries)?);
+        self.chunked_offsets(&Vec::from_iter(partitions.iter().map(|partition| (partition.clone(), query))))
+    }
+
+    /// Like `partition_offsets`, with a query for each partition.
+    fn chunked_offsets(
+        &self,
+        queries: &[(TopicPartition, OffsetQuery)],
+    ) -> Result<Vec<Result<NextOffset, Error>>, Error> {
+        let mut offsets = Vec::with_capacity(queries.len());
+        for chunk in queries.chunks(KEYS_MAX) {
+            offsets.extend(self.offsets(chunk)?);
         }
         Ok(offsets)
     }

@@ -1,15 +1,15 @@
 //! Finds the last copy in a target partition by the headers of its batches. Pure.
 //!
 //! ```text
-//!   LastBatch ── it continues the mark without a gap ───────────────> Done
+//!   LastBatch ── it continues the newest offset sync without a gap ────────> Done
 //!       v
-//!   FromMark ─── the batch before the mark is there, or a copy is ──> Done
+//!   FromSync ─── the batch before the offset sync is there, or a copy is ──> Done
 //!       v
-//!   Earlier ──── windows of doubling size, until one has a copy ────> Done
+//!   Earlier ──── windows of doubling size, until one has a copy ───────────> Done
 //! ```
 //!
-//! A worker's search reads and hashes every record behind the mark, to compare it with the source. This one has no source,
-//! starts from a mark that can be minutes old, and usually reads one batch.
+//! A worker's search reads and hashes every record after the offset sync, to compare it with the source. This one has
+//! no source, starts from an offset sync that can be minutes old, and usually reads one batch.
 
 use std::ops::Range;
 
@@ -23,7 +23,7 @@ use crate::state::{Checkpoint, ShortOffsetSyncs};
 
 /// After so many bytes of other producers in a row, the applications are taken to have moved to the target.
 const FOREIGN_BYTES_MAX: usize = 4 << 20;
-/// The number of offsets in the first window before a mark.
+/// The number of offsets in the first window before an offset sync.
 const WINDOW_MIN: i64 = 1_024;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,18 +38,18 @@ pub struct LastCopy {
 pub struct Search {
     checkpoint: Checkpoint,
     offset_syncs: ShortOffsetSyncs,
-    /// The offsets of the target that can have copies of this trail.
+    /// The offsets of the target that can have copies of this producer id.
     log: Range<i64>,
     stage: Stage,
     /// The offsets that this stage reads, and the next one.
     window: Range<i64>,
     next: i64,
-    /// Whether the target is known to have everything before the newest mark.
+    /// Whether the target is known to have everything before the newest offset sync.
     is_confirmed: bool,
     last_own: Option<BatchEnd>,
     /// The end of the last batch that any route has written. The producer id can have changed since the checkpoint.
     copies_end: Option<i64>,
-    /// The first offset behind the mark that this trail has not written.
+    /// The first offset behind the offset sync that this producer id has not written.
     first_foreign: Option<i64>,
     foreign_bytes: usize,
 }
@@ -57,7 +57,7 @@ pub struct Search {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     LastBatch,
-    FromMark,
+    FromSync,
     Earlier,
     Done,
 }
@@ -70,11 +70,11 @@ struct BatchEnd {
 }
 
 impl Search {
-    /// `log` has the offsets of the target partition. `None` if the checkpoint has no trail.
+    /// `log` has the offsets of the target partition. `None` if the checkpoint has no offset syncs.
     pub fn new(checkpoint: Checkpoint, log: Range<i64>) -> Option<Self> {
         let offset_syncs = checkpoint.offset_syncs?;
         let log = log.start.max(offset_syncs.first.target).min(log.end)..log.end;
-        // Without sequences, no batch can be recognised as a copy. So the mark stands, if the target reaches it.
+        // Without sequences, no batch can be recognised as a copy. So the offset sync stands, if the target reaches it.
         let is_assumed = offset_syncs.hides_sequences && offset_syncs.newest.target <= log.end;
         let last = if offset_syncs.hides_sequences { log.end } else { (log.end - 1).max(log.start) };
         Some(Self {
@@ -83,7 +83,7 @@ impl Search {
             stage: if last == log.end { Stage::Done } else { Stage::LastBatch },
             window: last..log.end,
             next: last,
-            // There is no batch before the mark, or retention has deleted it.
+            // There is no batch before the offset sync, or retention has deleted it.
             is_confirmed: offset_syncs.newest.sequence == 0 || offset_syncs.newest.target <= log.start || is_assumed,
             log,
             last_own: None,
@@ -93,17 +93,14 @@ impl Search {
         })
     }
 
-    /// The offset to fetch. `None` when the result is known.
-    pub fn next_read(&self) -> Option<i64> {
-        (self.stage != Stage::Done).then_some(self.next)
+    /// The offsets to fetch. `None` when the result is known.
+    pub fn next_read(&self) -> Option<Range<i64>> {
+        (self.stage != Stage::Done).then_some(self.next..self.window.end)
     }
 
+    /// Takes a result of `Reader::read_or_end`.
     pub fn on_fetched(&mut self, mut fetched: Fetched) -> Result<(), Error> {
         let requested = self.next;
-        // A broker responds without batches while its remote storage is slow. The fetch is repeated.
-        if fetched.batches.is_empty() && (fetched.log_start_offset..fetched.last_stable_offset).contains(&requested) {
-            return Ok(());
-        }
         self.next = self.next.max(fetched.log_start_offset);
         while self.next < self.window.end
             && let Some(batch) = Batch::take(&mut fetched.batches)
@@ -128,16 +125,16 @@ impl Search {
 
     fn on_batch(&mut self, batch: &Batch) {
         let header = &batch.header;
-        let mark = self.offset_syncs.newest;
+        let sync = self.offset_syncs.newest;
         let own = self.own_end(batch);
         let is_marker = batch.is_marker_at_intended_offset() || header.is_emptied_marker();
-        let fits_mark = own.is_some_and(|own| {
-            own.offset >= mark.target
-                && own.offset - mark.target == own.sequence.cast_signed() - mark.sequence.cast_signed()
+        let fits_sync = own.is_some_and(|own| {
+            own.offset >= sync.target
+                && own.offset - sync.target == own.sequence.cast_signed() - sync.sequence.cast_signed()
         });
-        let is_before_mark = self.next == mark.target - 1;
-        let is_compacted_away = header.base_offset >= mark.target;
-        self.is_confirmed |= fits_mark || is_before_mark && (is_marker || is_compacted_away);
+        let is_before_sync = self.next == sync.target - 1;
+        let is_compacted_away = header.base_offset >= sync.target;
+        self.is_confirmed |= fits_sync || is_before_sync && (is_marker || is_compacted_away);
         self.last_own = self.last_own.max(own);
         if is_marker || is_computed(header.producer) || header.is_filler() {
             self.copies_end = self.copies_end.max(Some(header.next_offset()));
@@ -148,7 +145,7 @@ impl Search {
             self.foreign_bytes += batch.size();
             self.first_foreign.get_or_insert(header.base_offset);
         }
-        if fits_mark && self.stage == Stage::LastBatch {
+        if fits_sync && self.stage == Stage::LastBatch {
             self.stage = Stage::Done;
         }
     }
@@ -158,21 +155,21 @@ impl Search {
         if header.producer != self.offset_syncs.producer || header.is_control() {
             return None;
         }
-        let at_mark =
+        let at_sync =
             ProducerSequence { producer: self.offset_syncs.producer, sequence: self.offset_syncs.newest.sequence };
-        let records = i64::from(header.last_offset_delta) + 1 - i64::from(at_mark.distance_from(header.base_sequence));
-        Some(BatchEnd { offset: header.next_offset(), sequence: at_mark.sequence.saturating_add_signed(records) })
+        let records = i64::from(header.last_offset_delta) + 1 - i64::from(at_sync.distance_from(header.base_sequence));
+        Some(BatchEnd { offset: header.next_offset(), sequence: at_sync.sequence.saturating_add_signed(records) })
     }
 
     fn next_stage(&mut self) {
-        let before_mark = (self.offset_syncs.newest.target - 1).clamp(self.log.start, self.log.end - 1);
+        let before_sync = (self.offset_syncs.newest.target - 1).clamp(self.log.start, self.log.end - 1);
         let has_result = self.is_confirmed || self.last_own.is_some();
         let is_exhausted = self.window.start == self.log.start
             || self.stage == Stage::Earlier && self.foreign_bytes > FOREIGN_BYTES_MAX;
         match self.stage {
-            Stage::LastBatch => self.read(Stage::FromMark, before_mark..self.log.end),
-            Stage::FromMark | Stage::Earlier if !has_result && !is_exhausted => {
-                let size = (before_mark - self.window.start).max(WINDOW_MIN);
+            Stage::LastBatch => self.read(Stage::FromSync, before_sync..self.log.end),
+            Stage::FromSync | Stage::Earlier if !has_result && !is_exhausted => {
+                let size = (before_sync - self.window.start).max(WINDOW_MIN);
                 self.read(Stage::Earlier, (self.window.start - size).max(self.log.start)..self.window.start);
             }
             _ => self.stage = Stage::Done,
@@ -196,19 +193,19 @@ impl Search {
         };
         let end = self.copies_end.map_or(least_end, |end| end.max(least_end));
         let sequence = self.last_own.map_or(least_sequence, |own| own.sequence.max(least_sequence));
-        let mark = if self.is_confirmed { self.advanced_mark(end, sequence) } else { self.rewound_mark() };
+        let sync = if self.is_confirmed { self.advanced_sync(end, sequence) } else { self.rewound_sync() };
         let acknowledged = if self.is_confirmed { self.checkpoint.next_offset.0 } else { 0 };
         let checkpoint = Checkpoint {
-            next_offset: NextOffset(acknowledged.max(mark.source)),
+            next_offset: NextOffset(acknowledged.max(sync.source)),
             source_end: self.checkpoint.source_end,
-            offset_syncs: Some(ShortOffsetSyncs { newest: mark, ..self.offset_syncs }),
-            records_beyond: sequence.saturating_sub(mark.sequence),
+            offset_syncs: Some(ShortOffsetSyncs { newest: sync, ..self.offset_syncs }),
+            records_beyond: sequence.saturating_sub(sync.sequence),
         };
         LastCopy { checkpoint, end: NextOffset(end) }
     }
 
     /// Only identical offsets tell where later copies are at the source: it can have had offsets without records.
-    fn advanced_mark(&self, end: i64, sequence: u64) -> OffsetSync {
+    fn advanced_sync(&self, end: i64, sequence: u64) -> OffsetSync {
         let newest = self.offset_syncs.newest;
         let is_undisturbed = self.first_foreign.is_none_or(|foreign| foreign >= end);
         if self.has_identical_offsets() && is_undisturbed && sequence > newest.sequence {
@@ -218,9 +215,9 @@ impl Search {
         }
     }
 
-    /// The latest mark that holds although the target has lost records. Never counts back in target offsets, because those
+    /// The latest offset sync that holds although the target has lost records. Never counts back in target offsets, because those
     /// of other producers would make it skip records.
-    fn rewound_mark(&self) -> OffsetSync {
+    fn rewound_sync(&self) -> OffsetSync {
         let ShortOffsetSyncs { first, newest, .. } = self.offset_syncs;
         let Some(own) = self.last_own.filter(|own| (first.sequence..=newest.sequence).contains(&own.sequence)) else {
             return first;

@@ -11,23 +11,25 @@ const APPLICATION: i64 = 7;
 
 #[derive(PartialEq, Debug)]
 struct Found {
-    mark: OffsetSync,
+    sync: OffsetSync,
     beyond: u64,
     end: i64,
 }
 
-fn mark(source: i64, sequence: u64, target: i64) -> OffsetSync {
+fn sync(source: i64, sequence: u64, target: i64) -> OffsetSync {
     OffsetSync { source, sequence, target }
 }
 
 fn offset_syncs(first_source: i64, newest: OffsetSync) -> ShortOffsetSyncs {
-    ShortOffsetSyncs { producer: OURS, first: mark(first_source, 0, 0), newest, diverged: None, hides_sequences: false }
+    ShortOffsetSyncs { producer: OURS, first: sync(first_source, 0, 0), newest, diverged: None, hides_sequences: false }
 }
 
-/// Searches a log with batches of these producers and sizes, one batch for each read. Each read first gets an empty
-/// response. Also returns the number of reads.
+/// Searches a log with batches of these producers and sizes, one batch for each read. Also returns the number
+/// of reads.
 fn search(offset_syncs: ShortOffsetSyncs, batches: &[(i64, i64)]) -> (Found, usize) {
-    let (mut log, mut end, mut sequence) = (Vec::new(), 0_i64, 0);
+    let mut log = Vec::new();
+    let mut end = 0_i64;
+    let mut sequence = 0;
     for &(producer, records) in batches {
         let mut builder = Builder::new(Codec::None);
         (0..records).for_each(|_| builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &[0, 1, 0] }));
@@ -44,72 +46,72 @@ fn search(offset_syncs: ShortOffsetSyncs, batches: &[(i64, i64)]) -> (Found, usi
         offset_syncs: Some(offset_syncs),
         records_beyond: 0,
     };
-    let (mut search, mut reads) = (Search::new(checkpoint, 0..end).unwrap(), 0);
-    while let Some(offset) = search.next_read() {
-        let (_, bytes) = log.iter().find(|(end, _)| *end > offset).unwrap();
-        search.on_fetched(Fetched { last_stable_offset: end, ..Fetched::default() }).unwrap();
+    let mut search = Search::new(checkpoint, 0..end).unwrap();
+    let mut reads = 0;
+    while let Some(offsets) = search.next_read() {
+        let (_, bytes) = log.iter().find(|(end, _)| *end > offsets.start).unwrap();
         search
             .on_fetched(Fetched { batches: bytes.clone().into(), last_stable_offset: end, ..Fetched::default() })
             .unwrap();
         reads += 1;
     }
     let result = search.result();
-    let mark = result.checkpoint.offset_syncs.unwrap().newest;
-    assert_eq!(result.checkpoint.next_offset.0, mark.source);
-    (Found { mark, beyond: result.checkpoint.records_beyond, end: result.end.0 }, reads)
+    let sync = result.checkpoint.offset_syncs.unwrap().newest;
+    assert_eq!(result.checkpoint.next_offset.0, sync.source);
+    (Found { sync, beyond: result.checkpoint.records_beyond, end: result.end.0 }, reads)
 }
 
 #[test]
-fn one_read_counts_the_copies_behind_an_old_mark() {
-    let newest = mark(110, 10, 10);
+fn one_read_counts_the_copies_behind_an_old_sync() {
+    let newest = sync(110, 10, 10);
     assert_eq!(
         search(offset_syncs(100, newest), &[(OURS, 10); 50]),
-        (Found { mark: newest, beyond: 490, end: 500 }, 1)
+        (Found { sync: newest, beyond: 490, end: 500 }, 1)
     );
 }
 
 #[test]
 fn records_of_applications_are_no_copies() {
-    let newest = mark(110, 10, 10);
+    let newest = sync(110, 10, 10);
     let log = [(OURS, 10), (APPLICATION, 3), (OURS, 5), (APPLICATION, 40)];
-    assert_eq!(search(offset_syncs(100, newest), &log).0, Found { mark: newest, beyond: 5, end: 18 });
-    let unused = mark(100, 0, 0);
+    assert_eq!(search(offset_syncs(100, newest), &log).0, Found { sync: newest, beyond: 5, end: 18 });
+    let unused = sync(100, 0, 0);
     for log in [&[][..], &[(APPLICATION, 40)]] {
-        assert_eq!(search(offset_syncs(100, unused), log).0, Found { mark: unused, beyond: 0, end: 0 });
+        assert_eq!(search(offset_syncs(100, unused), log).0, Found { sync: unused, beyond: 0, end: 0 });
     }
 }
 
 #[test]
 fn copies_under_a_later_producer_id_do_not_travel_back() {
     let log = [(OURS, 10), (OURS + 99, 5), (APPLICATION, 40)];
-    assert_eq!(search(offset_syncs(100, mark(110, 10, 10)), &log).0.end, 15);
+    assert_eq!(search(offset_syncs(100, sync(110, 10, 10)), &log).0.end, 15);
 }
 
 #[test]
 fn identical_offsets_hold_up_to_the_last_copy_unless_another_producer_came_between() {
     let offset_syncs =
-        ShortOffsetSyncs { diverged: Some(DivergedRange::default()), ..offset_syncs(0, mark(10, 10, 10)) };
+        ShortOffsetSyncs { diverged: Some(DivergedRange::default()), ..offset_syncs(0, sync(10, 10, 10)) };
     let found = search(offset_syncs, &[(OURS, 10), (OURS, 5), (APPLICATION, 3)]).0;
-    assert_eq!(found, Found { mark: mark(15, 15, 15), beyond: 0, end: 15 });
+    assert_eq!(found, Found { sync: sync(15, 15, 15), beyond: 0, end: 15 });
     let found = search(offset_syncs, &[(OURS, 10), (APPLICATION, 3), (OURS, 5)]).0;
-    assert_eq!(found, Found { mark: offset_syncs.newest, beyond: 5, end: 18 });
+    assert_eq!(found, Found { sync: offset_syncs.newest, beyond: 5, end: 18 });
 }
 
 #[test]
-fn a_mark_goes_back_if_the_target_has_lost_records() {
-    let gapless = offset_syncs(100, mark(5_100, 5_000, 5_000));
-    let with_transactions = offset_syncs(100, mark(6_000, 5_000, 5_000));
+fn a_sync_goes_back_if_the_target_has_lost_records() {
+    let gapless = offset_syncs(100, sync(5_100, 5_000, 5_000));
+    let with_transactions = offset_syncs(100, sync(6_000, 5_000, 5_000));
     for log in [&[(OURS, 10)][..], &[(OURS, 10), (APPLICATION, 4_990)], &[(OURS, 10), (APPLICATION, 9_000)]] {
-        assert_eq!(search(gapless, log).0, Found { mark: mark(110, 10, 10), beyond: 0, end: 10 });
-        assert_eq!(search(with_transactions, log).0, Found { mark: mark(100, 0, 0), beyond: 10, end: 10 });
+        assert_eq!(search(gapless, log).0, Found { sync: sync(110, 10, 10), beyond: 0, end: 10 });
+        assert_eq!(search(with_transactions, log).0, Found { sync: sync(100, 0, 0), beyond: 10, end: 10 });
     }
-    assert_eq!(search(gapless, &[(APPLICATION, 9_000)]).0, Found { mark: mark(100, 0, 0), beyond: 0, end: 0 });
+    assert_eq!(search(gapless, &[(APPLICATION, 9_000)]).0, Found { sync: sync(100, 0, 0), beyond: 0, end: 0 });
 }
 
 #[test]
-fn at_a_target_without_producer_ids_the_copies_end_at_the_mark() {
-    let newest = mark(130, 30, 30);
+fn at_a_target_without_producer_ids_the_copies_end_at_the_sync() {
+    let newest = sync(130, 30, 30);
     let offset_syncs = ShortOffsetSyncs { hides_sequences: true, ..offset_syncs(100, newest) };
-    assert_eq!(search(offset_syncs, &[(-1, 10); 5]), (Found { mark: newest, beyond: 0, end: 30 }, 0));
-    assert_eq!(search(offset_syncs, &[(-1, 10); 2]), (Found { mark: offset_syncs.first, beyond: 0, end: 20 }, 0));
+    assert_eq!(search(offset_syncs, &[(-1, 10); 5]), (Found { sync: newest, beyond: 0, end: 30 }, 0));
+    assert_eq!(search(offset_syncs, &[(-1, 10); 2]), (Found { sync: offset_syncs.first, beyond: 0, end: 20 }, 0));
 }

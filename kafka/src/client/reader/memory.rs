@@ -25,8 +25,8 @@ impl HeldMemory {
     }
 }
 
-/// Bytes that count as held until this is dropped.
-#[derive(Debug)]
+/// Bytes that count as held until this is dropped. The default belongs to no reader.
+#[derive(Debug, Default)]
 #[must_use = "the bytes count only while the guard lives"]
 pub struct MemoryGuard {
     total: Arc<AtomicUsize>,
