@@ -9,14 +9,13 @@ use common::ids::RouteName;
 use common::lag::Lag;
 use common::plural::counted;
 use proto::v1::{
-    DismissStrandedRequest, ListRoutesRequest, ListStrandedReply, ListStrandedRequest, RecoverStrandedRequest,
-    StrandedPartition, StrandedTopic,
+    DismissStrandedRequest, GetStatusRequest, ListRoutesRequest, ListStrandedReply, ListStrandedRequest,
+    RecoverStrandedRequest, StrandedPartition, StrandedTopic,
 };
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::client::{Admin, Fleet, FleetArgs};
-use crate::commands::status;
 use crate::output::estimate::Estimate;
 use crate::output::failure::{Exit, Failure};
 use crate::output::fit::{Part, Rank};
@@ -177,7 +176,8 @@ impl Stranded {
             }
             status_due_at = Instant::now() + STATUS_INTERVAL;
             // The recovery does not depend on this request.
-            let Ok(page) = status::ask(&self.fleet).await else { continue };
+            let call = async |mut admin: Admin| admin.get_status(GetStatusRequest {}).await;
+            let Ok(page) = self.fleet.client.read(call).await else { continue };
             for problem in page.problems {
                 if problem.routes.contains(&account.recovery) && !reported.contains(&problem.code) {
                     output::note(format!("warning: {}; {}", problem.what, problem.remedy));
