@@ -15,6 +15,8 @@ pub struct FailoverLoss {
     /// The recovery point: the partition that is furthest behind lacks the writes of so many seconds.
     pub rpo_seconds: Option<f64>,
     pub groups: GroupLoss,
+    /// The oldest group would repeat the work of so many seconds.
+    pub group_age_seconds: Option<f64>,
     /// Whether the target has lost copies, or does not keep them. The lag does not count those.
     pub lacks_copies: bool,
     /// When the source last responded, in milliseconds since the Unix epoch.
@@ -70,10 +72,16 @@ impl Add for FailoverLoss {
             }
             _ => GroupLoss::Unknown,
         };
+        let group_age_seconds = match (self.groups, other.groups) {
+            (GroupLoss::NotKept, _) => other.group_age_seconds,
+            (_, GroupLoss::NotKept) => self.group_age_seconds,
+            _ => self.group_age_seconds.zip(other.group_age_seconds).map(|(one, other)| one.max(other)),
+        };
         Self {
             lag: self.lag + other.lag,
             rpo_seconds: self.rpo_seconds.zip(other.rpo_seconds).map(|(one, other)| one.max(other)),
             groups,
+            group_age_seconds,
             lacks_copies: self.lacks_copies || other.lacks_copies,
             source_seen_ms: self.source_seen_ms.into_iter().chain(other.source_seen_ms).min(),
         }
@@ -98,8 +106,13 @@ impl fmt::Display for FailoverLoss {
             Some(records) => write!(f, "{}", counted(records, "record"))?,
         }
         match self.rpo_seconds {
-            Some(seconds) => write!(f, " (RPO {seconds:.1}s, {})", self.groups),
-            None => write!(f, " (RPO unknown, {})", self.groups),
+            Some(seconds) => write!(f, " (RPO {seconds:.1}s, {}", self.groups)?,
+            None => write!(f, " (RPO unknown, {}", self.groups)?,
+        }
+        match (self.group_age_seconds, self.groups) {
+            (Some(seconds), _) => write!(f, ", group age {seconds:.1}s)"),
+            (None, GroupLoss::NotCurrent(_)) => write!(f, ", group age unknown)"),
+            (None, GroupLoss::NotKept | GroupLoss::Unknown) => write!(f, ")"),
         }
     }
 }
@@ -124,6 +137,7 @@ mod tests {
         lag: Lag::new(1, Basis::Current),
         rpo_seconds: Some(0.5),
         groups: GroupLoss::NotKept,
+        group_age_seconds: None,
         lacks_copies: false,
         source_seen_ms: Some(1_700_000_060_000),
     };
@@ -131,6 +145,7 @@ mod tests {
         lag: Lag::new(250, Basis::LastKnown),
         rpo_seconds: Some(4.2),
         groups: GroupLoss::NotCurrent(2),
+        group_age_seconds: Some(30.0),
         lacks_copies: false,
         source_seen_ms: Some(1_700_000_000_123),
     };
@@ -138,6 +153,7 @@ mod tests {
         lag: Lag::UNKNOWN,
         rpo_seconds: None,
         groups: GroupLoss::Unknown,
+        group_age_seconds: None,
         lacks_copies: false,
         source_seen_ms: None,
     };
@@ -150,7 +166,7 @@ mod tests {
             (
                 CURRENT + LAST_KNOWN,
                 "about 251 records, as of 2023-11-14T22:13:20Z, plus any number of later or uncounted ones \
-                 (RPO 4.2s, 2 groups not current)",
+                 (RPO 4.2s, 2 groups not current, group age 30.0s)",
             ),
             (
                 LAST_KNOWN + UNKNOWN,

@@ -94,6 +94,8 @@ common::families! {
     FAILOVER_LOSS_SECONDS = gauge("replisome_route_failover_loss_seconds");
     /// Consumer groups of the route whose offsets at the target are not current; NaN while unknown
     FAILOVER_LOSS_GROUPS = gauge("replisome_route_failover_loss_groups");
+    /// Seconds of work that the oldest consumer group of the route would repeat after a failover; NaN while unknown
+    FAILOVER_GROUP_AGE = gauge("replisome_route_failover_group_age_seconds");
     /// When the source of the route last responded, in seconds since the Unix epoch; NaN while unknown
     SOURCE_SEEN = gauge("replisome_route_source_seen_timestamp_seconds");
     /// Bytes copied per second during the last ten seconds; NaN while unknown

@@ -24,6 +24,7 @@ tests:
       - {series: 'replisome_route_partitions{route="r", state="unassigned"}', values: '0x40'}
       - {series: 'replisome_route_groups{route="r", state="failing"}', values: '0x40'}
       - {series: 'replisome_route_groups_age_seconds{route="r"}', values: '3x40'}
+      - {series: 'replisome_route_failover_group_age_seconds{route="r"}', values: '3x40'}
       - {series: 'replisome_route_repeated_records_total{route="r"}', values: '5x40'}
       - {series: 'replisome_problems{kind="routes"}', values: '0x40'}
       - {series: 'replisome_certificate_start_timestamp_seconds', values: '0x40'}
@@ -59,6 +60,7 @@ tests:
       - {series: 'replisome_route_partitions{route="r", state="unassigned"}', values: '3x40'}
       - {series: 'replisome_route_groups{route="r", state="failing"}', values: '1x40'}
       - {series: 'replisome_route_groups_age_seconds{route="r"}', values: '600x40'}
+      - {series: 'replisome_route_failover_group_age_seconds{route="r"}', values: '600x40'}
       - {series: 'replisome_route_repeated_records_total{route="r"}', values: '0+5x40'}
       - {series: 'replisome_problems{kind="routes"}', values: '1x40'}
       - {series: 'replisome_certificate_start_timestamp_seconds', values: '-31536000x40'}
@@ -95,6 +97,7 @@ tests:
           - {labels: '{alertname="ReplisomeRecordsRepeated"}', value: 1}
           - {labels: '{alertname="ReplisomeGroupsNotSynced"}', value: 1}
           - {labels: '{alertname="ReplisomeGroupsStale"}', value: 1}
+          - {labels: '{alertname="ReplisomeGroupsBehind"}', value: 1}
           - {labels: '{alertname="ReplisomeCertificateExpiring"}', value: 1}
           - {labels: '{alertname="ReplisomeTokenExpiring"}', value: 1}
           - {labels: '{alertname="ReplisomeProblems"}', value: 1}
@@ -104,6 +107,7 @@ tests:
     input_series:
       - {series: 'replisome_route_lag_records{route="r"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
       - {series: 'replisome_route_groups_age_seconds{route="r"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
+      - {series: 'replisome_route_failover_group_age_seconds{route="r"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 11m
@@ -111,6 +115,7 @@ tests:
           - {labels: '{alertname="ReplisomeNoLeader"}', value: 1}
           - {labels: '{alertname="ReplisomeLagUnknown"}', value: 1}
           - {labels: '{alertname="ReplisomeGroupsStale"}', value: 1}
+          - {labels: '{alertname="ReplisomeGroupsBehind"}', value: 1}
 
   - name: a paused route may lag, and a token that has expired is no news
     interval: 1m
@@ -118,6 +123,7 @@ tests:
       - {series: 'replisome_controller_has_quorum', values: '1x40'}
       - {series: 'replisome_route_state{route="r", state="paused"}', values: '1x11'}
       - {series: 'replisome_route_lag_seconds{route="r"}', values: '900x11'}
+      - {series: 'replisome_route_failover_group_age_seconds{route="r"}', values: '900x11'}
       - {series: 'replisome_route_lag_records{route="r"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
       - {series: 'replisome_token_start_timestamp_seconds', values: '-31536000x11'}
       - {series: 'replisome_token_expiry_timestamp_seconds', values: '0x11'}

@@ -33,6 +33,7 @@ const NOT_IN_ISLANDS: &[&str] = &[
 const PURE: &[&str] = &[
     "common/src/continuation.rs",
     "controller/src/condition/",
+    "controller/src/leader/groups/age.rs",
     "controller/src/leader/last_copy/search.rs",
     "controller/src/leader/tombstones/topic.rs",
     "controller/src/leader/tombstones/window.rs",

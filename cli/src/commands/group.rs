@@ -65,6 +65,8 @@ struct GroupRow {
     #[serde(rename = "type")]
     group_type: String,
     state: String,
+    /// The seconds of committed work that a failover would repeat.
+    age_seconds: Option<f64>,
     trouble: Option<String>,
     /// Unread records that the target lacks and will not get.
     missing_records: u64,
@@ -88,7 +90,7 @@ struct OffsetRow {
 }
 
 impl From<Group> for GroupRow {
-    fn from(Group { route, name, state, trouble, offsets, left_out, group_type, .. }: Group) -> Self {
+    fn from(Group { route, name, state, trouble, offsets, left_out, group_type, age_seconds, .. }: Group) -> Self {
         // Older leaders list only consumer groups.
         let group_type = units::given(group_type).unwrap_or_else(|| "consumer".to_owned());
         let missing_records = offsets.iter().map(|offset| offset.missing_records).sum();
@@ -98,6 +100,7 @@ impl From<Group> for GroupRow {
             group: name,
             group_type,
             state,
+            age_seconds,
             trouble: units::given(trouble),
             missing_records,
             left_out,
@@ -129,6 +132,7 @@ impl Row for GroupRow {
         Column::text("GROUP"),
         Column::text("STATE"),
         Column::number("PARTITIONS"),
+        Column::number("AGE"),
         Column::prose("TROUBLE"),
     ];
 
@@ -138,6 +142,7 @@ impl Row for GroupRow {
             self.group.clone(),
             self.state.clone(),
             self.offsets.len().to_string(),
+            units::behind(self.age_seconds),
             self.trouble.clone().unwrap_or_default(),
         ]
     }

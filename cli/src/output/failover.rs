@@ -14,6 +14,7 @@ pub struct LossFields {
     records: Option<u64>,
     seconds: Option<f64>,
     groups: Option<u32>,
+    group_age_seconds: Option<f64>,
     lower_bound: bool,
     codes: Vec<String>,
 }
@@ -25,6 +26,7 @@ impl LossFields {
             records: loss.records(),
             seconds: loss.rpo_seconds,
             groups: loss.groups.count(),
+            group_age_seconds: loss.group_age_seconds,
             lower_bound: loss.is_lower_bound() || loss.lacks_copies,
             codes: route.failover_codes.clone(),
         })

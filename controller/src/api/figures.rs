@@ -240,6 +240,7 @@ fn write_failover_loss(scrape: &mut Scrape, route: Label<'_>, loss: FailoverLoss
     scrape.add(FAILOVER_LOSS_SECONDS, &[route], gauge(loss.rpo_seconds));
     if loss.groups != GroupLoss::NotKept {
         scrape.add(FAILOVER_LOSS_GROUPS, &[route], gauge(loss.groups.count().map(f64::from)));
+        scrape.add(FAILOVER_GROUP_AGE, &[route], gauge(loss.group_age_seconds));
     }
     scrape.add(SOURCE_SEEN, &[route], loss.source_seen_ms.map_or(f64::NAN, |ms| ms as f64 / 1e3));
 }
@@ -333,6 +334,7 @@ mod tests {
             state: if number == 2 * GROUPS_MAX { GroupState::Copying } else { GroupState::Synced },
             positions: Vec::new(),
             uncopied_topics: BTreeSet::new(),
+            lacks_offsets: false,
         };
         let read = SyncResult {
             groups: (0..=2 * GROUPS_MAX).map(group).collect(),

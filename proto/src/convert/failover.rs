@@ -22,6 +22,7 @@ impl v1::Route {
             lag,
             rpo_seconds: self.rpo_seconds,
             groups,
+            group_age_seconds: self.group_age_seconds,
             lacks_copies: self.lacks_copies,
             source_seen_ms: self.source_seen_ms,
         })

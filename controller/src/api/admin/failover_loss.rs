@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use common::lag::Lag;
 
-use crate::leader::groups::{GroupState, SyncResult};
+use crate::leader::groups::SyncResult;
 use crate::state::SourceSeen;
 
 /// The lag in time when the source last responded. `lag_time` keeps growing after that, although a lost source accepts
@@ -21,25 +21,26 @@ pub fn rpo(lag: Lag, lag_time: Option<Duration>, seen: Option<SourceSeen>) -> Op
     }
 }
 
-/// How many groups are not `synced`. Unknown while their sync fails although the source responds, because they move on
+/// How many groups are not current. Unknown while their sync fails although the source responds, because they move on
 /// there.
 pub fn groups_not_current(lag: Lag, sync: &SyncResult) -> Option<u32> {
     let is_complete = sync.started_at.is_some() && sync.list_error.is_none();
     let is_outdated = sync.failure.is_some() && lag.current().is_some();
-    let not_current = sync.groups.iter().filter(|group| group.state != GroupState::Synced);
+    let not_current = sync.groups.iter().filter(|group| !sync.is_current(group));
     (is_complete && !is_outdated).then(|| not_current.count() as u32)
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::sync::Arc;
 
     use common::lag::Basis;
     use kafka::error::{Error, ErrorKind};
     use tokio::time::Instant;
 
     use super::*;
-    use crate::leader::groups::GroupStatus;
+    use crate::leader::groups::{GroupState, GroupStatus};
 
     const LAST_KNOWN: Lag = Lag::new(7, Basis::LastKnown);
 
@@ -65,6 +66,7 @@ mod tests {
             state,
             positions: Vec::new(),
             uncopied_topics: BTreeSet::new(),
+            lacks_offsets: false,
         };
         let groups = [GroupState::Synced, GroupState::Copying].map(group).into();
         let mut sync = SyncResult { groups, started_at: Some(Instant::now()), ..SyncResult::default() };
@@ -72,5 +74,11 @@ mod tests {
         sync.failure = Some(Error::new(ErrorKind::Unreachable, "timeout"));
         assert_eq!(groups_not_current(Lag::ZERO, &sync), None);
         assert_eq!(groups_not_current(LAST_KNOWN, &sync), Some(1));
+        for (age, not_current) in [(2, 0), (60, 1)] {
+            let current_at = Instant::now();
+            sync.current_at = Arc::new([("g".to_owned(), current_at)].into());
+            sync.started_at = Some(current_at + Duration::from_secs(age));
+            assert_eq!(groups_not_current(LAST_KNOWN, &sync), Some(not_current), "copying, {age} s old");
+        }
     }
 }

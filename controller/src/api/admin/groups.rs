@@ -7,6 +7,7 @@ use common::plural::{counted_with, listed};
 use common::states;
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
+use tokio::time::Instant;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
@@ -26,11 +27,13 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
     };
     let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
     let mut page = Page::new(asked.skip, asked.limit);
+    let now = Instant::now();
     for route in keeping {
-        let SyncResult { groups, started_at, list_error, failure, .. } = all.remove(&route).unwrap_or_default();
-        let groups = groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
+        let sync = all.remove(&route).unwrap_or_default();
+        let groups = sync.groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
         let groups = groups.filter(|_| page.takes_next());
-        reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref(), asked.without_offsets)));
+        reply.groups.extend(groups.map(|group| row(&route, group, &sync, now, asked.without_offsets)));
+        let SyncResult { started_at, list_error, failure, .. } = sync;
         reply.age_ms =
             started_at.filter(|_| wanted.is_some()).map(|started_at| started_at.elapsed().as_millis() as u64);
         reply.is_starting |= started_at.is_none() && failure.is_none();
@@ -99,7 +102,8 @@ pub fn state(group: &GroupStatus, failure: Option<&Error>) -> &'static str {
     state.name()
 }
 
-fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_offsets: bool) -> v1::Group {
+fn row(route: &RouteName, group: &GroupStatus, sync: &SyncResult, now: Instant, without_offsets: bool) -> v1::Group {
+    let failure = sync.failure.as_ref();
     let left_out: Vec<String> = group.uncopied_topics.iter().map(ToString::to_string).collect();
     let trouble = match (failure, &group.state) {
         (Some(error), _) | (None, GroupState::Failing(error)) => error.to_string(),
@@ -133,6 +137,7 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
         partitions: group.positions.len() as u32,
         left_out,
         group_type: group.group_type.name().to_owned(),
+        age_seconds: sync.age(group, now).map(|age| age.as_secs_f64()),
         is_unsupported: failure.is_none()
             && matches!(&group.state, GroupState::Failing(error) if error.kind == ErrorKind::Unsupported),
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Partition, RouteName, RoutePartition, TopicName};
+use kafka::client::reader::Cancellation;
 use proto::v1;
 
 use crate::api::base::errors::ApiError;
@@ -31,6 +32,7 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     let (lookup, is_running) = api.look(move |leading| lookup(leading, &asked)).await??;
     let (lookup, access) = (Arc::new(lookup), api.probes.access());
     let (to_search, to_estimate) = (lookup.clone(), lookup.clone());
+    let _cancel_on_drop = lookup.cancellation.on_drop();
     let target_access = access.clone();
     // At the same time, because a lost source uses up the patience.
     let (found, estimated) = tokio::join!(
@@ -100,5 +102,9 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
     let source = lookup::cluster(&state, &route.settings.source)?;
     let target = lookup::cluster(&state, &route.settings.target)?;
     let filters = state.late_copies_of(&name);
-    Ok((Lookup { source, target, group: route.settings.group.clone(), offsets, topics, reached, filters }, is_running))
+    let cancellation = Cancellation::default();
+    Ok((
+        Lookup { source, target, group: route.settings.group.clone(), offsets, topics, reached, filters, cancellation },
+        is_running,
+    ))
 }

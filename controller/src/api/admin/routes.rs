@@ -424,6 +424,10 @@ pub fn all(
             records_per_second: copied.map(|copied| copied.records),
             lag_seconds: lag_time.map(|time| time.as_secs_f64()),
             rpo_seconds: failover_loss::rpo(sum.lag, lag_time, route.source_seen).map(|time| time.as_secs_f64()),
+            group_age_seconds: groups
+                .get(name)
+                .and_then(|sync| sync.age_max(Instant::now()))
+                .map(|age| age.as_secs_f64()),
             groups_not_current: groups.get(name).and_then(|sync| failover_loss::groups_not_current(sum.lag, sync)),
             pause_reason: pauses.reason(name, None, None),
             source_seen_ms: observed.source_seen_ms(state, name),

@@ -177,6 +177,7 @@ mod tests {
             next_at_target: Some(50),
             is_copied: true,
             is_exact: true,
+            translated_until: Some(70),
             committed_at_target: None,
             missing: 0,
             target_start: 0,

@@ -20,10 +20,11 @@ use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::plural::counted_with;
 use common::reason::Side;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::{Error, ErrorKind};
 
-use super::scan::{Filters, Scanner};
-use super::translate::{CopyProgress, TranslationRequest, Translator};
+use super::scan::Filters;
+use super::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
 use crate::leader::observed::positions::Reached;
@@ -34,6 +35,8 @@ use crate::state::TopicFacts;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// No further search starts once a lookup has run for this long.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
+/// The label of the fetched bytes.
+const TASK: &str = "offsets";
 
 /// The source offsets to translate, with the state of their route.
 pub(crate) struct Lookup {
@@ -48,6 +51,7 @@ pub(crate) struct Lookup {
     pub reached: BTreeMap<TopicPartition, Reached>,
     /// The source batches that the route does not copy.
     pub filters: Filters,
+    pub cancellation: Cancellation,
 }
 
 pub(crate) struct CopiedTopic {
@@ -136,9 +140,17 @@ impl Lookup {
             // A search for an offset that the source has deleted would skip the copies of the deleted records.
             to_search.extend(candidates.into_iter().filter(|candidate| candidate.source_offset >= source_start));
         }
-        let connect = || Ok(Scanner::new(access.batch_client(&self.source, &self.target)?, FETCH_TIMEOUT));
-        translator.search(&to_search, target, &self.filters, connect)?;
-        translator.compare_remaining(&to_search, target, deadline);
+        let connect =
+            || access.reader(TASK, ReadClusters::Both(&self.source, &self.target, IsolationLevel::ReadUncommitted));
+        let context = SearchContext {
+            target,
+            filters: &self.filters,
+            connect: &connect,
+            read_timeout: FETCH_TIMEOUT,
+            cancellation: &self.cancellation,
+        };
+        translator.search(&to_search, &context)?;
+        translator.compare_remaining(&to_search, &context, deadline)?;
         let mut results = Vec::new();
         for request in &requests {
             let (source_end, target_end) = ends[&request.source];
@@ -175,8 +187,8 @@ impl Lookup {
                 searches.insert(request.target.clone(), search);
             }
         }
-        let mut client = access.target_reader(&self.target)?;
-        let last_copies = last_copy::find(&mut *client, &mut searches, SEARCH_TIME_MAX);
+        let reader = access.reader(TASK, ReadClusters::Target(&self.target, IsolationLevel::ReadUncommitted))?;
+        let last_copies = last_copy::find(&reader, &mut searches, SEARCH_TIME_MAX);
         let confirmed_progress = |request: &TranslationRequest| {
             let checkpoint = last_copies.get(&request.target)?.as_ref().ok()?.checkpoint;
             let sync = checkpoint.offset_syncs?.newest;
@@ -308,11 +320,8 @@ fn list_offsets(
     side: fn(&TranslationRequest) -> &TopicPartition,
     query: OffsetQuery,
 ) -> Result<Vec<i64>, Error> {
-    let queries = Vec::from_iter(
-        BTreeSet::from_iter(requests.iter().map(side)).into_iter().map(|partition| (partition.clone(), query)),
-    );
-    let found: BTreeMap<_, _> =
-        queries.iter().map(|(partition, _)| partition).zip(cluster.offsets(&queries)?).collect();
+    let partitions = Vec::from_iter(BTreeSet::from_iter(requests.iter().map(side).cloned()));
+    let found: BTreeMap<_, _> = partitions.iter().zip(cluster.partition_offsets(&partitions, query)?).collect();
     requests.iter().map(|request| Ok(found[side(request)].clone()?.0)).collect()
 }
 

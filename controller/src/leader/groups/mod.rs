@@ -19,14 +19,18 @@
 //! - A group that has members at the target is not changed. Offsets there go back only with `--rewind-groups`.
 //! - Nothing is stored in the controllers' Raft state (`context.log`): a new leader reads everything from Kafka again.
 
+mod age;
 mod commits;
 mod group_types;
 mod limits;
 pub(crate) mod lookup;
 mod offset_map;
 mod recreated;
+mod response_cache;
 mod route_limits;
+mod run;
 pub(super) mod scan;
+mod search;
 mod shared;
 mod status;
 mod sync;
@@ -39,6 +43,7 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::RouteName;
+use kafka::client::reader::Cancellation;
 use kafka::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -52,6 +57,7 @@ use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools, REUSE_MAX};
+use age::Ages;
 use shared::SharedTopics;
 use sync::Syncer;
 use view::View;
@@ -125,6 +131,7 @@ pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>
             commits_groups,
             cached_syncer: None,
             cached_view: None,
+            ages: Ages::default(),
         }
     })
     .await
@@ -141,6 +148,7 @@ struct GroupsTask {
     commits_groups: bool,
     cached_syncer: Option<([ClusterConfig; 2], SharedSyncer)>,
     cached_view: Option<Arc<View>>,
+    ages: Ages,
 }
 
 impl RouteTask for GroupsTask {
@@ -184,6 +192,8 @@ impl RouteTask for GroupsTask {
         let route_group = view.route_group.clone();
         let log = self.context.log.clone();
         let synced_route = self.incarnation.clone();
+        let cancellation = Cancellation::default();
+        let _cancel_on_drop = cancellation.on_drop();
         // The first closure lists the groups and partitions that the sync expects to request, so that the routes of a
         // pool can share requests. The second one runs the sync.
         let result = self.pools.run(
@@ -199,7 +209,7 @@ impl RouteTask for GroupsTask {
                 if !is_current {
                     return Ok(None);
                 }
-                running_syncer.lock().sync(&view, clusters).map(Some)
+                running_syncer.lock().sync(&view, clusters, &cancellation).map(Some)
             },
         );
         let Some(result) = result.await.transpose() else {
@@ -212,6 +222,10 @@ impl RouteTask for GroupsTask {
         }
         let outcome = if result.is_ok() { RoundOutcome::Complete(()) } else { RoundOutcome::Incomplete };
         if self.commits_groups {
+            let result = result.map(|result| SyncResult {
+                current_at: Arc::new(self.ages.update(&result.groups, started_at)),
+                ..result
+            });
             self.results.set(route, started_at, result);
         }
         Ok((outcome, Next::At(self.pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX)))))

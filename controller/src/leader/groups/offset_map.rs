@@ -24,7 +24,7 @@ pub struct OffsetMap {
     /// Which records were copied. Only a search needs that.
     pub rules: RuleHistory,
     /// The source offset up to which everything is copied.
-    committed_offset: i64,
+    pub committed_offset: i64,
     syncs: Vec<OffsetSync>,
     /// The offset syncs of the last commit, if the route gives each record the same offset as at the source.
     identical_offset_syncs: Option<OffsetSyncs>,

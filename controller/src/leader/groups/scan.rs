@@ -1,11 +1,10 @@
-//! Fetches batches to count source records, and to find their copies at the target. The functions do blocking I/O.
+//! Fetches batches to count source records, and to find their copies at the target.
 //!
 //! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
 //! its target offset and its *sequence*, the number of records copied before it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::{Duration, Instant};
 
 use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
@@ -14,40 +13,48 @@ use common::reason::Side;
 use common::record_rules::RuleHistory;
 use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord};
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::batches::{BatchClient, Fetched};
-use kafka::client::reader::Reader;
+use kafka::client::batches::Fetched;
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::{IdComparison, Transform};
 use tokio_util::bytes::BytesMut;
+
+use super::response_cache::ResponseCache;
+use super::run::Run;
 
 /// How many bytes one count or comparison may fetch. A longer count continues in a later call.
 const BYTES_MAX: u64 = 64 << 20;
 /// How many source records are searched for at the target at a time. One is not enough, because compaction may have
 /// removed its copy.
 const CANDIDATES_MAX: usize = 10_000;
+/// The memory of one of them in a B-tree.
+const CANDIDATE_BYTES: usize = 32;
+/// A fetch also requests the records up to the next offset to translate, if that is at most this far away.
+const READ_AHEAD_OFFSETS: i64 = 4_096;
 
 /// The batches of each source partition that came from the target, and must not be copied back after a failover.
 pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
 
-/// Reads from both clusters of a route. Callers must not pass offsets beyond the end of a log.
-pub(crate) struct Scanner {
-    reader: Reader,
-    /// The last Fetch response of each cluster is cached, because many groups have offsets close to each other.
-    source_cache: Option<CachedResponse>,
-    target_cache: Option<CachedResponse>,
+/// Reads one partition and its copy during one run. Callers must not pass offsets beyond the end of a log.
+pub(super) struct Scanner<'a> {
+    run: &'a Run<'a>,
+    /// The position of this search in the run.
+    index: usize,
+    source: &'a TopicPartition,
+    target: &'a TopicPartition,
+    /// Indexed by `Side`.
+    caches: [ResponseCache; 2],
+    /// What the current count or comparison has fetched.
+    bytes: u64,
+    /// The last timestamp that was looked up at the target, and its offset.
+    last_time_lookup: Option<(i64, i64)>,
+    /// The source offsets to translate, in ascending order.
+    pub requested: Vec<i64>,
     /// The source batches that the route does not copy. Their records have no sequences, so a count skips them.
-    pub filters: Filters,
+    pub filter: Option<&'a BatchFilter>,
     /// The transform step of the partition that is searched. Dropped records have no sequences either.
     count_transform: Transform,
     /// The same for comparisons. Each record with unknown rules may have a copy, so that no result is too late.
     comparison_transform: Transform,
-}
-
-struct CachedResponse {
-    partition: TopicPartition,
-    /// The fetch offsets that this response can serve.
-    offsets: Range<i64>,
-    fetched: Fetched,
 }
 
 /// The result of a search for records of the source at the target.
@@ -72,19 +79,24 @@ pub(crate) struct RecordCount {
     pub has_gaps: bool,
 }
 
-impl Scanner {
-    pub fn new(client: Box<dyn BatchClient>, timeout: Duration) -> Self {
+impl<'a> Scanner<'a> {
+    pub fn new(run: &'a Run<'a>, index: usize, source: &'a TopicPartition, target: &'a TopicPartition) -> Self {
         Self {
-            reader: Reader::new(client, timeout),
-            source_cache: None,
-            target_cache: None,
-            filters: Filters::new(),
+            run,
+            index,
+            source,
+            target,
+            caches: Default::default(),
+            bytes: 0,
+            last_time_lookup: None,
+            requested: Vec::new(),
+            filter: None,
             count_transform: Transform::default(),
             comparison_transform: Transform::default(),
         }
     }
 
-    /// Sets the record rules of the partition that is searched next.
+    /// Sets the record rules of the partition.
     pub fn use_rules(&mut self, rules: &RuleHistory) -> Result<(), Error> {
         self.count_transform = Transform::new(None, rules)?;
         self.comparison_transform = Transform::new(None, &rules.without_earlier_rules())?;
@@ -95,35 +107,35 @@ impl Scanner {
         self.count_transform.has_filter()
     }
 
-    /// Drops the cached responses, because the logs can change before the next search.
-    pub fn clear_cache(&mut self) {
-        self.source_cache = None;
-        self.target_cache = None;
+    /// Counts the records in a range of source offsets.
+    pub async fn count(&mut self, offsets: Range<i64>) -> Result<RecordCount, Error> {
+        self.count_records(offsets, false).await
     }
 
-    /// Counts the records in a range of source offsets. A caller that passes a deadline can continue a partial count
-    /// later, unless it has gaps. So such a count ends early at the deadline, or if a fetch after the first one fails.
-    pub fn count(
-        &mut self,
-        partition: &TopicPartition,
-        Range { start: from, end: to }: Range<i64>,
-        deadline: Option<Instant>,
-    ) -> Result<RecordCount, Error> {
-        self.reader.bytes = 0;
+    /// For a caller that can continue a partial count later, unless it has gaps. So this count also ends if the run is
+    /// overdue, or if a fetch after the first one fails.
+    pub async fn count_until_overdue(&mut self, offsets: Range<i64>) -> Result<RecordCount, Error> {
+        self.count_records(offsets, true).await
+    }
+
+    async fn count_records(&mut self, offsets: Range<i64>, is_resumable: bool) -> Result<RecordCount, Error> {
+        let Range { start: from, end: to } = offsets;
+        self.bytes = 0;
         let mut count = RecordCount { records: 0, until: from, has_gaps: false };
         let mut cursor = BatchCursor::new(from..to);
-        while !cursor.is_at_end() && self.reader.bytes < BYTES_MAX {
-            let fetched = match self.read(Side::Source, partition, cursor.position()) {
-                Err(_) if deadline.is_some() && !count.has_gaps && count.until > from => break,
+        let fetch_end = self.read_ahead_end(to);
+        while !cursor.is_at_end() && self.bytes < BYTES_MAX {
+            let fetched = match self.read(Side::Source, cursor.position()..fetch_end).await {
+                Err(_) if is_resumable && !count.has_gaps && count.until > from => break,
                 fetched => fetched?,
             };
             cursor.load(fetched);
             // Retention can have deleted the first offsets.
             count.skip_gap(cursor.position());
-            let filter = self.filters.get(partition);
             while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
                 let header = &batch.header;
-                let is_filtered = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
+                let is_filtered =
+                    self.filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
                 count.skip_gap(header.base_offset);
                 if is_visible && !is_filtered {
                     count.add_records(&batch, to, &self.count_transform).map_err(corrupt_batch_error)?;
@@ -132,7 +144,7 @@ impl Scanner {
             }
             // Compaction can have removed the last offsets of the range.
             count.skip_gap(cursor.position());
-            if !count.has_gaps && deadline.is_some_and(|deadline| Instant::now() > deadline) {
+            if !count.has_gaps && is_resumable && self.run.is_overdue() {
                 break;
             }
         }
@@ -142,9 +154,8 @@ impl Scanner {
 
     /// Finds the target offset of the record with this producer id and sequence, between two offset syncs. If the
     /// record was deleted, returns the last offset that it can have had.
-    pub fn find_sequence(
+    pub async fn find_sequence(
         &mut self,
-        partition: &TopicPartition,
         wanted: ProducerSequence,
         from: OffsetSync,
         to: OffsetSync,
@@ -154,10 +165,13 @@ impl Scanner {
         // The record is in `first..=last`. It is at `first` unless other producers have written to the partition.
         let first = extrapolate_from(from);
         let last = extrapolate_from(to);
+        if first == last {
+            return Ok(first);
+        }
         // The range is open, because a batch after the second offset sync also shows where the sequence is.
         let mut cursor = BatchCursor::new(first..i64::MAX);
         while cursor.position() < to.target {
-            let fetched = self.read(Side::Target, partition, cursor.position())?;
+            let fetched = self.read(Side::Target, cursor.position()..to.target).await?;
             cursor.load(fetched);
             while let Some(LogBatch { batch, .. }) = cursor.next_loaded()? {
                 if let Some(offset) = offset_of_sequence(&batch, wanted).filter(|offset| *offset >= first) {
@@ -170,56 +184,63 @@ impl Scanner {
 
     /// Like `find_sequence`, for a record before `to` in a partition that other routes write. Tries the last possible
     /// offset first: while this route had nothing to copy, the others may have written any number of records.
-    pub fn find_sequence_in_shared(
+    pub async fn find_sequence_in_shared(
         &mut self,
-        partition: &TopicPartition,
         wanted: ProducerSequence,
         from: OffsetSync,
         to: OffsetSync,
     ) -> Result<i64, Error> {
         let last = to.target - to.sequence.abs_diff(wanted.sequence).cast_signed();
+        if to.target.abs_diff(from.target) == to.sequence.abs_diff(from.sequence) {
+            return Ok(last);
+        }
         let mut cursor = BatchCursor::new(last..last + 1);
-        let candidate = cursor.next_batch(|offset| self.read(Side::Target, partition, offset))?;
+        cursor.load(self.read(Side::Target, last..to.target).await?);
+        let candidate = cursor.next_loaded()?;
         if candidate.is_some_and(|candidate| offset_of_sequence(&candidate.batch, wanted) == Some(last)) {
             return Ok(last);
         }
-        self.find_sequence(partition, wanted, from, to)
+        self.find_sequence(wanted, from, to).await
     }
 
     /// Finds the first record in `source_offsets` that has a copy in `target_offsets`, by comparing hashes. Both
     /// clusters must have the records in the same order.
-    pub fn find_record(
+    pub async fn find_record(
         &mut self,
-        source: &TopicPartition,
         mut source_offsets: Range<i64>,
-        target: &TopicPartition,
         target_offsets: Range<i64>,
     ) -> Result<Match, Error> {
         if target_offsets.is_empty() {
             return Ok(Match::None);
         }
-        self.reader.bytes = 0;
-        let ignores_timestamps = self.has_append_time(target, target_offsets.clone())?;
+        self.bytes = 0;
+        let ignores_timestamps = self.has_append_time(target_offsets.clone()).await?;
         loop {
             let mut candidates = BTreeMap::new();
-            let source_fits_limit = self.each_record(Side::Source, source, source_offsets.clone(), |record| {
-                candidates.entry(record.fingerprint(ignores_timestamps)).or_insert(record.offset);
-                source_offsets.start = record.offset + 1;
-                candidates.len() < CANDIDATES_MAX
-            })?;
+            let mut memory = self.run.reader.hold(0);
+            let source_fits_limit = self
+                .each_record(Side::Source, source_offsets.clone(), |record| {
+                    candidates.entry(record.fingerprint(ignores_timestamps)).or_insert(record.offset);
+                    memory.resize(candidates.len() * CANDIDATE_BYTES);
+                    source_offsets.start = record.offset + 1;
+                    candidates.len() < CANDIDATES_MAX
+                })
+                .await?;
             if candidates.is_empty() {
                 return Ok(if source_fits_limit { Match::None } else { Match::Unknown });
             }
             if !source_fits_limit {
                 // With a filter, few candidates can use up the limit. The target gets its own for this last pass.
-                self.reader.bytes = 0;
+                self.bytes = 0;
             }
             let mut found = None;
-            let target_fits_limit = self.each_record(Side::Target, target, target_offsets.clone(), |record| {
-                let at = |source: &i64| Match::At { source: *source, target: record.offset };
-                found = candidates.get(&record.fingerprint(ignores_timestamps)).map(at);
-                found.is_none()
-            })?;
+            let target_fits_limit = self
+                .each_record(Side::Target, target_offsets.clone(), |record| {
+                    let at = |source: &i64| Match::At { source: *source, target: record.offset };
+                    found = candidates.get(&record.fingerprint(ignores_timestamps)).map(at);
+                    found.is_none()
+                })
+                .await?;
             match found {
                 Some(found) => return Ok(found),
                 None if !source_fits_limit || !target_fits_limit => return Ok(Match::Unknown),
@@ -230,45 +251,81 @@ impl Scanner {
     }
 
     /// Whether these target offsets have the key of each of these source records. False if a limit ends the search.
-    pub fn has_all_keys(
+    pub async fn has_all_keys(
         &mut self,
-        source: &TopicPartition,
         source_offsets: Range<i64>,
-        target: &TopicPartition,
         target_offsets: Range<i64>,
     ) -> Result<bool, Error> {
-        self.reader.bytes = 0;
+        self.bytes = 0;
         let key_of = |raw: &RawRecord<'_>| raw.read(|record| record.key.map(<[u8]>::to_vec)).flatten();
         let mut keys = BTreeSet::new();
-        let source_fits_limit = self.each_record(Side::Source, source, source_offsets, |record| {
-            keys.insert(key_of(record));
-            keys.len() < CANDIDATES_MAX
-        })?;
+        let mut memory = self.run.reader.hold(0);
+        let mut key_bytes = 0;
+        let source_fits_limit = self
+            .each_record(Side::Source, source_offsets, |record| {
+                let key = key_of(record);
+                let bytes = CANDIDATE_BYTES + key.as_ref().map_or(0, Vec::len);
+                if keys.insert(key) {
+                    key_bytes += bytes;
+                    memory.resize(key_bytes);
+                }
+                keys.len() < CANDIDATES_MAX
+            })
+            .await?;
         if !source_fits_limit || keys.len() >= CANDIDATES_MAX || keys.contains(&None) {
             return Ok(false);
         }
-        self.each_record(Side::Target, target, target_offsets, |record| {
+        self.each_record(Side::Target, target_offsets, |record| {
             keys.remove(&key_of(record));
             !keys.is_empty()
-        })?;
+        })
+        .await?;
         Ok(keys.is_empty())
     }
 
     /// The lowest timestamp of the first `CANDIDATES_MAX` source records in a range. `None` if no record was found.
-    pub fn min_timestamp(&mut self, source: &TopicPartition, offsets: Range<i64>) -> Result<Option<i64>, Error> {
-        self.reader.bytes = 0;
-        let mut timestamps = Vec::new();
-        self.each_record(Side::Source, source, offsets, |record| {
-            timestamps.push(record.timestamp_ms);
-            timestamps.len() < CANDIDATES_MAX
-        })?;
-        Ok(timestamps.into_iter().min())
+    pub async fn min_timestamp(&mut self, offsets: Range<i64>) -> Result<Option<i64>, Error> {
+        self.bytes = 0;
+        let mut lowest = i64::MAX;
+        let mut records = 0_usize;
+        self.each_record(Side::Source, offsets, |record| {
+            lowest = lowest.min(record.timestamp_ms);
+            records += 1;
+            records < CANDIDATES_MAX
+        })
+        .await?;
+        Ok((records > 0).then_some(lowest))
+    }
+
+    /// A target offset before which all records have earlier timestamps.
+    pub async fn offset_for_time(&mut self, time: i64) -> Result<i64, Error> {
+        let offset = match self.cached_offset_for_time(time) {
+            Some(offset) => offset,
+            None => self.run.offsets_for_times.get((self.target.clone(), time)).await?.0,
+        };
+        self.last_time_lookup = Some((time, offset));
+        Ok(offset)
+    }
+
+    /// Continues from the result for an earlier timestamp, as far as the cached responses reach.
+    fn cached_offset_for_time(&self, time: i64) -> Option<i64> {
+        let (_, from) = self.last_time_lookup.filter(|(earlier, _)| *earlier <= time)?;
+        let mut cursor = BatchCursor::new(from..i64::MAX);
+        loop {
+            cursor.load(self.caches[Side::Target as usize].get(cursor.position())?);
+            while let Some(LogBatch { batch, .. }) = cursor.next_loaded().ok()? {
+                if batch.header.max_timestamp >= time {
+                    // The earlier records of this batch have other timestamps, so they match no unread record.
+                    return Some(batch.header.base_offset.max(from));
+                }
+            }
+        }
     }
 
     /// Whether the target has replaced the timestamps (`LogAppendTime`), judged by the first fetched batch.
-    pub fn has_append_time(&mut self, target: &TopicPartition, mut offsets: Range<i64>) -> Result<bool, Error> {
+    pub async fn has_append_time(&mut self, mut offsets: Range<i64>) -> Result<bool, Error> {
         while !offsets.is_empty() {
-            let mut fetched = self.read(Side::Target, target, offsets.start)?;
+            let mut fetched = self.read(Side::Target, offsets.clone()).await?;
             if let Some(batch) = Batch::take(&mut fetched.batches) {
                 return Ok(batch.map_err(corrupt_batch_error)?.header.has_append_time());
             }
@@ -279,20 +336,19 @@ impl Scanner {
 
     /// Calls `visit` with the comparable form of each copied record, until `visit` returns `false`. The result is
     /// `false` only if `BYTES_MAX` has ended the scan.
-    fn each_record(
+    async fn each_record(
         &mut self,
         side: Side,
-        partition: &TopicPartition,
         offsets: Range<i64>,
         mut visit: impl FnMut(&RawRecord<'_>) -> bool,
     ) -> Result<bool, Error> {
         let mut cursor = BatchCursor::new(offsets.clone());
         let mut buffer = BytesMut::new();
         while !cursor.is_at_end() {
-            if self.reader.bytes >= BYTES_MAX {
+            if self.bytes >= BYTES_MAX {
                 return Ok(false);
             }
-            let fetched = self.read(side, partition, cursor.position())?;
+            let fetched = self.read(side, cursor.remaining()).await?;
             cursor.load(fetched);
             let unvisited_offsets = cursor.position()..offsets.end;
             while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
@@ -315,26 +371,25 @@ impl Scanner {
         Ok(true)
     }
 
-    /// Like `Reader::read`, but a cached response can begin with batches before `offset`.
-    fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
-        let cache = match side {
-            Side::Source => &mut self.source_cache,
-            Side::Target => &mut self.target_cache,
-        };
-        if let Some(response) = cache
-            && response.partition == *partition
-            && response.offsets.contains(&offset)
-        {
-            return Ok(response.fetched.clone());
+    /// Extends a range of the source over the requested offsets that follow it closely.
+    fn read_ahead_end(&self, end: i64) -> i64 {
+        self.requested.iter().fold(end, |end, &next| if next - end <= READ_AHEAD_OFFSETS { end.max(next) } else { end })
+    }
+
+    /// Like `Reader::read`, but a cached response can begin with batches before the offsets.
+    async fn read(&mut self, side: Side, offsets: Range<i64>) -> Result<Fetched, Error> {
+        let offset = offsets.start;
+        if let Some(fetched) = self.caches[side as usize].get(offset) {
+            return Ok(fetched);
         }
-        let fetched = self.reader.read(side, partition, offset)?;
-        let mut bytes = fetched.batches.clone();
-        let last_batch = std::iter::from_fn(|| Batch::take(&mut bytes)?.ok()).last();
-        *cache = last_batch.map(|batch| CachedResponse {
-            partition: partition.clone(),
-            offsets: offset..batch.header.next_offset(),
-            fetched: fetched.clone(),
-        });
+        self.run.check_turn(self.index)?;
+        let partition = match side {
+            Side::Source => self.source,
+            Side::Target => self.target,
+        };
+        let fetched = self.run.reader.read(side, partition, offsets).await?;
+        self.bytes += fetched.batches.len() as u64;
+        self.caches[side as usize].insert(offset, &fetched, self.run.cache_bytes());
         Ok(fetched)
     }
 }

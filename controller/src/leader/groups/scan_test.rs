@@ -1,11 +1,16 @@
 use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
+use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, TopicName};
 use kafka::batch::{Aborted, Builder, Codec, RawRecord, SequencedBatch};
-use kafka::client::batches::{Event, FetchPosition, RequestId};
+use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
+use kafka::fake::FakeCluster;
 use tokio_util::bytes::BytesMut;
 
 use super::*;
+use crate::leader::clusters::Cluster;
 
 const OURS: i64 = 1 << 62;
 const OTHER: i64 = 5;
@@ -82,9 +87,27 @@ fn sequenced(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {
     })
 }
 
-/// A scanner whose first three responses are empty, which must not change any result.
-fn scanner(source: Vec<Batch>, target: Vec<Batch>) -> Scanner {
-    Scanner::new(Box::new(Logs { source, target, empty_responses: 3, ..Logs::default() }), TIMEOUT)
+/// The first three responses are empty, which must not change any result.
+fn logs(source: Vec<Batch>, target: Vec<Batch>) -> Logs {
+    Logs { source, target, empty_responses: 3, ..Logs::default() }
+}
+
+fn scan<T>(logs: Logs, search: impl AsyncFnOnce(&mut Scanner<'_>) -> T) -> T {
+    scan_behind(0, TIMEOUT, logs, search)
+}
+
+/// Searches while `older` other searches are active, in a run that is overdue after `time`.
+fn scan_behind<T>(older: usize, time: Duration, logs: Logs, search: impl AsyncFnOnce(&mut Scanner<'_>) -> T) -> T {
+    let config = ClusterConfig { name: "east".parse().unwrap(), properties: ClientProperties::default() };
+    let reader = Reader::new(Box::new(logs), ReadClusters::Both(&config, &config, IsolationLevel::ReadUncommitted));
+    let target = Cluster::from(&FakeCluster::new("west"));
+    let partition = partition();
+    let run = Run::new(&reader, target.admin(), Instant::now() + time);
+    for index in 0..=older {
+        run.start_search(index);
+    }
+    let mut scanner = Scanner::new(&run, older, &partition, &partition);
+    reader.run_one(&Budget::default(), search(&mut scanner))
 }
 
 fn partition() -> TopicPartition {
@@ -108,10 +131,10 @@ fn only_records_that_consumers_see_are_counted() {
         batch(6, "fgh", |_| ()),
         batch(12, "i", |_| ()),
     ];
-    let count = |aborted: &[Aborted], from, to| {
+    let count = |aborted: &[Aborted], from: i64, to: i64| {
         let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), empty_responses: 3, ..Logs::default() };
         let RecordCount { records, until, has_gaps } =
-            Scanner::new(Box::new(logs), TIMEOUT).count(&partition(), from..to, None).unwrap();
+            scan(logs, async |scanner| scanner.count(from..to).await).unwrap();
         assert_eq!(until, to);
         (records, has_gaps)
     };
@@ -136,13 +159,16 @@ fn a_sequence_is_found_between_records_of_others_and_after_compaction() {
     let after = OffsetSync { source: 8, sequence: 8, target: 21 };
     let find = |sequence| {
         let wanted = ProducerSequence { producer: OURS, sequence };
-        scanner(Vec::new(), target.clone()).find_sequence(&partition(), wanted, before, after).unwrap()
+        scan(logs(Vec::new(), target.clone()), async |scanner| scanner.find_sequence(wanted, before, after).await)
+            .unwrap()
     };
     let found: Vec<i64> = (0..9).map(find).collect();
     assert_eq!(found, [10, 11, 12, 15, 16, 18, 19, 20, 21], "the records 5 and 6 are gone");
     for (sequence, expected) in (0..8).zip(found) {
         let wanted = ProducerSequence { producer: OURS, sequence };
-        let found = scanner(Vec::new(), target.clone()).find_sequence_in_shared(&partition(), wanted, before, after);
+        let found = scan(logs(Vec::new(), target.clone()), async |scanner| {
+            scanner.find_sequence_in_shared(wanted, before, after).await
+        });
         assert_eq!(found, Ok(expected));
     }
 }
@@ -151,9 +177,9 @@ fn a_sequence_is_found_between_records_of_others_and_after_compaction() {
 fn the_next_record_that_both_sides_have_is_found() {
     let source = vec![batch(0, "abcde", |_| ())];
     let target = vec![batch(100, "xab", |_| ()), batch(103, "de", |_| ())];
-    let find = |from| {
-        let mut scanner = scanner(source.clone(), target.clone());
-        scanner.find_record(&partition(), from..5, &partition(), 100..105).unwrap()
+    let find = |from: i64| {
+        scan(logs(source.clone(), target.clone()), async |scanner| scanner.find_record(from..5, 100..105).await)
+            .unwrap()
     };
     let at = |source, target| Match::At { source, target };
     assert_eq!([0, 1, 2, 3, 4, 5].map(find), [at(0, 101), at(1, 102), at(3, 103), at(3, 103), at(4, 104), Match::None]);
@@ -161,26 +187,34 @@ fn the_next_record_that_both_sides_have_is_found() {
         header.attributes = 1 << 3;
         header.max_timestamp = 99;
     })];
-    let found = scanner(source.clone(), target).find_record(&partition(), 2..5, &partition(), 100..103);
+    let found = scan(logs(source.clone(), target), async |scanner| scanner.find_record(2..5, 100..103).await);
     assert_eq!(found, Ok(at(2, 101)), "the target has set other timestamps");
-    assert_eq!(scanner(source, Vec::new()).min_timestamp(&partition(), 2..5), Ok(Some(7)));
+    assert_eq!(scan(logs(source, Vec::new()), async |scanner| scanner.min_timestamp(2..5).await), Ok(Some(7)));
 }
 
 #[test]
 fn what_cannot_be_read_is_an_error_and_not_the_end() {
     let log = vec![sequenced(0, "abcde", OURS, 0)];
     let before = OffsetSync { source: 0, sequence: 0, target: 0 };
-    let after = OffsetSync { source: 9, sequence: 9, target: 9 };
+    let after = OffsetSync { source: 9, sequence: 9, target: 10 };
     for (empty_responses, why) in [(usize::MAX, "remote.fetch.max.wait.ms"), (0, "it now ends at offset 5")] {
-        let logs = Logs { source: log.clone(), target: log.clone(), empty_responses, ..Logs::default() };
-        let mut scanner = Scanner::new(Box::new(logs), Duration::from_millis(200));
+        let logs = || Logs { source: log.clone(), target: log.clone(), empty_responses, ..Logs::default() };
         let wanted = ProducerSequence { producer: OURS, sequence: if empty_responses > 0 { 2 } else { 7 } };
         let errors = [
-            scanner.count(&partition(), 0..9, None).unwrap_err(),
-            scanner.find_sequence(&partition(), wanted, before, after).unwrap_err(),
-            scanner.find_record(&partition(), 0..9, &partition(), 0..9).unwrap_err(),
-            scanner.min_timestamp(&partition(), 0..9).unwrap_err(),
+            scan(logs(), async |scanner| scanner.count(0..9).await).unwrap_err(),
+            scan(logs(), async |scanner| scanner.find_sequence(wanted, before, after).await).unwrap_err(),
+            scan(logs(), async |scanner| scanner.find_record(0..9, 0..9).await).unwrap_err(),
+            scan(logs(), async |scanner| scanner.min_timestamp(0..9).await).unwrap_err(),
         ];
         assert!(errors.iter().all(|error| error.text.contains(why)), "{errors:?}");
+    }
+}
+
+#[test]
+fn only_the_oldest_searches_continue_in_an_overdue_run() {
+    for (older, expected) in [(3, Ok(2)), (4, Err(ErrorKind::BudgetExhausted))] {
+        let logs = logs(vec![batch(0, "ab", |_| ())], Vec::new());
+        let count = scan_behind(older, Duration::ZERO, logs, async |scanner| scanner.count(0..2).await);
+        assert_eq!(count.map(|count| count.records).map_err(|error| error.kind), expected);
     }
 }

@@ -3,15 +3,19 @@
 //! A *route* replicates topics from a source cluster to a target cluster. A *sync* translates the committed offsets of
 //! its groups, and commits them at the target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::ids::{RouteName, TopicName, TopicPartition};
 use kafka::client::admin::GroupType;
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::condition::Condition;
+
+/// A group that is ahead of the route's own commit is current up to this age: three syncs, and time for that commit.
+const CURRENT_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The state of a route's groups after its latest sync.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +23,8 @@ pub struct SyncResult {
     /// The groups as of the last successful sync, which began at `started_at`.
     pub groups: Arc<[GroupStatus]>,
     pub started_at: Option<Instant>,
+    /// When each group was last known to be no further at the source than it now is at the target.
+    pub current_at: Arc<BTreeMap<String, Instant>>,
     /// The ListGroups error of that sync. If it is set, new groups may be missing.
     pub list_error: Option<Error>,
     /// About the groups that stay before records of a deleted topic. The source may no longer have them.
@@ -36,6 +42,8 @@ pub struct GroupStatus {
     pub positions: Vec<Position>,
     /// The topics in which the group has committed offsets, but which the route does not copy.
     pub uncopied_topics: BTreeSet<TopicName>,
+    /// Whether one of those was copied from the target, where the group then lacks its offsets.
+    pub lacks_offsets: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -76,6 +84,8 @@ pub struct Position {
     pub is_copied: bool,
     /// Whether the translation is exact. Otherwise it is an earlier offset.
     pub is_exact: bool,
+    /// The source offset whose exact translation is known: `next_at_source`, or the end of the copy if that is lower.
+    pub translated_until: Option<i64>,
     /// The group's committed offset at the target.
     pub committed_at_target: Option<i64>,
     /// How many unread records the target lacks and will not get.
@@ -97,6 +107,34 @@ pub enum RereadReason {
     Purged,
 }
 
+impl SyncResult {
+    /// How much of the group's work a failover would repeat. `None` if that is unknown, or the group has moved.
+    pub fn age(&self, group: &GroupStatus, now: Instant) -> Option<Duration> {
+        self.current_at.get(&group.name).map(|current_at| now.saturating_duration_since(*current_at))
+    }
+
+    /// The greatest age of the groups that the route moves. `None` if a group or an age is unknown.
+    pub fn age_max(&self, now: Instant) -> Option<Duration> {
+        if self.started_at.is_none() || self.list_error.is_some() {
+            return None;
+        }
+        let mut groups = self.groups.iter().filter(|group| group.follows_source());
+        groups.try_fold(Duration::ZERO, |max, group| Some(max.max(self.age(group, now)?)))
+    }
+
+    /// Whether the target kept up with the group at the last successful sync.
+    pub fn is_current(&self, group: &GroupStatus) -> bool {
+        let age = self.started_at.and_then(|started_at| self.age(group, started_at));
+        match group.state {
+            GroupState::Synced => true,
+            GroupState::Copying => {
+                group.missing() == 0 && !group.lacks_offsets && age.is_some_and(|age| age <= CURRENT_AGE_MAX)
+            }
+            _ => false,
+        }
+    }
+}
+
 impl GroupState {
     fn severity(&self) -> u8 {
         match self {
@@ -114,6 +152,15 @@ impl GroupStatus {
     /// How many unread records the target lacks and will not get.
     pub fn missing(&self) -> u64 {
         self.positions.iter().map(|position| position.missing).sum()
+    }
+
+    /// False if the group is used at the target, or has no offsets that the route can move.
+    pub(super) fn follows_source(&self) -> bool {
+        match &self.state {
+            GroupState::InUse | GroupState::Ahead => false,
+            GroupState::Failing(error) => error.kind != ErrorKind::Unsupported,
+            GroupState::Synced | GroupState::Incomplete | GroupState::Copying => !self.positions.is_empty(),
+        }
     }
 
     /// Of several states that apply, a group shows the most severe one.

@@ -17,16 +17,16 @@ use common::reason::Side;
 use kafka::checkpoints::{Checkpoint, CheckpointWriter};
 use kafka::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka::client::offsets::GroupOffset;
+use kafka::client::reader::{Cancellation, IsolationLevel};
 use kafka::error::{Error, ErrorKind};
 
 use super::commits::{self, CommitPlan, Offsets, TargetOffsets, TargetState};
 use super::group_types::{self, CommittedOffsets};
 use super::recreated::RecreatedTopics;
 use super::route_limits::SharedLogs;
-use super::scan::Scanner;
 use super::shared::{LockedTopics, OpenTopics, SharedTopics};
 use super::status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
-use super::translate::{CopyProgress, TranslationRequest, Translator};
+use super::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use super::view::View;
 use crate::leader::base::context::now_ms;
 use crate::leader::clusters::{Cluster, ClusterAccess, Expected};
@@ -115,7 +115,12 @@ impl Syncer {
     }
 
     /// Translates the offsets of all selected groups, and commits them at the target.
-    pub fn sync(&mut self, view: &View, clusters: &[Cluster; 2]) -> Result<SyncResult, Error> {
+    pub fn sync(
+        &mut self,
+        view: &View,
+        clusters: &[Cluster; 2],
+        cancellation: &Cancellation,
+    ) -> Result<SyncResult, Error> {
         let [source, target] = clusters;
         self.shared = self.all_shared_topics.open(view);
         // If ListGroups fails at a broker, the groups of the last sync are still synced.
@@ -130,7 +135,7 @@ impl Syncer {
         // The route's progress is read after the groups' offsets, so that more of those offsets count as copied.
         self.update_progress(&*source.offsets_of_route(&view.route_group)?);
         let logs = SharedLogs::read(view, clusters)?;
-        self.translate(view, clusters, &logs, &mut groups)?;
+        self.translate(view, clusters, &logs, cancellation, &mut groups)?;
         let limits = logs.limits(view, &self.translator, &groups, list_error.is_none());
         groups.retain(|group| self.tracked_groups[&group.name].is_synced_by_route);
         let open = self.shared.clone();
@@ -215,6 +220,7 @@ impl Syncer {
         view: &View,
         clusters: &[Cluster; 2],
         logs: &SharedLogs,
+        cancellation: &Cancellation,
         groups: &mut [GroupStatus],
     ) -> Result<(), Error> {
         let starts = self.read_log_starts(view, clusters, groups)?;
@@ -233,8 +239,16 @@ impl Syncer {
         };
         let all = groups.iter().flat_map(|group| &group.positions).flat_map(requests).flatten();
         let all = all.chain(logs.requests(&self.translator));
-        let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, FETCH_TIMEOUT));
-        self.translator.search(&all.collect(), clusters[1].admin(), &view.batch_filters, connect)?;
+        let [source, target] = clusters;
+        let connect = || source.reader("groups", target, IsolationLevel::ReadUncommitted);
+        let context = SearchContext {
+            target: target.admin(),
+            filters: &view.batch_filters,
+            connect: &connect,
+            read_timeout: FETCH_TIMEOUT,
+            cancellation,
+        };
+        self.translator.search(&all.collect(), &context)?;
         for group in groups {
             for position in &mut group.positions {
                 let result = requests(position)
@@ -276,6 +290,10 @@ impl Syncer {
         }
         position.is_copied = self.translator.has_copied(&committed.source, committed.source_offset);
         position.is_exact = position.is_copied && first_unread.is_exact;
+        if first_unread.is_exact {
+            let copied_until = self.translator.copied_until(&committed.source);
+            position.translated_until = copied_until.map(|end| end.min(committed.source_offset));
+        }
         Ok(())
     }
 
@@ -480,7 +498,8 @@ fn status_of(
         offsets.iter().partition(|(partition, _)| view.topics.contains_key(&partition.topic));
     let uncopied_topics: BTreeSet<TopicName> =
         others.into_iter().map(|(partition, _)| partition.topic.clone()).collect();
-    if !uncopied_topics.is_disjoint(&view.copies_of_target) {
+    let lacks_offsets = !uncopied_topics.is_disjoint(&view.copies_of_target);
+    if lacks_offsets {
         state = GroupState::Incomplete;
     }
     copied.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -497,6 +516,7 @@ fn status_of(
         purged_from: None,
         is_copied: false,
         is_exact: false,
+        translated_until: None,
         committed_at_target: None,
         missing: 0,
         waits_for: None,
@@ -507,6 +527,7 @@ fn status_of(
         state,
         positions: copied.into_iter().cloned().map(position).collect(),
         uncopied_topics,
+        lacks_offsets,
     })
 }
 

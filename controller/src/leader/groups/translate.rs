@@ -2,6 +2,7 @@
 //! blocking search: a *count* of source records, which gives the sequence of the copy, or a *comparison* of records.
 //!
 //! - A result is exact or too early, never too late. A failed fetch is an error. An unfinished search has no result.
+//! - All partitions are searched at once. The offsets of one partition are searched in order, and share responses.
 //! - Each round has a time limit for searches, so that a slow partition does not delay the other groups for long.
 //!
 //! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
@@ -15,25 +16,25 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::record_rules::RuleHistory;
-use kafka::batch::ProducerSequence;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::reader::{Budget, Cancellation, Reader};
+use kafka::error::{Error, ErrorKind};
 
 use super::offset_map::{Mapping, OffsetMap};
-use super::scan::{Filters, Match, RecordCount, Scanner};
-use crate::leader::topics::configs::is_compacted;
+use super::run::{MEMORY_MAX, RUN_BYTES_MAX, Run};
+use super::scan::Filters;
+use super::search::{Method, PartitionSearch, SearchResult};
 
 /// After this time, a round starts no further search for a new offset.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 /// After repeating comparisons for this time, a round repeats no further one.
 const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
-/// How often a comparison is repeated, because compaction can change its result.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a partition is not searched after a failed search.
 const RETRY_BACKOFF: Duration = Duration::from_secs(10);
-/// How often the target is searched for records that a match has skipped. With records in random order, each search
-/// halves their number on average.
-const SKIPPED_SEARCHES_MAX: usize = 16;
+/// How many comparisons a round repeats. More would only interrupt each other.
+const REFRESHES_MAX: usize = 64;
+/// How long the connections stay open without a search. Consumers commit every 5 s, and Kafka Streams every 30 s.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// An offset of a source partition.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -73,15 +74,25 @@ pub(crate) struct Translation {
     pub missing: u64,
 }
 
+/// What a caller provides for searches.
+pub(crate) struct SearchContext<'a> {
+    pub target: &'a dyn ClusterAdmin,
+    pub filters: &'a Filters,
+    /// Opens a reader of both clusters that reads the target with `read_uncommitted`.
+    pub connect: &'a dyn Fn() -> Result<Reader, Error>,
+    pub read_timeout: Duration,
+    pub cancellation: &'a Cancellation,
+}
+
 #[derive(Default)]
 pub(crate) struct Translator {
-    /// The scanner has its own connections, so it exists only while a translation needs a search.
-    scanner: Option<Scanner>,
+    /// The reader, and when it was last used. It has its own connections, so it exists only while searches recur.
+    reader: Option<(Reader, Instant)>,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
     results: BTreeMap<SourceOffset, SearchResult>,
     /// The partitions whose last search has failed.
     failures: BTreeMap<TopicPartition, SearchFailure>,
-    /// The partition at which the time of the last round ran out. The next round begins after it.
+    /// The next round begins with this partition, which the last one has not finished.
     interrupted_at: Option<TopicPartition>,
 }
 
@@ -90,27 +101,23 @@ struct SearchFailure {
     failed_at: Instant,
 }
 
-struct SearchResult {
-    translation: Translation,
-    /// When to repeat a comparison. `None` for a count, whose result never changes.
-    refresh_at: Option<Instant>,
-}
-
 impl TranslationRequest {
+    pub(super) fn locate(&self, offset_map: &OffsetMap) -> Mapping {
+        if self.is_shared {
+            offset_map.locate_next_copy(self.source_offset)
+        } else {
+            offset_map.locate(self.source_offset)
+        }
+    }
+
     fn key(&self) -> SourceOffset {
         SourceOffset { partition: self.source.clone(), offset: self.source_offset }
     }
 }
 
 impl Translation {
-    fn at(offset: i64) -> Self {
+    pub(super) fn at(offset: i64) -> Self {
         Self { offset, is_exact: true, missing: 0 }
-    }
-}
-
-impl SearchResult {
-    fn compared(translation: Translation) -> Self {
-        Self { translation, refresh_at: Some(Instant::now() + REFRESH_INTERVAL) }
     }
 }
 
@@ -133,6 +140,11 @@ impl Translator {
     /// Whether everything before this source offset is copied.
     pub fn has_copied(&self, source: &TopicPartition, source_offset: i64) -> bool {
         self.offset_maps.get(source).is_some_and(|offset_map| offset_map.has_copied(source_offset))
+    }
+
+    /// The source offset before which everything is copied.
+    pub fn copied_until(&self, source: &TopicPartition) -> Option<i64> {
+        self.offset_maps.get(source).map(|offset_map| offset_map.committed_offset)
     }
 
     pub fn first_sync(&self, source: &TopicPartition) -> Option<OffsetSync> {
@@ -158,13 +170,11 @@ impl Translator {
     }
 
     /// Searches for as many of these offsets as the time limit allows. Drops the results for offsets that are no longer
-    /// requested. `admin` is the client of the target.
+    /// requested.
     pub fn search(
         &mut self,
         requests: &BTreeSet<TranslationRequest>,
-        admin: &dyn ClusterAdmin,
-        filters: &Filters,
-        connect: impl FnOnce() -> Result<Scanner, Error>,
+        context: &SearchContext<'_>,
     ) -> Result<(), Error> {
         let unresolved: BTreeMap<SourceOffset, &TranslationRequest> = requests
             .iter()
@@ -172,17 +182,16 @@ impl Translator {
             .map(|request| (request.key(), request))
             .collect();
         self.results.retain(|key, _| unresolved.contains_key(key));
-        self.failures.retain(|partition, _| unresolved.keys().any(|key| key.partition == *partition));
-        let scanner = self.scanner.take();
-        if unresolved.is_empty() {
-            return Ok(());
-        }
-        let mut search = Search { scanner: scanner.map_or_else(connect, Ok)?, admin };
-        search.scanner.filters.clone_from(filters);
+        let partitions = BTreeSet::from_iter(unresolved.values().copied().map(|request| &request.source));
+        self.failures.retain(|partition, _| partitions.contains(partition));
+        self.reader.take_if(|(_, used_at)| used_at.elapsed() >= IDLE_TIME_MAX);
         let now = Instant::now();
         let mut new_requests = Vec::new();
         let mut refreshes = Vec::new();
         for (key, request) in unresolved {
+            if self.failures.get(&request.source).is_some_and(|failure| failure.failed_at.elapsed() < RETRY_BACKOFF) {
+                continue;
+            }
             let Some(result) = self.results.get(&key) else {
                 new_requests.push(request);
                 continue;
@@ -193,41 +202,25 @@ impl Translator {
                 refreshes.push((refresh_at, request));
             }
         }
-        let resume_index =
-            new_requests.partition_point(|request| Some(&request.source) <= self.interrupted_at.as_ref());
+        let resume_index = new_requests.partition_point(|request| Some(&request.source) < self.interrupted_at.as_ref());
         new_requests.rotate_left(resume_index);
+        self.interrupted_at = self.run(new_requests, Method::Cheapest, now + SEARCH_TIME_MAX, context)?;
         refreshes.sort();
-        self.interrupted_at = self.search_with_time_limit(SEARCH_TIME_MAX, new_requests, &mut search);
-        self.search_with_time_limit(
-            REFRESH_TIME_MAX,
-            refreshes.into_iter().map(|(_, request)| request).collect(),
-            &mut search,
-        );
-        search.scanner.clear_cache();
-        self.scanner = Some(search.scanner);
+        let oldest = refreshes.into_iter().take(REFRESHES_MAX).map(|(_, request)| request).collect();
+        self.run(oldest, Method::Cheapest, Instant::now() + REFRESH_TIME_MAX, context)?;
         Ok(())
     }
 
-    /// Translates the offsets whose counts `search` has not finished, by comparing records instead.
+    /// Translates the offsets that `search` has not finished, by comparing records instead of counting them.
     pub fn compare_remaining(
         &mut self,
         requests: &BTreeSet<TranslationRequest>,
-        admin: &dyn ClusterAdmin,
+        context: &SearchContext<'_>,
         deadline: Instant,
-    ) {
-        let Some(scanner) = self.scanner.take() else { return };
-        let mut search = Search { scanner, admin };
-        for request in requests.iter().take_while(|_| Instant::now() < deadline) {
-            let (Mapping::Between(_, after), Ok(None)) = (self.locate(request), self.get(request)) else { continue };
-            let from = self.lower_bound(request).unwrap_or(request.target_start);
-            let rules = &self.offset_maps[&request.source].rules;
-            match search.scanner.use_rules(rules).and_then(|()| search.compare_between(request, from, after)) {
-                Ok(translation) => {
-                    self.results.insert(request.key(), SearchResult::compared(translation));
-                }
-                Err(error) => self.record_failure(request, error),
-            }
-        }
+    ) -> Result<(), Error> {
+        let remaining = requests.iter().filter(|request| matches!(self.get(request), Ok(None))).collect();
+        self.run(remaining, Method::Comparison, deadline, context)?;
+        Ok(())
     }
 
     /// A target offset at or before the translation, computed without a search.
@@ -235,234 +228,82 @@ impl Translator {
         self.offset_maps.get(&request.source)?.lower_bound(request.source_offset)
     }
 
-    /// Searches in this order until the time is up. Returns the partition at which that happened.
-    fn search_with_time_limit(
+    /// Searches all partitions at once; earlier ones have priority. Returns the partition that should be first next time.
+    fn run(
         &mut self,
-        time: Duration,
         requests: Vec<&TranslationRequest>,
-        search: &mut Search<'_>,
-    ) -> Option<TopicPartition> {
-        let deadline = Instant::now() + time;
-        for request in requests {
-            if self.failures.get(&request.source).is_some_and(|failure| failure.failed_at.elapsed() < RETRY_BACKOFF) {
-                continue;
-            }
-            match self.search_one(request, search, deadline) {
-                Ok(result) => {
-                    self.failures.remove(&request.source);
-                    if let Some(result) = result {
-                        self.results.insert(request.key(), result);
-                    }
+        method: Method,
+        deadline: Instant,
+        context: &SearchContext<'_>,
+    ) -> Result<Option<TopicPartition>, Error> {
+        if requests.is_empty() {
+            return Ok(None);
+        }
+        let reader = match self.reader.take() {
+            Some((reader, _)) => reader,
+            None => (context.connect)()?,
+        };
+        let budget = Budget {
+            bytes: RUN_BYTES_MAX,
+            memory: MEMORY_MAX,
+            read_timeout: context.read_timeout,
+            cancellation: context.cancellation.clone(),
+            ..Budget::default()
+        };
+        let outcomes = {
+            let run = Run::new(&reader, context.target, deadline);
+            let searches = by_partition(requests, &mut self.offset_maps).into_iter().enumerate();
+            reader.run(&budget, searches.map(|(index, search)| search.run(&run, index, method, context.filters)))
+        };
+        self.reader = Some((reader, Instant::now()));
+        let mut unfinished = None;
+        for (index, outcome) in outcomes.into_iter().enumerate() {
+            let partition = outcome.partition;
+            for (offset, result) in outcome.results {
+                self.failures.remove(&partition);
+                if let Some(result) = result {
+                    self.results.insert(SourceOffset { partition: partition.clone(), offset }, result);
                 }
-                Err(error) => self.record_failure(request, error),
             }
-            if Instant::now() > deadline {
-                return Some(request.source.clone());
+            let Some(error) = outcome.error else { continue };
+            match error.kind {
+                ErrorKind::Cancelled => return Err(error),
+                // The first partition has had its turn.
+                ErrorKind::BudgetExhausted if index == 0 => {}
+                ErrorKind::BudgetExhausted => unfinished = unfinished.or(Some(partition)),
+                kind => {
+                    if kind == ErrorKind::Authentication {
+                        // The next reader loads the secrets again.
+                        self.reader = None;
+                    }
+                    self.failures.insert(partition, SearchFailure { error, failed_at: Instant::now() });
+                }
             }
         }
-        None
-    }
-
-    fn search_one(
-        &mut self,
-        request: &TranslationRequest,
-        search: &mut Search<'_>,
-        deadline: Instant,
-    ) -> Result<Option<SearchResult>, Error> {
-        let mapping = self.locate(request);
-        let Some(offset_map) = self.offset_maps.get_mut(&request.source) else { return Ok(None) };
-        search.scanner.use_rules(&offset_map.rules)?;
-        let compared = match mapping {
-            Mapping::Between(before, after) if before.source >= offset_map.rules.known_from() => {
-                return search.count(request, offset_map, before, after, deadline);
-            }
-            Mapping::Between(before, after) => search.compare_between(request, before.target, after)?,
-            Mapping::Before(first) => search.compare_before(request, first)?,
-            Mapping::At(_) | Mapping::Unknown => return Ok(None),
-        };
-        Ok(Some(SearchResult::compared(compared)))
-    }
-
-    fn record_failure(&mut self, request: &TranslationRequest, error: Error) {
-        self.failures.insert(request.source.clone(), SearchFailure { error, failed_at: Instant::now() });
+        Ok(unfinished)
     }
 
     fn locate(&self, request: &TranslationRequest) -> Mapping {
-        match self.offset_maps.get(&request.source) {
-            Some(offset_map) if request.is_shared => offset_map.locate_next_copy(request.source_offset),
-            Some(offset_map) => offset_map.locate(request.source_offset),
-            None => Mapping::Unknown,
-        }
+        self.offset_maps.get(&request.source).map_or(Mapping::Unknown, |offset_map| request.locate(offset_map))
     }
 }
 
-/// Reads records of both clusters to translate an offset.
-struct Search<'a> {
-    scanner: Scanner,
-    /// The admin client of the target.
-    admin: &'a dyn ClusterAdmin,
-}
-
-impl Search<'_> {
-    /// Counts the source records from `before` to the requested offset, and finds the resulting sequence at the target.
-    /// Returns `None` for a partial count, which adds an offset sync at which the next call continues.
-    fn count(
-        &mut self,
-        request: &TranslationRequest,
-        offset_map: &mut OffsetMap,
-        before: OffsetSync,
-        after: OffsetSync,
-        deadline: Instant,
-    ) -> Result<Option<SearchResult>, Error> {
-        let TranslationRequest { source, source_offset, target, .. } = request;
-        let mut count = RecordCount { records: 0, until: before.source, has_gaps: false };
-        if before.sequence < after.sequence {
-            count = self.scanner.count(source, before.source..*source_offset, Some(deadline))?;
-        }
-        if before.sequence + count.records == after.sequence {
-            // No further record was copied. A filter can have dropped millions, and they need not be read.
-            count.until = *source_offset;
-        }
-        if count.has_gaps || offset_map.hides_sequences {
-            // Either the source has lost records since they were copied, or the target does not return sequences. So
-            // the count gives only a lower bound for a comparison.
-            let first = before.target + count.records.cast_signed();
-            return self.compare_between(request, first, after).map(SearchResult::compared).map(Some);
-        }
-        let sequence = before.sequence + count.records;
-        let producer_sequence = ProducerSequence { producer: offset_map.producer, sequence };
-        let offset = match offset_map.sync_after(sequence) {
-            _ if !request.is_shared => self.scanner.find_sequence(target, producer_sequence, before, after)?,
-            Some(after) => self.scanner.find_sequence_in_shared(target, producer_sequence, before, after)?,
-            None => {
-                // The next copy does not exist yet. Until it does, this offset sync gives the result.
-                offset_map.add(OffsetSync { source: count.until, sequence, target: after.target });
-                return Ok(None);
-            }
-        };
-        if count.until > before.source {
-            offset_map.add(OffsetSync { source: count.until, sequence, target: offset });
-        }
-        Ok((count.until == *source_offset)
-            .then_some(SearchResult { translation: Translation::at(offset), refresh_at: None }))
+/// One search for each partition with offset syncs, in the order of their first requests.
+fn by_partition<'a>(
+    requests: Vec<&'a TranslationRequest>,
+    offset_maps: &'a mut BTreeMap<TopicPartition, OffsetMap>,
+) -> Vec<PartitionSearch<'a>> {
+    let mut grouped = BTreeMap::<&TopicPartition, (usize, Vec<&TranslationRequest>)>::new();
+    for (rank, request) in requests.into_iter().enumerate() {
+        grouped.entry(&request.source).or_insert((rank, Vec::new())).1.push(request);
     }
-
-    /// Compares records that this route has copied, from the target offset `from` up to an offset sync.
-    fn compare_between(
-        &mut self,
-        request: &TranslationRequest,
-        from: i64,
-        after: OffsetSync,
-    ) -> Result<Translation, Error> {
-        let from = from.max(request.target_start);
-        let (matched, offset) = match self.find_first_unread(request, from, after)? {
-            Match::At { source, target } => (source, target),
-            Match::None => (after.source, after.target),
-            Match::Unknown => return Ok(Translation { is_exact: false, ..Translation::at(from) }),
-        };
-        let unread = first_needed_offset(request, matched, offset, self.admin)?;
-        let missing = self.scanner.count(&request.source, unread..matched, None)?.records;
-        Ok(Translation { missing, ..Translation::at(offset) })
-    }
-
-    /// Compares records before the first offset sync. They were copied without offset syncs, or not at all.
-    fn compare_before(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<Translation, Error> {
-        let found = self.find_first_unread(request, request.target_start, first)?;
-        let (unread, offset) = match found {
-            Match::At { source, target } => (first_needed_offset(request, source, target, self.admin)?, target),
-            Match::None if self.are_all_replaced(request, first)? => return Ok(Translation::at(first.target)),
-            Match::None => (request.source_offset, first.target),
-            Match::Unknown => (request.source_offset, request.target_start),
-        };
-        let count = self.scanner.count(&request.source, unread..first.source, None)?;
-        // If the count is partial and no copy was found, each uncounted offset is taken to be a record, unless a filter
-        // may have dropped it.
-        let uncounted = if matches!(found, Match::At { .. }) || self.scanner.has_record_filter() {
-            0
-        } else {
-            first.source.abs_diff(count.until)
-        };
-        let mut missing = (count.records + uncounted).saturating_sub(first.target.abs_diff(offset));
-        // Other records at the target, such as stranded ones, lower that difference, but replace no unread record.
-        if let Match::At { source: matched, .. } = found
-            && matched.abs_diff(unread) > missing
-        {
-            missing = missing.max(self.count_skipped(request, unread..matched, offset + 1..first.target)?);
+    let mut searches = BTreeMap::new();
+    for (partition, offset_map) in offset_maps {
+        if let Some((rank, requests)) = grouped.remove(partition) {
+            searches.insert(rank, PartitionSearch { requests, offset_map });
         }
-        Ok(Translation { offset, is_exact: found != Match::Unknown, missing })
     }
-
-    /// Whether a compacted target has a later record for each unread one before the first offset sync. Only the keys tell
-    /// originals that the cleaner has replaced from records that were never copied.
-    fn are_all_replaced(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<bool, Error> {
-        let TranslationRequest { source, source_offset, target, .. } = request;
-        if first_needed_offset(request, first.source, first.target, self.admin)? < first.source {
-            return Ok(false);
-        }
-        let end = self.admin.offsets(&[(target.clone(), OffsetQuery::LastStable)])?.remove(0)?;
-        self.scanner.has_all_keys(source, *source_offset..first.source, target, first.target..end.0.max(first.target))
-    }
-
-    /// Counts the unread source records before a match, up to the first one that the target has after that match. The
-    /// target can have such a record if the match is too early, because the topic has equal records.
-    fn count_skipped(
-        &mut self,
-        request: &TranslationRequest,
-        mut source_offsets: Range<i64>,
-        mut target_offsets: Range<i64>,
-    ) -> Result<u64, Error> {
-        for _ in 0..SKIPPED_SEARCHES_MAX {
-            let found = self.scanner.find_record(
-                &request.source,
-                source_offsets.clone(),
-                &request.target,
-                target_offsets.clone(),
-            )?;
-            let Match::At { source, target } = found else { break };
-            source_offsets.end = source;
-            target_offsets.start = target + 1;
-        }
-        Ok(self.scanner.count(&request.source, source_offsets, None)?.records)
-    }
-
-    /// Finds the first unread record at the target, from the offset `from` up to an offset sync. A ListOffsets request
-    /// by timestamp narrows the range first.
-    fn find_first_unread(&mut self, request: &TranslationRequest, from: i64, end: OffsetSync) -> Result<Match, Error> {
-        let TranslationRequest { source, source_offset, target, .. } = request;
-        let unread_offsets = *source_offset..end.source;
-        if from < end.target
-            && let Some(time @ 0..) = self.scanner.min_timestamp(source, unread_offsets.clone())?
-            && let Some(offset_for_time) =
-                self.admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
-            && offset_for_time.0 > from
-        {
-            let found =
-                self.scanner.find_record(source, unread_offsets.clone(), target, offset_for_time.0..end.target)?;
-            // With `LogAppendTime`, copies of earlier unread records can be before `offset_for_time`. The match then counts
-            // only if no unread record precedes it at the source.
-            if let Match::At { source: matched, .. } = found
-                && (!self.scanner.has_append_time(target, offset_for_time.0..end.target)?
-                    || self.scanner.count(source, *source_offset..matched, None)?.records == 0)
-            {
-                return Ok(found);
-            }
-        }
-        self.scanner.find_record(source, unread_offsets, target, from..end.target)
-    }
-}
-
-/// The source offset from which records count as missing. `source` and `target` are the offsets of the group's first
-/// unread record that the target has. Unread records before it are not missing if compaction has replaced them.
-fn first_needed_offset(
-    request: &TranslationRequest,
-    source: i64,
-    target: i64,
-    admin: &dyn ClusterAdmin,
-) -> Result<i64, Error> {
-    let is_replaced = source > request.source_offset
-        && target > request.target_start
-        && is_compacted(&admin.topic_configs(std::slice::from_ref(&request.target.topic))?.remove(0)?);
-    Ok(if is_replaced { source } else { request.source_offset })
+    searches.into_values().collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{ClusterName, Partition, TopicName};
 use kafka::client::Clients;
-use kafka::client::source::SourceBounds;
+use kafka::client::reader::{IsolationLevel, ReadClusters};
 use kafka::fake::{FakeClients, FakeCluster};
 
 use super::*;
@@ -23,21 +23,98 @@ fn translate(source: &FakeCluster, target: &FakeCluster, source_offset: i64) -> 
 }
 
 fn translate_before(source: &FakeCluster, target: &FakeCluster, source_offset: i64, first: OffsetSync) -> Translation {
+    let request = request(target, 0, source_offset);
+    let translator = search(source, target, &[request.clone()].into(), OffsetSyncs::at(1, first));
+    translator.get(&request).unwrap().unwrap()
+}
+
+fn request(target: &FakeCluster, index: u32, source_offset: i64) -> TranslationRequest {
+    let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(index));
+    let target_start = target.start("t", index).0;
+    TranslationRequest { source: partition.clone(), source_offset, target: partition, target_start, is_shared: false }
+}
+
+/// Runs the first round of a new leader. All partitions have the same offset syncs.
+fn search(
+    source: &FakeCluster,
+    target: &FakeCluster,
+    requests: &BTreeSet<TranslationRequest>,
+    offset_syncs: OffsetSyncs,
+) -> Translator {
     let [east, west] = ["east", "west"]
         .map(|name| ClusterConfig { name: ClusterName::new(name).unwrap(), properties: ClientProperties::default() });
     let clients = FakeClients::new([(east.name.clone(), source.clone()), (west.name.clone(), target.clone())]);
-    let client = clients.batch_client(&east, &west, SourceBounds { queued_bytes: 1 << 20 }).unwrap();
     let admin = clients.admin(&west).unwrap();
-    let mut search = Search { scanner: Scanner::new(Box::new(client), Duration::from_secs(60)), admin: &*admin };
-    let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
-    let request = TranslationRequest {
-        source: partition.clone(),
-        source_offset,
-        target: partition,
-        target_start: target.start("t", 0).0,
-        is_shared: false,
+    let connect = || Reader::open(&clients, ReadClusters::Both(&east, &west, IsolationLevel::ReadUncommitted));
+    let context = SearchContext {
+        target: &*admin,
+        filters: &Filters::new(),
+        connect: &connect,
+        read_timeout: Duration::from_secs(1),
+        cancellation: &Cancellation::default(),
     };
-    search.compare_before(&request, first).unwrap()
+    let progress =
+        || CopyProgress { next_offset: offset_syncs.newest().source, offset_syncs, rules: RuleHistory::default() };
+    let mut translator = Translator::default();
+    translator.update(&requests.iter().map(|request| (request.source.clone(), progress())).collect());
+    translator.search(requests, &context).unwrap();
+    translator
+}
+
+/// The end of the logs of `with_markers`.
+const END: OffsetSync = OffsetSync { source: 24, sequence: 12, target: 12 };
+
+/// A source with a marker after each record, and its copy.
+fn with_markers(partitions: u32) -> [FakeCluster; 2] {
+    let [source, target] = ["east", "west"].map(FakeCluster::new);
+    source.create_topic("t", partitions);
+    target.create_topic("t", partitions);
+    for index in 0..partitions {
+        for time in 1..=END.target {
+            source.append_text("t", index, "key", "value", time);
+            source.append_control("t", index);
+            target.append_text("t", index, "key", "value", time);
+        }
+    }
+    [source, target]
+}
+
+/// Checks the translations for groups at these records of each partition. Returns the round trips to both clusters.
+fn round_trips(partitions: u32, records: &[i64], offset_syncs: OffsetSyncs) -> [u64; 2] {
+    let [source, target] = with_markers(partitions);
+    let mut requests = BTreeSet::new();
+    for index in 0..partitions {
+        requests.extend(records.iter().map(|record| request(&target, index, 2 * record)));
+    }
+    let translator = search(&source, &target, &requests, offset_syncs);
+    for request in &requests {
+        assert_eq!(translator.get(request), Ok(Some(Translation::at(request.source_offset / 2))), "{request:?}");
+    }
+    [source.waiting_polls(), target.waiting_polls()]
+}
+
+#[test]
+fn round_trips_do_not_grow_with_partitions_or_groups() {
+    let counted = OffsetSyncs::between(1, OffsetSync::default(), END, None);
+    let new_reverse_route = OffsetSyncs::at(1, OffsetSync { sequence: 0, ..END });
+    for offset_syncs in [counted, new_reverse_route] {
+        let few = round_trips(3, &[1, 11], offset_syncs);
+        assert!(few[0] > 0);
+        assert_eq!(round_trips(30, &[1, 11], offset_syncs), few);
+        assert_eq!(round_trips(3, &Vec::from_iter(1..=11), offset_syncs)[0], few[0]);
+    }
+    assert_eq!(round_trips(3, &[1, 11], counted)[1], 0, "the offset syncs show that nobody else has written");
+}
+
+#[test]
+fn a_stalled_partition_fails_alone() {
+    let [source, target] = with_markers(2);
+    source.stall_partition("t", 0);
+    let requests = [0, 1].map(|index| request(&target, index, 10));
+    let offset_syncs = OffsetSyncs::between(1, OffsetSync::default(), END, None);
+    let translator = search(&source, &target, &requests.clone().into(), offset_syncs);
+    let results = requests.map(|request| translator.get(&request).map_err(|error| error.kind));
+    assert_eq!(results, [Err(ErrorKind::Unreachable), Ok(Some(Translation::at(5)))]);
 }
 
 #[test]

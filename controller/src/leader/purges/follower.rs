@@ -11,18 +11,18 @@ use common::reason::Side;
 use common::route_options::OnPurge;
 use kafka::batch::Batch;
 use kafka::client::admin::TopicConfigs;
+use kafka::client::reader::{Cancellation, IsolationLevel};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::ownership::Ownership;
-use super::prefix::{Obstacle, Prefix, PrefixClient, TIMEOUT};
+use super::prefix::{self, Obstacle, Prefix, TIMEOUT};
 use super::recurrence::Recurrence;
 use super::view::{View, running_topics};
 use super::{Purged, conditions};
 use crate::condition::Condition;
 use crate::leader::clusters::Cluster;
-use crate::leader::groups::scan::Scanner;
-use crate::leader::groups::translate::{CopyProgress, TranslationRequest, Translator};
+use crate::leader::groups::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use crate::leader::topics::configs::is_compacted;
 use crate::leader::topics::selection::describe;
 use crate::state::State;
@@ -69,12 +69,17 @@ impl Follower {
     }
 
     /// Returns at most one condition for each topic.
-    pub fn round(&mut self, view: &View, clusters: &[Cluster; 2]) -> Result<Vec<Condition>, Error> {
+    pub fn round(
+        &mut self,
+        view: &View,
+        clusters: &[Cluster; 2],
+        cancellation: &Cancellation,
+    ) -> Result<Vec<Condition>, Error> {
         self.read_settings(view, clusters)?;
         let purges = self.read_purges(view, clusters)?;
         let mut conditions = match view.settings.options.on_purge {
             OnPurge::Keep => self.find_growth(view, clusters, &purges)?,
-            OnPurge::Delete => self.follow(view, clusters, purges)?,
+            OnPurge::Delete => self.follow(view, clusters, purges, cancellation)?,
         };
         conditions.sort_by(|one, other| one.scope.topics.cmp(&other.scope.topics));
         conditions.dedup_by(|one, other| one.scope.topics == other.scope.topics);
@@ -196,6 +201,7 @@ impl Follower {
         view: &View,
         clusters: &[Cluster; 2],
         mut purges: Vec<Purge>,
+        cancellation: &Cancellation,
     ) -> Result<Vec<Condition>, Error> {
         let [source, target] = clusters;
         let current = BTreeSet::from_iter(purges.iter().map(|purge| &purge.starts));
@@ -203,8 +209,15 @@ impl Follower {
         purges.retain(|purge| !self.settled.contains_key(&purge.starts));
         let mut found = Vec::from_iter(self.settled.values().flatten().cloned());
         let requests = purges.iter().map(|purge| purge.starts.clone()).collect();
-        let connect = || Ok(Scanner::new(source.batch_client(target)?, TIMEOUT));
-        self.translator.search(&requests, target.admin(), &view.batch_filters, connect)?;
+        let connect = || source.reader("purges", target, IsolationLevel::ReadUncommitted);
+        let context = SearchContext {
+            target: target.admin(),
+            filters: &view.batch_filters,
+            connect: &connect,
+            read_timeout: TIMEOUT,
+            cancellation,
+        };
+        self.translator.search(&requests, &context)?;
         for Purge { starts, .. } in &purges {
             if let Err(error) = self.translator.get(starts) {
                 found.push(conditions::refused(view, starts, &error));
@@ -219,7 +232,7 @@ impl Follower {
                 self.purged.insert(purge.starts.source.clone(), (facts.ids(), *end));
             }
         }
-        let prefixes = delete(view, clusters, &deletions)?;
+        let prefixes = delete(view, clusters, &deletions, cancellation)?;
         for Deletion { purge, end, is_final, .. } in deletions {
             let Some(prefix) = prefixes.get(&purge.starts.target) else { continue };
             let condition = match &prefix.obstacle {
@@ -291,6 +304,7 @@ fn delete(
     view: &View,
     [source, target]: &[Cluster; 2],
     deletions: &[Deletion<'_>],
+    cancellation: &Cancellation,
 ) -> Result<BTreeMap<TopicPartition, Prefix>, Error> {
     if deletions.is_empty() {
         return Ok(BTreeMap::new());
@@ -299,10 +313,11 @@ fn delete(
     let unknown = deletions.values().map(|Deletion { purge, end, ownership, .. }| {
         (purge.starts.target.clone(), ownership.known_until(purge.starts.target_start)..*end)
     });
-    let mut client = PrefixClient::new(source.batch_client(target)?);
-    let mut prefixes = client.read(Side::Target, &unknown.collect(), |partition, Batch { header, .. }| {
-        deletions[partition].ownership.owns_batch(header.producer, header.base_offset..header.next_offset())
-    });
+    let reader = source.reader("purges", target, IsolationLevel::ReadUncommitted)?;
+    let mut prefixes =
+        prefix::read(&reader, cancellation, Side::Target, &unknown.collect(), |partition, Batch { header, .. }| {
+            deletions[partition].ownership.owns_batch(header.producer, header.base_offset..header.next_offset())
+        });
     // Requests name topics, so the ids are checked after all reads.
     let names = BTreeSet::from_iter(deletions.values().map(|deletion| &deletion.purge.starts.source.topic));
     let at_source = describe(source.admin(), names.iter().copied())?.0;
@@ -315,7 +330,9 @@ fn delete(
         }
     });
     let ends = prefixes.iter().map(|(partition, prefix)| (partition, prefix.end));
-    let errors = client.delete(ends.filter(|(partition, end)| *end > deletions[partition].purge.starts.target_start));
+    let client = source.batch_client(target)?;
+    let errors =
+        prefix::delete(client, ends.filter(|(partition, end)| *end > deletions[partition].purge.starts.target_start));
     for (partition, error) in errors {
         prefixes.entry(partition).and_modify(|prefix| prefix.obstacle = Some(Obstacle::Failed(error)));
     }

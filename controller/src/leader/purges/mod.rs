@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicId, TopicPartition};
+use kafka::client::reader::Cancellation;
 use kafka::error::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -131,13 +132,15 @@ impl RouteTask for PurgesTask {
         let shared = follower.clone();
         let log = context.log.clone();
         let incarnation = route.clone();
+        let cancellation = Cancellation::default();
+        let _cancel_on_drop = cancellation.on_drop();
         // The table is read after the wait for a thread, during which an operator may have paused the route.
         let round = pools.run(
             configs.each_ref(),
             |_| (),
             move |clusters| {
                 let view = View::of(&log.read(), &incarnation);
-                view.map_or(Ok(Vec::new()), |view| shared.lock().round(&view, clusters))
+                view.map_or(Ok(Vec::new()), |view| shared.lock().round(&view, clusters, &cancellation))
             },
         );
         let outcome = round.await;

@@ -12,9 +12,10 @@ use common::plural::listed;
 use common::reason::Side;
 use kafka::batch::Batch;
 use kafka::client::batches::BatchClient;
+use kafka::client::reader::{Cancellation, Reader};
 use kafka::error::{Error, ErrorKind};
 
-use super::prefix::{Obstacle, PrefixClient};
+use super::prefix::{self, Obstacle};
 
 /// About 30 MB. Strays are the traffic of a few seconds at most.
 const FINGERPRINTS_MAX: usize = 1_000_000;
@@ -33,31 +34,34 @@ pub(crate) struct Suspect {
 /// # Errors
 /// If another attempt may delete more, or if a topic has only strays and keeps them.
 pub(crate) fn delete(
+    reader: &Reader,
+    cancellation: &Cancellation,
     client: Box<dyn BatchClient>,
     suspects: &BTreeMap<TopicPartition, Suspect>,
 ) -> Result<BTreeSet<TopicName>, Error> {
-    let mut client = PrefixClient::new(client);
     // The engine `records` has no known producer id, so its copies are recognised by their content.
     let compared = suspects.values().filter(|suspect| suspect.committed.offset_syncs.is_none());
     let uncommitted =
         compared.map(|suspect| (suspect.source.clone(), suspect.committed.position.next_offset.0..i64::MAX));
     let mut originals = BTreeMap::<TopicPartition, BTreeSet<u64>>::new();
-    client.read(Side::Source, &uncommitted.collect(), |source, batch| {
+    prefix::read(reader, cancellation, Side::Source, &uncommitted.collect(), |source, batch| {
         let known = originals.entry(source.clone()).or_default();
         known.extend(fingerprints(batch).unwrap_or_default());
         known.len() < FINGERPRINTS_MAX / suspects.len()
     });
     let logs = suspects.iter().map(|(target, suspect)| (target.clone(), suspect.target_offsets.clone())).collect();
-    let strays = client.read(Side::Target, &logs, |target, batch| match suspects[target].committed.offset_syncs {
-        _ if !suspects[target].has_originals => false,
-        Some(offset_syncs) => batch.header.producer == offset_syncs.producer,
-        None => {
-            let known = originals.get(&suspects[target].source);
-            fingerprints(batch).zip(known).is_some_and(|(found, known)| found.is_subset(known))
+    let strays = prefix::read(reader, cancellation, Side::Target, &logs, |target, batch| {
+        match suspects[target].committed.offset_syncs {
+            _ if !suspects[target].has_originals => false,
+            Some(offset_syncs) => batch.header.producer == offset_syncs.producer,
+            None => {
+                let known = originals.get(&suspects[target].source);
+                fingerprints(batch).zip(known).is_some_and(|(found, known)| found.is_subset(known))
+            }
         }
     });
     let ends = strays.iter().map(|(target, prefix)| (target, prefix.end));
-    let errors = client.delete(ends.clone().filter(|(target, end)| *end > logs[*target].start));
+    let errors = prefix::delete(client, ends.clone().filter(|(target, end)| *end > logs[*target].start));
     let is_unfinished = strays.iter().any(|(target, prefix)| match &prefix.obstacle {
         None => prefix.end < suspects[target].target_offsets.end,
         Some(Obstacle::Failed(error)) => error.is_retryable(),

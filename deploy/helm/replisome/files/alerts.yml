@@ -263,6 +263,17 @@ groups:
           summary: "The offsets of the consumer groups of route {{ $labels.route }} are outdated"
           runbook_url: docs/monitoring.md#replisomegroupsstale
 
+      - alert: ReplisomeGroupsBehind
+        expr: |
+          max without (instance, pod) (replisome_route_failover_group_age_seconds > 300
+            or replisome_route_failover_group_age_seconds != replisome_route_failover_group_age_seconds)
+          unless ignoring (state) max without (instance, pod) (replisome_route_state{state="paused"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "After a failover of route {{ $labels.route }}, a consumer group could repeat more than five minutes of work"
+          runbook_url: docs/monitoring.md#replisomegroupsbehind
+
       - alert: ReplisomeCertificateExpiring
         expr: |
           replisome_certificate_expiry_timestamp_seconds - time() < 14 * 86400

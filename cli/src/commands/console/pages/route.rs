@@ -108,6 +108,7 @@ fn groups(view: View<'_>, route: &Route, (groups, unread): &(Part<Group>, Option
             td .prose { (parts::text(&group.name)) }
             td { (state(&group.state)) }
             td .number { (grouped(u64::from(group.partitions).max(group.offsets.len() as u64))) }
+            td .number { (units::behind(group.age_seconds)) }
             td .prose { (message(&group.trouble)) }
         }
     };
@@ -122,7 +123,7 @@ fn groups(view: View<'_>, route: &Route, (groups, unread): &(Part<Group>, Option
         section #groups {
             h2 { "Consumer groups" }
             @if let Some(why) = unread { p .notice { "This list can be incomplete or out of date: " (message(why)) } }
-            (table(view, &["Group", "State", "Partitions>", "Trouble"], groups, empty, row))
+            (table(view, &["Group", "State", "Partitions>", "Age>", "Trouble"], groups, empty, row))
         }
     }
 }

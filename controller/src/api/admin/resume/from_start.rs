@@ -8,6 +8,7 @@ use common::identity::CommittedOffset;
 use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicName, TopicPartition};
 use common::plural::listed;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 
@@ -34,6 +35,8 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
     let originals = originals(&handle.state(), &selection.settings);
     let clusters = (selection.source.clone(), selection.target.clone());
     let access = api.probes.access();
+    let cancellation = Cancellation::default();
+    let _cancel_on_drop = cancellation.on_drop();
     let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
         let Selection { settings, topics, .. } = &selection;
         let described = describe(target, topics.values().map(|topic| &topic.target))?.0;
@@ -60,7 +63,12 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
         let mut not_empty = Vec::new();
         if !suspects.is_empty() {
             match access.batch_client(&selection.source, &selection.target) {
-                Ok(client) => not_empty.extend(strays::delete(client, &suspects)?),
+                Ok(client) => {
+                    let both =
+                        ReadClusters::Both(&selection.source, &selection.target, IsolationLevel::ReadUncommitted);
+                    let reader = access.reader("purges", both)?;
+                    not_empty.extend(strays::delete(&reader, &cancellation, client, &suspects)?);
+                }
                 // Only librdkafka supports the properties of these clusters.
                 Err(_) => not_empty.extend(suspects.into_keys().map(|partition| partition.topic)),
             }
