@@ -111,3 +111,19 @@ fn searches_share_a_lookup() {
     assert_eq!(reader.run(&Budget::default(), [3, 1, 3].map(|key| lookup.get(key))), [Ok(6), Ok(2), Ok(6)]);
     assert_eq!(requests.get(), 1);
 }
+
+#[test]
+fn batches_that_exceed_the_request_and_the_memory_are_read() {
+    let (cluster, reader) = open(20);
+    let budget = Budget { memory: 32 << 10, ..Budget::default() };
+    for index in 0..20 {
+        cluster.append_text("t", index, "key", &"v".repeat(2 * budget.memory), 1);
+    }
+    let search = async |index: u32| {
+        let large = reader.read(Side::Target, &partition(index), RECORDS..RECORDS + 1).await.unwrap();
+        let end = scan(&reader, index).await;
+        assert!(large.batches.len() > budget.memory);
+        end
+    };
+    assert_eq!(reader.run(&budget, (0..20).map(|index| search(19 - index))), vec![Ok(RECORDS); 20]);
+}

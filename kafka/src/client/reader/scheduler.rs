@@ -4,15 +4,16 @@
 //! frees its memory. Batches can be larger than requested; then the youngest reads return to the queue.
 //!
 //! The clock of reads runs only while the client is polled. A poll without an event counts as its whole timeout, so a
-//! client in memory need not wait.
+//! client in memory need not wait. Other times come from Tokio's clock, which a simulation controls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::task::{Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::reason::Side;
+use tokio::time::Instant;
 
 use super::limits::Budget;
 use super::memory::HeldMemory;
@@ -388,13 +389,12 @@ impl Scheduler {
             return None;
         }
         let side = read.request.side;
+        let is_silent = has_expired(self.run.sides[side as usize].last_progress_at);
         let reason = match self.client.delay(fetch.request_id) {
-            Some((_, reason)) => reason,
-            None if has_expired(self.run.sides[side as usize].last_progress_at) => {
-                self.client.last_error(side).unwrap_or("no response")
-            }
-            // Other partitions may fill the responses.
-            None => return None,
+            Some((since, reason)) if is_silent || since.elapsed() >= self.run.budget.read_timeout => reason,
+            None if is_silent => self.client.last_error(side).unwrap_or("no response"),
+            // Other partitions may have filled the responses so far.
+            _ => return None,
         };
         Some(read.request.error(ErrorKind::Unreachable, reason))
     }

@@ -6,21 +6,22 @@ use std::time::{Duration, Instant};
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::LeaderEpoch;
 use common::reason::Side;
+use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
-    BrokerId, FetchRequest, MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-    TopicName as WireTopic,
+    BrokerId, FetchRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataResponse, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, TopicName as WireTopic,
 };
 use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 
 use super::Cluster;
 use super::write_results::produce_outcome;
 use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
-use crate::error::ErrorKind;
+use crate::error::{Error, ErrorKind};
 use crate::wire::WireBatchClient;
 use crate::wire::connection::ConnectionEvent;
 use crate::wire::connection_selector::ChannelId;
@@ -116,6 +117,47 @@ fn truncation_is_detected_with_offset_for_leader_epoch_before_fetch_version_12()
             "{epoch} {end}"
         );
     }
+}
+
+#[test]
+fn lookups_share_a_request_that_names_each_partition_once_and_survive_a_lost_connection() {
+    let values = BTreeMap::from([("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())]);
+    let mut client = WireBatchClient::new(&values, &values).unwrap();
+    let position = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: true };
+    for (id, index) in [(1, 0), (2, 1), (3, 2), (4, 0)] {
+        let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(index));
+        client.fetch(RequestId(id), Side::Source, &partition, position);
+    }
+    let mut metadata = metadata(1, 5);
+    let first = metadata.topics[0].partitions[0].clone();
+    metadata.topics[0].partitions.extend([1, 2].map(|index| first.clone().with_partition_index(index)));
+    let now = Instant::now();
+    let main = ChannelId::main(1);
+    let mut events = VecDeque::new();
+    let cluster = &mut client.source;
+    cluster.update_metadata(&metadata, now, &mut events);
+    cluster.send(now, &mut events);
+    let versions = Versions([(FetchRequest::KEY, 0..=12), (ListOffsetsRequest::KEY, 0..=5)].into());
+    cluster.channels.get_mut(&main).unwrap().connection.on_opened(versions, now);
+    cluster.send(now, &mut events);
+    assert_eq!(cluster.channels[&main].in_flight.len(), 2);
+
+    // In another order than the request, and with TOPIC_AUTHORIZATION_FAILED for one partition.
+    let partitions = [(2, 29, -1), (1, 0, 11), (0, 0, 10)].map(|(index, code, offset)| {
+        ListOffsetsPartitionResponse::default().with_partition_index(index).with_error_code(code).with_offset(offset)
+    });
+    let topic = ListOffsetsTopicResponse::default().with_name(WireTopic(StrBytes::from_static_str("t")));
+    let topics = vec![topic.with_partitions(partitions.into())];
+    let mut response = Vec::new();
+    ListOffsetsResponse::default().with_topics(topics).encode(&mut response, 5).unwrap();
+    let event = ConnectionEvent::Response { correlation_id: 1, response: response.into(), first_byte_at: now };
+    cluster.on_event(cluster.last_connection_id, event, now, &mut events);
+    let lags = Vec::from_iter(cluster.channels[&main].reads.iter().map(|(id, read)| (id.0, read.lag())));
+    assert_eq!(lags, [(1, 10), (2, 11)]);
+
+    cluster.close_channel(main, Error::new(ErrorKind::Unreachable, "closed"), now, &mut events);
+    assert_eq!(Vec::from_iter(cluster.unrouted_reads.keys().map(|id| id.0)), [1, 2, 4]);
+    assert!(matches!(events.make_contiguous(), [Event::Fetched { request_id: RequestId(3), outcome: Err(_) }]));
 }
 
 #[test]
