@@ -18,7 +18,7 @@ const BYTES_MAX: usize = 64 << 20;
 /// A producer id changes after two billion records, or after a fault. Beyond this number, the oldest is forgotten.
 const PRODUCERS_MAX: usize = 64;
 
-/// Learns the producer id of the reverse route, and passes the offsets that contain only its copies.
+/// Stores the producer id of the reverse route, and passes the offsets that contain only its copies.
 pub(super) fn follow(cursor: &mut Cursor, reverse: &OffsetSyncs) {
     if !cursor.reverse_producers.contains(&reverse.producer) {
         add_producer(cursor, reverse.producer);
@@ -30,11 +30,11 @@ pub(super) fn follow(cursor: &mut Cursor, reverse: &OffsetSyncs) {
     }
     let here = cursor.reverse_sequence.map(|sequence| OffsetSync { source: 0, sequence, target: cursor.scanned });
     let first = Some(reverse.first()).filter(|first| first.target <= cursor.scanned);
-    let shift = |mark: OffsetSync| mark.target - mark.sequence.cast_signed();
-    let has_only_copies = |mark: OffsetSync| here.into_iter().chain(first).any(|from| shift(from) == shift(mark));
-    if let Some(mark) = reverse.entries().iter().find(|mark| mark.target > cursor.scanned && has_only_copies(**mark)) {
-        cursor.reverse_sequence = Some(mark.sequence);
-        pass_to(cursor, mark.target);
+    let shift = |sync: OffsetSync| sync.target - sync.sequence.cast_signed();
+    let has_only_copies = |sync: OffsetSync| here.into_iter().chain(first).any(|from| shift(from) == shift(sync));
+    if let Some(sync) = reverse.entries().iter().find(|sync| sync.target > cursor.scanned && has_only_copies(**sync)) {
+        cursor.reverse_sequence = Some(sync.sequence);
+        pass_to(cursor, sync.target);
     }
 }
 
@@ -60,7 +60,7 @@ pub(super) fn expire(cursor: &mut Cursor, log_start_offset: i64) -> Option<Range
 }
 
 /// Counts on, up to the offset `end` or until it has read enough.
-pub(super) fn count(
+pub(super) async fn count(
     cursor: &mut Cursor,
     log: &Log<'_>,
     end: i64,
@@ -70,15 +70,17 @@ pub(super) fn count(
     let end = end.min(log.offsets.end);
     let mut bytes = 0;
     while cursor.scanned < end && bytes < BYTES_MAX {
-        let flow = log.each_batch(cursor.scanned..end, |batch, is_visible| {
-            bytes += batch.size();
-            count_batch(cursor, batch, is_visible, transform)?;
-            if let Some(reverse) = reverse {
-                follow(cursor, reverse);
-            }
-            let continues = cursor.scanned == batch.header.next_offset() && bytes < BYTES_MAX;
-            Ok(if continues { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-        })?;
+        let flow = log
+            .each_batch(cursor.scanned..end, |batch, is_visible| {
+                bytes += batch.size();
+                count_batch(cursor, batch, is_visible, transform)?;
+                if let Some(reverse) = reverse {
+                    follow(cursor, reverse);
+                }
+                let continues = cursor.scanned == batch.header.next_offset() && bytes < BYTES_MAX;
+                Ok(if continues { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+            })
+            .await?;
         if flow.is_continue() && cursor.scanned < end {
             // Compaction has removed the last batches.
             cursor.reverse_sequence = None;

@@ -13,6 +13,8 @@ mod observe;
 mod report;
 mod scan;
 #[cfg(test)]
+mod scan_test;
+#[cfg(test)]
 mod stranded_test;
 mod view;
 
@@ -21,14 +23,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Revision, RouteName, TopicName};
+use futures_util::future::{join_all, try_join_all};
+use kafka::error::Error;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::compare::transactions::TransactionWatch;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
     self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
+use crate::leader::base::entries::entries;
 use crate::leader::base::latest::Round;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::task_health::TaskName;
@@ -45,7 +50,9 @@ const PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_WHILE_BUSY: Duration = Duration::from_millis(500);
 /// The least pause for each cursor that was written. It limits a route to about 5 kB of log per second.
 const PAUSE_PER_CURSOR: Duration = Duration::from_millis(10);
-/// After this time, the reverse route has committed a trail that covers the observed ends. It commits once a second.
+/// How often a longer pause checks whether the recovery has ended.
+const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// After this time, the reverse route has committed offset syncs for the observed ends. It commits once a second.
 const COMMITTED_WITHIN: Duration = Duration::from_millis(1_200);
 /// About 50 kB. A topic counts for a few cursors, and is never split.
 const CURSORS_PER_ENTRY: usize = 500;
@@ -67,6 +74,7 @@ pub(crate) async fn run(
         route,
         scanned: None,
         cursors_written: 0,
+        recovering: None,
     })
     .await
 }
@@ -79,8 +87,10 @@ struct StrandedTask {
     route: Incarnation,
     /// The version of the handovers in the last round.
     scanned: Option<Revision>,
-    /// By the last scan.
+    /// The `routine_cursors` of the last scan.
     cursors_written: u32,
+    /// The view of the last round, if it has a recovery.
+    recovering: Option<Arc<View>>,
 }
 
 impl RouteTask for StrandedTask {
@@ -94,6 +104,7 @@ impl RouteTask for StrandedTask {
         }
         let begun = Instant::now();
         self.scanned = self.version();
+        self.recovering = None;
         if self.scanned.is_none() {
             self.pools.release();
             return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(PAUSE, Duration::ZERO))));
@@ -104,6 +115,7 @@ impl RouteTask for StrandedTask {
         };
         self.scanned = view.route.handovers_changed();
         self.cursors_written = 0;
+        self.recovering = view.recovery.is_some().then(|| view.clone());
         let mut findings = self.scan(&view).await;
         if let Ok(findings) = &mut findings {
             let open = findings.open_transactions.values_mut().flatten();
@@ -120,9 +132,19 @@ impl RouteTask for StrandedTask {
 
     async fn changed(&mut self) {
         let mut revisions = self.context.log.revisions();
+        let mut check_at = Instant::now() + RECOVERY_CHECK_INTERVAL;
         while self.version() == self.scanned {
-            if revisions.changed().await.is_err() {
-                std::future::pending::<()>().await;
+            tokio::select! {
+                biased;
+                () = sleep_until(check_at), if self.recovering.is_some() => {
+                    if self.is_recovered().await == Ok(true) {
+                        return;
+                    }
+                    check_at = Instant::now() + RECOVERY_CHECK_INTERVAL;
+                }
+                changed = revisions.changed() => if changed.is_err() {
+                    std::future::pending::<()>().await;
+                },
             }
         }
     }
@@ -132,12 +154,11 @@ impl StrandedTask {
     /// Scans once, and writes the result to the table.
     async fn scan(&mut self, view: &Arc<View>) -> Result<Findings, Obstacle> {
         let clusters = [&view.config.source, &view.config.target];
-        if let Some(recovery) = &view.recovery {
-            let of = view.clone();
-            if self.pools.run(clusters, |_| (), move |[source, _]| is_recovered(&of, source)).await? {
-                self.apply(StrandedAction::Finish { recovery: recovery.name.clone() }).await?;
-                return Err(Obstacle::Outdated);
-            }
+        if let Some(recovery) = &view.recovery
+            && self.is_recovered().await?
+        {
+            self.apply(StrandedAction::Finish { recovery: recovery.name.clone() }).await?;
+            return Err(Obstacle::Outdated);
         }
         let of = view.clone();
         let observed = self.pools.run(clusters, |_| (), move |[source, _]| Observed::of(&of, source)).await?;
@@ -145,19 +166,31 @@ impl StrandedTask {
             sleep(COMMITTED_WITHIN).await;
         }
         let of = view.clone();
-        let access = self.pools.access();
+        let budget = scan::budget();
+        let _cancel = budget.cancellation.on_drop();
         let scanned =
-            self.pools.run(clusters, |_| (), move |clusters| scan::scan(&of, observed, clusters, &*access)).await?;
+            self.pools.run(clusters, |_| (), move |clusters| scan::scan(&of, observed, clusters, &budget)).await?;
+        self.cursors_written = scanned.routine_cursors;
+        let mut notes = Vec::new();
         for (handover, topics) in scanned.changed {
-            self.cursors_written += topics.values().map(|topic| topic.cursors.len() as u32).sum::<u32>();
-            for topics in entries(topics) {
-                self.apply(StrandedAction::Note { handover, seen: view.revision, topics }).await?;
+            for topics in topic_entries(topics) {
+                notes.push(self.apply(StrandedAction::Note { handover, seen: view.revision, topics }));
             }
         }
-        for event in scanned.events {
-            let _ = self.context.propose_or_log(Command::RecordEvents(vec![event])).await;
+        try_join_all(notes).await?;
+        let mut proposals = Vec::new();
+        for events in entries(scanned.events, |_| 1) {
+            proposals.push(self.context.propose_or_log(Command::RecordEvents(events)));
         }
+        join_all(proposals).await;
         Ok(scanned.findings)
+    }
+
+    async fn is_recovered(&mut self) -> Result<bool, Error> {
+        let Some(view) = &self.recovering else { return Ok(false) };
+        let of = view.clone();
+        let clusters = [&view.config.source, &view.config.target];
+        self.pools.run(clusters, |_| (), move |[source, _]| is_recovered(&of, source)).await
     }
 
     async fn apply(&self, action: StrandedAction) -> Result<(), Obstacle> {
@@ -175,7 +208,7 @@ impl StrandedTask {
 }
 
 /// Splits topics into log entries.
-fn entries(topics: BTreeMap<TopicName, HandedTopic>) -> Vec<BTreeMap<TopicName, HandedTopic>> {
+fn topic_entries(topics: BTreeMap<TopicName, HandedTopic>) -> Vec<BTreeMap<TopicName, HandedTopic>> {
     let mut entries = Vec::new();
     let mut room = 0;
     for (name, topic) in topics {

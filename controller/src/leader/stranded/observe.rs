@@ -1,6 +1,6 @@
 //! The first step of a scan: which topics the old source has, and where they end. Blocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
@@ -12,9 +12,6 @@ use super::view::View;
 use crate::leader::clusters::Cluster;
 use crate::leader::topics::selection::describe;
 use crate::state::{Cursor, HandedTopic, Loss};
-
-/// The number of partitions in one request.
-const PARTITIONS_MAX: usize = 1_000;
 
 pub(super) type Offsets = BTreeMap<TopicPartition, Result<NextOffset, Error>>;
 pub(super) type Committed = BTreeMap<TopicPartition, CommittedOffset>;
@@ -28,12 +25,17 @@ pub(super) struct Observed {
 impl Observed {
     pub fn of(view: &View, source: &Cluster) -> Result<Self, Error> {
         let listing = source.topics()?;
-        let mut all = Vec::new();
-        let mut partitions = Vec::new();
+        let mut by_handover = Vec::new();
         for handover in &view.route.handovers {
             let mut known = view.topics_of(handover, listing);
             known.retain(|name, topic| !topic.is_settled() && !view.is_recovering(handover, name));
-            let (described, _) = describe(source.admin(), known.keys())?;
+            by_handover.push(known);
+        }
+        let names = BTreeSet::from_iter(by_handover.iter().flat_map(|known| known.keys()));
+        let (described, _) = describe(source.admin(), names.into_iter())?;
+        let mut all = Vec::new();
+        let mut partitions = Vec::new();
+        for known in by_handover {
             let mut topics = BTreeMap::new();
             for (name, topic) in known {
                 let topic = described[&name].clone().map(|found| identified(topic, found));
@@ -98,12 +100,7 @@ pub(super) fn partitions_of(topic: &TopicName) -> impl Iterator<Item = TopicPart
 }
 
 pub(super) fn offsets(cluster: &Cluster, partitions: &[TopicPartition], query: OffsetQuery) -> Result<Offsets, Error> {
-    let mut offsets = Offsets::new();
-    for partitions in partitions.chunks(PARTITIONS_MAX) {
-        let queries: Vec<_> = partitions.iter().map(|partition| (partition.clone(), query)).collect();
-        offsets.extend(partitions.iter().cloned().zip(cluster.admin().offsets(&queries)?));
-    }
-    Ok(offsets)
+    Ok(partitions.iter().cloned().zip(cluster.admin().partition_offsets(partitions, query)?).collect())
 }
 
 pub(super) fn committed(cluster: &Cluster, group: &str) -> Result<Committed, Error> {

@@ -1,7 +1,10 @@
 //! The second step of a scan: brings each cursor up to the end that was observed. Blocks.
+//!
+//! All partitions are read at once. A count that the budget interrupts continues in the next scan. The search for the
+//! copied position would start again, so the interrupted ones are repeated in chunks that run to their end.
 
-use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -13,8 +16,7 @@ use common::plural::counted;
 use common::reason::Side;
 use kafka::batch::ProducerSequence;
 use kafka::client::admin::OffsetQuery;
-use kafka::client::batches::Fetched;
-use kafka::client::reader::Reader;
+use kafka::client::reader::{Budget, IsolationLevel, Lookup, Reader};
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::Transform;
 
@@ -25,12 +27,16 @@ use super::report::{Cleanup, Findings, Obstacle};
 use super::view::View;
 use crate::compare::Log;
 use crate::compare::transactions::{self, OpenTransaction};
-use crate::leader::clusters::{Cluster, ClusterAccess};
+use crate::leader::clusters::Cluster;
 use crate::state::{Cursor, EventKind, HandedTopic, Handover, LastKnown, Loss, NewEvent};
 
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// After so many timeouts, a scan reads no further partition: a whole cluster is probably lost.
-const TIMEOUTS_MAX: u32 = 3;
+/// The limits for reading all partitions at once.
+const BYTES_MAX: u64 = 1 << 30;
+const RUN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How many interrupted searches for the copied position are repeated together.
+const CHUNK_PARTITIONS: usize = 256;
+/// No further chunk starts after this multiple of the budget. So the interrupted run is a small part of a scan.
+const BUDGETS_MAX: u64 = 4;
 
 #[derive(Default)]
 pub(super) struct Scanned {
@@ -38,6 +44,10 @@ pub(super) struct Scanned {
     pub changed: BTreeMap<Revision, BTreeMap<TopicName, HandedTopic>>,
     pub events: Vec<NewEvent>,
     pub findings: Findings,
+    /// The cursors in `changed`, except for topics with a newly confirmed one, which happens only once.
+    pub routine_cursors: u32,
+    /// The topics that have stranded records.
+    stranded_topics: BTreeSet<TopicName>,
     /// The last stable offsets at which counts have stopped.
     blocked: BTreeMap<TopicPartition, i64>,
 }
@@ -49,13 +59,19 @@ enum Counted {
     Stable(i64),
 }
 
+pub(super) fn budget() -> Budget {
+    Budget { bytes: BYTES_MAX, run_timeout: Some(RUN_TIMEOUT), ..Budget::default() }
+}
+
 pub(super) fn scan(
     view: &View,
     observed: Observed,
     [source, target]: &[Cluster; 2],
-    access: &dyn ClusterAccess,
+    budget: &Budget,
 ) -> Result<Scanned, Error> {
     let partitions: Vec<TopicPartition> = observed.high_watermarks.keys().cloned().collect();
+    let reader = source.reader("stranded", target, IsolationLevel::ReadUncommitted)?;
+    let target_offsets = Lookup::new(&reader, |partitions: &[TopicPartition]| log_offsets(target, partitions));
     let scan = Scan {
         view,
         source,
@@ -65,17 +81,28 @@ pub(super) fn scan(
         high_watermarks: observed.high_watermarks,
         committed: OnceCell::new(),
         reverse_committed: view.reverses.keys().map(|name| (name, OnceCell::new())).collect(),
-        access,
-        reader: RefCell::default(),
-        timeouts: Cell::new(0),
+        reader: &reader,
+        target_offsets: &target_offsets,
     };
     let mut scanned = Scanned::default();
-    for (handover, topics) in view.route.handovers.iter().zip(observed.topics) {
-        for (name, topic) in topics {
+    let mut topics = Vec::new();
+    for (handover, of_handover) in view.route.handovers.iter().zip(&observed.topics) {
+        for (name, topic) in of_handover {
             match topic {
-                Ok(topic) => scan.topic(handover, name, topic, &mut scanned),
-                Err(error) => drop(scanned.findings.obstacles.insert(name, error.into())),
+                Ok(topic) => topics.push(TopicScan::new(&scan, handover, name, topic)),
+                Err(error) => drop(scanned.findings.obstacles.insert(name.clone(), error.clone().into())),
             }
+        }
+    }
+    read(&reader, budget, topics.iter_mut().flat_map(|topic| &mut topic.partitions).collect());
+    for topic in topics {
+        topic.finish(&view.config.name, &mut scanned);
+    }
+    let names = Vec::from_iter(std::mem::take(&mut scanned.stranded_topics));
+    let configs = source.topic_configs(&names).unwrap_or_default();
+    for (name, configs) in names.into_iter().zip(configs) {
+        if let Ok(configs) = configs {
+            scanned.findings.cleanups.insert(name, Cleanup::of(&configs));
         }
     }
     let blocked = std::mem::take(&mut scanned.blocked).into_iter();
@@ -87,7 +114,29 @@ pub(super) fn scan(
     Ok(scanned)
 }
 
-/// Committed offsets and batches are requested only if a cursor needs them.
+fn read(reader: &Reader, budget: &Budget, mut partitions: Vec<&mut PartitionScan<'_>>) {
+    // Long counts must not use up the budget of each scan before the short ones start.
+    partitions.sort_by_cached_key(|partition| partition.unread_offsets());
+    reader.run(budget, partitions.iter_mut().map(|partition| partition.run()));
+    partitions.retain(|partition| partition.is_interrupted() && partition.cursor.unconfirmed.is_some());
+    // `locate` and `count` limit the bytes of each partition.
+    let to_end = Budget { bytes: u64::MAX, run_timeout: None, ..budget.clone() };
+    for chunk in partitions.chunks_mut(CHUNK_PARTITIONS) {
+        reader.run(&to_end, chunk.iter_mut().map(|partition| partition.run()));
+        if reader.fetched_bytes() / BUDGETS_MAX >= budget.bytes {
+            break;
+        }
+    }
+}
+
+/// From the log start offset to the high watermark of each partition.
+fn log_offsets(cluster: &Cluster, partitions: &[TopicPartition]) -> Result<Vec<Result<Range<i64>, Error>>, Error> {
+    let starts = cluster.starts(partitions)?;
+    let ends = cluster.ends(partitions)?;
+    Ok(starts.into_iter().zip(ends).map(|(start, end)| Ok(start?.0..end?.0)).collect())
+}
+
+/// Committed offsets, offsets of the target and batches are requested only if a cursor needs them.
 struct Scan<'a> {
     view: &'a View,
     source: &'a Cluster,
@@ -97,9 +146,17 @@ struct Scan<'a> {
     high_watermarks: Offsets,
     committed: OnceCell<Result<Committed, Error>>,
     reverse_committed: BTreeMap<&'a RouteName, OnceCell<Result<Committed, Error>>>,
-    access: &'a dyn ClusterAccess,
-    reader: RefCell<Option<Reader>>,
-    timeouts: Cell<u32>,
+    reader: &'a Reader,
+    target_offsets: &'a Lookup<'a, TopicPartition, Range<i64>>,
+}
+
+/// The scan of one topic of a handover.
+struct TopicScan<'a> {
+    handover: &'a Handover,
+    name: &'a TopicName,
+    topic: &'a HandedTopic,
+    /// Empty if the source lacks the topic.
+    partitions: Vec<PartitionScan<'a>>,
 }
 
 /// The scan of one partition.
@@ -108,19 +165,43 @@ struct PartitionScan<'a> {
     handover: &'a Handover,
     topic: &'a HandedTopic,
     partition: TopicPartition,
+    cursor: Cursor,
+    result: Result<Counted, Obstacle>,
     /// Offsets that the source no longer has, and that may have had stranded records.
     lost: Vec<Range<i64>>,
     late_copies: u64,
 }
 
-impl Scan<'_> {
-    fn topic(&self, handover: &Handover, name: TopicName, before: HandedTopic, scanned: &mut Scanned) {
-        let mut topic = before.clone();
+impl<'a> TopicScan<'a> {
+    fn new(scan: &'a Scan<'a>, handover: &'a Handover, name: &'a TopicName, topic: &'a HandedTopic) -> Self {
+        let cursors = if topic.is_missing { Vec::new() } else { topic.cursors.clone() };
+        let partitions = partitions_of(name).zip(cursors).map(|(partition, cursor)| PartitionScan {
+            scan,
+            handover,
+            topic,
+            partition,
+            cursor,
+            result: Err(Obstacle::Outdated),
+            lost: Vec::new(),
+            late_copies: 0,
+        });
+        Self { handover, name, topic, partitions: partitions.collect() }
+    }
+
+    fn finish(self, route: &RouteName, scanned: &mut Scanned) {
+        let Self { handover, name, .. } = self;
+        let mut topic = self.topic.clone();
         let mut late_copies = 0;
-        for (partition, cursor) in partitions_of(&name).zip(&mut topic.cursors).filter(|_| !before.is_missing) {
-            let mut scan =
-                PartitionScan { scan: self, handover, topic: &before, partition, lost: Vec::new(), late_copies: 0 };
-            match scan.advance(cursor) {
+        let mut has_confirmed = false;
+        for (scan, cursor) in self.partitions.into_iter().zip(&mut topic.cursors) {
+            let result = if scan.is_interrupted() {
+                Err(Obstacle::Pending(format!("{} is not read to its end yet", scan.partition)))
+            } else {
+                scan.result
+            };
+            has_confirmed |= cursor.unconfirmed.is_some() && scan.cursor.unconfirmed.is_none();
+            *cursor = scan.cursor;
+            match result {
                 Ok(Counted::All) => {}
                 Ok(Counted::Stable(offset)) => {
                     scanned.blocked.insert(scan.partition.clone(), offset);
@@ -143,52 +224,43 @@ impl Scan<'_> {
                 counted(late_copies, "record"),
                 topic.target
             );
-            scanned.events.push(NewEvent::new(EventKind::Fence, text).on_topic(&self.view.config.name, &name));
+            scanned.events.push(NewEvent::new(EventKind::Fence, text).on_topic(route, name));
         }
-        if topic.records() > 0
-            && let Ok([Ok(configs)]) = self.source.topic_configs(std::slice::from_ref(&name)).as_deref()
-        {
-            scanned.findings.cleanups.insert(name.clone(), Cleanup::of(configs));
+        if topic.records() > 0 {
+            scanned.stranded_topics.insert(name.clone());
         }
-        if handover.topics.get(&name) != Some(&topic) {
-            scanned.changed.entry(handover.id).or_default().insert(name, topic);
-        }
-    }
-
-    fn fetch(&self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
-        let mut reader = self.reader.borrow_mut();
-        let reader = match &mut *reader {
-            Some(reader) => reader,
-            none => {
-                let client = self.access.batch_client(&self.view.config.source, &self.view.config.target)?;
-                none.insert(Reader::new(client, READ_TIMEOUT))
+        if handover.topics.get(name) != Some(&topic) {
+            if !has_confirmed {
+                scanned.routine_cursors += topic.cursors.len() as u32;
             }
-        };
-        self.request(|| reader.read(side, partition, offset))
-    }
-
-    /// Sends a request for one partition, unless too many have timed out.
-    fn request<T>(&self, send: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
-        if self.timeouts.get() >= TIMEOUTS_MAX {
-            return Err(Error::new(ErrorKind::Unreachable, "requests for several partitions have timed out"));
+            scanned.changed.entry(handover.id).or_default().insert(name.clone(), topic);
         }
-        let response = send();
-        if response.as_ref().is_err_and(|error| error.kind == ErrorKind::Unreachable) {
-            self.timeouts.set(self.timeouts.get() + 1);
-        }
-        response
     }
 }
 
 impl<'a> PartitionScan<'a> {
-    fn advance(&mut self, cursor: &mut Cursor) -> Result<Counted, Obstacle> {
+    /// The cursor keeps its progress after an error, too.
+    async fn run(&mut self) {
+        let mut cursor = std::mem::take(&mut self.cursor);
+        self.result = self.advance(&mut cursor).await;
+        self.cursor = cursor;
+    }
+
+    fn is_interrupted(&self) -> bool {
+        matches!(&self.result, Err(Obstacle::Failed(error)) if error.kind == ErrorKind::BudgetExhausted)
+    }
+
+    fn unread_offsets(&self) -> i64 {
+        let high_watermark = self.scan.high_watermarks[&self.partition].as_ref().map_or(0, |end| end.0);
+        self.cursor.end.unwrap_or(high_watermark) - self.cursor.scanned
+    }
+
+    async fn advance(&mut self, cursor: &mut Cursor) -> Result<Counted, Obstacle> {
         let scan = self.scan;
         let partition = self.partition.clone();
         let high_watermark = scan.high_watermarks[&partition].clone()?.0;
-        let log = Log {
-            offsets: scan.log_starts[&partition].clone()?.0..scan.last_stable[&partition].clone()?.0,
-            fetch: &|offset| scan.fetch(Side::Source, &partition, offset),
-        };
+        let offsets = scan.log_starts[&partition].clone()?.0..scan.last_stable[&partition].clone()?.0;
+        let log = Log::new(scan.reader, Side::Source, &partition, offsets);
         self.lost.extend(count::truncate(cursor, high_watermark));
         if self.topic.is_returned && cursor.end.is_none() {
             cursor.end = Some(self.restart_offset()?.max(cursor.until).min(high_watermark));
@@ -196,7 +268,8 @@ impl<'a> PartitionScan<'a> {
         let end = cursor.end.unwrap_or(high_watermark);
         let has_work = cursor.unconfirmed.is_some() || cursor.scanned < end;
         let reverse = if has_work { self.reverse_committed()? } else { None };
-        if let Some(reverse) = reverse.filter(|_| cursor.end.is_none())
+        if let Some(reverse) = reverse
+            && cursor.end.is_none()
             && scan.view.reverses[&self.handover.reverse].engine == Engine::Records
         {
             // Its copies have the producer ids of an ordinary client.
@@ -215,7 +288,7 @@ impl<'a> PartitionScan<'a> {
             if !self.topic.is_returned && scan.view.unfenced.contains(&partition) {
                 return Err(Obstacle::Pending(format!("the last worker of {partition} is not fenced yet")));
             }
-            let located = self.locate(&known, &log, returned_at)?;
+            let located = self.locate(&known, &log, returned_at).await?;
             // The same for copies that are newer than the last report.
             if located.is_cut_short && log.offsets.end < high_watermark {
                 return Ok(Counted::Stable(log.offsets.end));
@@ -235,7 +308,7 @@ impl<'a> PartitionScan<'a> {
         if cursor.scanned < end {
             // A recovery copies by the current options of the route.
             let transform = Transform::of(&scan.view.config, &partition.topic, &self.topic.target, None);
-            count::count(cursor, &log, end, reverse.as_ref(), &transform.map_err(Error::from)?)?;
+            count::count(cursor, &log, end, reverse.as_ref(), &transform.map_err(Error::from)?).await?;
         }
         if cursor.scanned >= end {
             Ok(Counted::All)
@@ -259,41 +332,36 @@ impl<'a> PartitionScan<'a> {
         cursor.restart_at(located.offset.min(log.offsets.end));
     }
 
-    fn locate(&self, known: &LastKnown, source: &Log<'_>, returned_at: i64) -> Result<Located, Error> {
+    async fn locate(&self, known: &LastKnown, source: &Log<'_>, returned_at: i64) -> Result<Located, Error> {
         // A switch back overwrites the committed offset, shortly before the table changes.
         let committed = self
             .committed()?
             .filter(|offset| !self.topic.is_returned && (offset.owner().is_some() || known.acked_offset.is_none()));
         let committed_offset = committed.map(|offset| offset.position.next_offset.0);
-        let trails = known
+        let candidates = known
             .offset_syncs
             .map(OffsetSyncs::from)
             .into_iter()
             .chain(committed.and_then(|offset| offset.offset_syncs));
-        let offset_syncs = trails.max_by_key(|offset_syncs| offset_syncs.newest().target);
         let is_all_copied = known.is_clean && committed_offset == Some(returned_at);
-        let Some(offset_syncs) = offset_syncs.filter(|_| !is_all_copied) else {
+        let newest = if is_all_copied { None } else { candidates.max_by_key(|syncs| syncs.newest().target) };
+        let Some(offset_syncs) = newest else {
             let offset = committed_offset.max(known.acked_offset);
             let is_exact = offset.is_none() || known.is_clean && committed.is_some();
             let offset = offset.unwrap_or(source.offsets.start);
             return Ok(Located { offset, is_exact, late_copies: 0, is_cut_short: offset > source.offsets.end });
         };
         let scan = self.scan;
-        let copy = [TopicPartition::new(self.topic.target.clone(), self.partition.partition)];
-        let target_offsets = || {
-            let start = scan.target.starts(&copy)?.remove(0)?;
-            let end = scan.target.ends(&copy)?.remove(0)?;
-            Ok(start.0..end.0)
-        };
-        let target =
-            Log { offsets: scan.request(target_offsets)?, fetch: &|offset| scan.fetch(Side::Target, &copy[0], offset) };
+        let copy = TopicPartition::new(self.topic.target.clone(), self.partition.partition);
+        let target = Log::new(scan.reader, Side::Target, &copy, scan.target_offsets.get(copy.clone()).await?);
         let history = committed.filter(|offset| offset.owner().is_some()).map(|offset| &offset.rules);
         let transform = Transform::of(&scan.view.config, &self.partition.topic, &self.topic.target, history)?;
         let at_switch = known
             .offset_syncs
             .zip(known.sequence)
             .map(|(offset_syncs, sequence)| ProducerSequence { producer: offset_syncs.producer, sequence });
-        let mut located = Locator { source, target: &target, transform: &transform }.locate(offset_syncs, at_switch)?;
+        let mut located =
+            Locator { source, target: &target, transform: &transform }.locate(offset_syncs, at_switch).await?;
         // Nothing was written after a clean release.
         located.is_exact |= known.is_clean && committed.is_some() && located.offset >= offset_syncs.newest().source;
         Ok(located)

@@ -1,6 +1,7 @@
 use std::cell::Cell;
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs, successor};
+use futures_util::FutureExt;
 use kafka::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord};
 use kafka::client::batches::Fetched;
 use kafka::error::Error;
@@ -41,10 +42,14 @@ impl Partition {
         Ok(Fetched { batches: batch.bytes().clone(), last_stable_offset: self.end, ..Fetched::default() })
     }
 
+    fn log(&self) -> Log<'_> {
+        Log::from_fn(0..self.end, move |offset| self.fetch(offset))
+    }
+
     fn count(&self, cursor: &mut Cursor, reverse: &OffsetSyncs) {
-        let log = Log { offsets: 0..self.end, fetch: &|offset| self.fetch(offset) };
+        let log = self.log();
         count::follow(cursor, reverse);
-        count::count(cursor, &log, self.end, Some(reverse), &Default::default()).unwrap();
+        count::count(cursor, &log, self.end, Some(reverse), &Default::default()).now_or_never().unwrap().unwrap();
     }
 }
 
@@ -66,9 +71,9 @@ fn offset_syncs(first_target: i64, sequence: u64, target: i64) -> OffsetSyncs {
 
 #[test]
 fn the_copied_position_is_exact_or_earlier() {
-    // The newest mark is behind the second record.
+    // The newest offset sync is behind the second record.
     for (case, source, target, at_switch, offset, is_exact, late_copies) in [
-        ("copies behind the mark", "ABCDEF", "abcdX", Some(4), 4, true, 0),
+        ("copies after the offset sync", "ABCDEF", "abcdX", Some(4), 4, true, 0),
         ("late copies", "ABCDEF", "abcXYde", Some(3), 5, true, 2),
         ("late copies without a search at the switch", "ABCDEF", "abcXYde", None, 5, true, 2),
         ("the target has lost records", "ABCDEF", "aXYZ", None, 1, true, 0),
@@ -82,13 +87,9 @@ fn the_copied_position_is_exact_or_earlier() {
         ("equal records", "AAAAAA", "aaa", Some(3), 3, true, 0),
     ] {
         let [source, target] = [source, target].map(Partition::of);
-        let locator = Locator {
-            source: &Log { offsets: 0..source.end, fetch: &|offset| source.fetch(offset) },
-            target: &Log { offsets: 0..target.end, fetch: &|offset| target.fetch(offset) },
-            transform: &Default::default(),
-        };
+        let locator = Locator { source: &source.log(), target: &target.log(), transform: &Default::default() };
         let at_switch = at_switch.map(|sequence| ProducerSequence { producer: OURS, sequence });
-        let located = locator.locate(offset_syncs(0, 2, 2), at_switch).unwrap();
+        let located = locator.locate(offset_syncs(0, 2, 2), at_switch).now_or_never().unwrap().unwrap();
         assert_eq!((located.offset, located.is_exact, located.late_copies), (offset, is_exact, late_copies), "{case}");
     }
 }
@@ -97,12 +98,11 @@ fn the_copied_position_is_exact_or_earlier() {
 fn copies_without_a_readable_original_are_noticed() {
     for (source, is_cut_short) in [("ABC", true), ("ABCD", false), ("ABCDE", false)] {
         let [source, target] = [source, "abcd"].map(Partition::of);
-        let locator = Locator {
-            source: &Log { offsets: 0..source.end, fetch: &|offset| source.fetch(offset) },
-            target: &Log { offsets: 0..target.end, fetch: &|offset| target.fetch(offset) },
-            transform: &Default::default(),
-        };
-        assert_eq!(locator.locate(offset_syncs(0, 2, 2), None).unwrap().is_cut_short, is_cut_short);
+        let locator = Locator { source: &source.log(), target: &target.log(), transform: &Default::default() };
+        assert_eq!(
+            locator.locate(offset_syncs(0, 2, 2), None).now_or_never().unwrap().unwrap().is_cut_short,
+            is_cut_short
+        );
     }
 }
 
