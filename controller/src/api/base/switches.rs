@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::config::ClusterConfig;
 use common::ids::Revision;
+use kafka::client::reader::Reader;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -30,10 +32,17 @@ pub struct SwitchRun {
 #[derive(Default)]
 pub struct SwitchWork {
     pub machine: Machine,
-    /// The searches of the target that the last step has not finished.
-    pub searches: Searches,
+    pub searches: OpenSearches,
     /// Set once the last pass over the schemas has begun.
     pub schemas: Option<LastPass>,
+}
+
+/// The searches of the target that the last step has not finished.
+#[derive(Default)]
+pub struct OpenSearches {
+    pub searches: Searches,
+    /// Their connections, and the configuration of these. The mutex only makes the reader `Sync`.
+    pub reader: Option<(ClusterConfig, Mutex<Reader>)>,
 }
 
 #[derive(Clone)]

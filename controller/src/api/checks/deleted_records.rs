@@ -7,21 +7,19 @@
 //! Each step concerns only the partitions that the previous one has left. A target that has deleted no copy needs no
 //! response of the source.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::ops::{ControlFlow, Range};
+use std::time::Duration;
 
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::plural::{counted, grouped};
 use common::reason::Side;
-use kafka::batch::Batch;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
-use kafka::client::batches::Fetched;
-use kafka::client::reader::Reader;
+use kafka::client::reader::{Budget, Cancellation, IsolationLevel, Lookup, ReadClusters, Reader};
 use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -33,12 +31,14 @@ use crate::leader::now_ms;
 use crate::leader::purges::Purged;
 use crate::leader::topics::configs::is_compacted;
 
-/// The number of partitions in one request.
-const PARTITIONS_MAX: usize = 1_000;
-/// After this time, a step begins no further fetch or chunk. That leaves it time to finish within `TIMEOUT`.
-const STEP_MAX: Duration = Duration::from_millis(2_500);
+/// Reading ends after this time, so that its results arrive within `TIMEOUT`.
+const STEP_MAX: Duration = Duration::from_millis(3_250);
+/// These are counted before all others. If many long counts shared the time, none might end and prove a loss.
+const FIRST_PARTITIONS: usize = 8;
 /// How much is read of each side of a partition.
 const READ_BYTES_MAX: usize = 8 << 20;
+/// How much is read to estimate the size of a partition.
+const SAMPLE_BYTES: i64 = 256 << 10;
 
 /// Which partitions are counted.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -176,34 +176,31 @@ async fn find(
     }
     let access = api.probes.access();
     let configs = clusters.clone();
+    let cancellation = Cancellation::default();
+    let _cancel = cancellation.on_drop();
     let request = move |source: &dyn ClusterAdmin, _: &dyn ClusterAdmin| {
         let deadline = Instant::now() + STEP_MAX;
-        let mut described = Vec::new();
-        for chunk in candidates.chunks(PARTITIONS_MAX) {
-            if Instant::now() < deadline {
-                described.extend(describe(source, chunk, &mut findings)?);
-            } else {
-                let suspicious = chunk.iter().filter(|candidate| !candidate.points_to_retention());
-                findings.uncounted.extend(suspicious.map(|candidate| candidate.partition.source.topic.clone()));
-            }
-        }
+        let mut described = describe(source, &candidates, &mut findings)?;
         if depth == Depth::Suspicious {
             described.retain(|partition| partition.has_located_deletion() || !partition.has_retained_offsets());
         }
         if described.is_empty() {
             return Ok(findings);
         }
-        let reader = |cluster: &ClusterConfig| access.target_reader(cluster).map(|client| Reader::new(client, TIMEOUT));
-        let clusters = Clusters {
-            source,
-            source_reader: RefCell::new(reader(&configs.0)?),
-            target_reader: RefCell::new(reader(&configs.1)?),
-            deadline,
-        };
+        let clusters = ReadClusters::Both(&configs.0, &configs.1, IsolationLevel::ReadCommitted);
+        let reader = access.reader("deleted-records", clusters)?;
+        let source_offsets = Lookup::new(&reader, |keys: &[(TopicPartition, i64)]| {
+            offsets(source, keys.iter().map(|(partition, time_ms)| (partition, OffsetQuery::Time(*time_ms))))
+        });
         described.sort_by_key(Described::points_to_retention);
-        for partition in &described {
-            let counted = clusters.count(partition);
-            findings.add(partition, counted, Instant::now() >= clusters.deadline);
+        let (first, others) = described.split_at(FIRST_PARTITIONS.min(described.len()));
+        for partitions in [first, others] {
+            let run_timeout = Some(deadline.saturating_duration_since(Instant::now()));
+            let budget = Budget { run_timeout, cancellation: cancellation.clone(), ..Budget::default() };
+            let counts = reader.run(&budget, partitions.iter().map(|it| count(&reader, &source_offsets, it)));
+            for (partition, counted) in partitions.iter().zip(counts) {
+                findings.add(partition, counted, reader.fetched_bytes() > 0);
+            }
         }
         Ok(findings)
     };
@@ -309,71 +306,52 @@ fn describe<'a>(
     Ok(described)
 }
 
-struct Clusters<'a> {
-    source: &'a dyn ClusterAdmin,
-    source_reader: RefCell<Reader>,
-    target_reader: RefCell<Reader>,
-    deadline: Instant,
-}
-
-impl Clusters<'_> {
-    /// After the deadline, it succeeds only where offsets give the number.
-    fn count(&self, described: &Described<'_>) -> Result<Option<(Deleted, Cause)>, Error> {
-        let Candidate { partition, offsets, retention, .. } = described.candidate;
-        let source = Log {
-            offsets: described.source_start..partition.copied_until,
-            fetch: &|offset| self.fetch(&self.source_reader, &partition.source, offset),
-        };
-        let target = Log {
-            offsets: offsets.clone(),
-            fetch: &|offset| self.fetch(&self.target_reader, &partition.target, offset),
-        };
-        let counter = Counter {
-            partition,
-            source: &source,
-            target: &target,
-            source_admin: self.source,
-            is_compacted: described.source.is_compacted || retention.is_compacted,
-            bytes_max: READ_BYTES_MAX,
-        };
-        let deleted = counter.count()?;
-        if deleted.records == 0 {
-            return Ok(None);
-        }
-        // A search by time also finds transaction markers, which can be younger than their records.
-        let have_expired = described.retained_from >= deleted.until
-            || deleted.max_timestamp_ms.is_some_and(|timestamp| timestamp < retention.expired_before_ms());
-        let is_shorter = if have_expired {
-            retention.ms < described.source.ms
-        } else if retention.bytes < i64::MAX && estimate_bytes(&target)? >= retention.bytes / 2 {
-            // A broker deletes a segment only if `retention.bytes` remain. Half of that allows for the estimate.
-            retention.bytes < described.source.bytes
-        } else {
-            return Ok(Some((deleted, Cause::Unexplained)));
-        };
-        Ok(Some((deleted, if is_shorter { Cause::ShorterRetention } else { Cause::SameRetention })))
+/// Once the budget is exhausted, it succeeds only where offsets give the number. `source_offsets` looks up timestamps.
+async fn count(
+    reader: &Reader,
+    source_offsets: &Lookup<'_, (TopicPartition, i64), i64>,
+    described: &Described<'_>,
+) -> Result<Option<(Deleted, Cause)>, Error> {
+    let Candidate { partition, offsets, retention, .. } = described.candidate;
+    let source = Log::new(reader, Side::Source, &partition.source, described.source_start..partition.copied_until);
+    let target = Log::new(reader, Side::Target, &partition.target, offsets.clone());
+    let counter = Counter {
+        partition,
+        source: &source,
+        target: &target,
+        is_compacted: described.source.is_compacted || retention.is_compacted,
+        bytes_max: READ_BYTES_MAX,
+    };
+    let deleted =
+        counter.count(async |time_ms: i64| source_offsets.get((partition.source.clone(), time_ms)).await).await?;
+    if deleted.records == 0 {
+        return Ok(None);
     }
-
-    fn fetch(&self, reader: &RefCell<Reader>, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
-        if Instant::now() >= self.deadline {
-            return Err(Error::new(ErrorKind::Unsupported, "there was no time to count"));
-        }
-        reader.borrow_mut().read(Side::Source, partition, offset)
-    }
+    // A search by time also finds transaction markers, which can be younger than their records.
+    let have_expired = described.retained_from >= deleted.until
+        || deleted.max_timestamp_ms.is_some_and(|timestamp| timestamp < retention.expired_before_ms());
+    let is_shorter = if have_expired {
+        retention.ms < described.source.ms
+    } else if retention.bytes < i64::MAX && estimate_bytes(&target).await? >= retention.bytes / 2 {
+        // A broker deletes a segment only if `retention.bytes` remain. Half of that allows for the estimate.
+        retention.bytes < described.source.bytes
+    } else {
+        return Ok(Some((deleted, Cause::Unexplained)));
+    };
+    Ok(Some((deleted, if is_shorter { Cause::ShorterRetention } else { Cause::SameRetention })))
 }
 
 /// The size of a log, if all of it is like its first batches.
-fn estimate_bytes(log: &Log<'_>) -> Result<i64, Error> {
-    if log.offsets.is_empty() {
-        return Ok(0);
-    }
-    let mut batches = (log.fetch)(log.offsets.start)?.batches;
+async fn estimate_bytes(log: &Log<'_>) -> Result<i64, Error> {
     let mut bytes = 0_i64;
     let mut offsets = 0_i64;
-    while let Some(Ok(batch)) = Batch::take(&mut batches) {
-        bytes += i64::from(batch.header.size);
-        offsets += batch.header.next_offset() - batch.header.base_offset;
-    }
+    let _ = log
+        .each_batch(log.offsets.clone(), |batch, _| {
+            bytes += i64::from(batch.header.size);
+            offsets += batch.header.next_offset() - batch.header.base_offset;
+            Ok(if bytes < SAMPLE_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        })
+        .await?;
     Ok(bytes.saturating_mul(log.offsets.end - log.offsets.start) / offsets.max(1))
 }
 
@@ -426,12 +404,14 @@ fn offsets<'a>(
     queries: impl Iterator<Item = (&'a TopicPartition, OffsetQuery)>,
 ) -> Result<Vec<Result<i64, Error>>, Error> {
     let queries: Vec<_> = queries.map(|(partition, query)| (partition.clone(), query)).collect();
-    let found = if queries.is_empty() { Vec::new() } else { admin.offsets(&queries)? };
+    let found = admin.chunked_offsets(&queries)?;
     Ok(found.into_iter().map(|offset| offset.map(|offset| offset.0)).collect())
 }
 
 impl Findings {
-    fn add(&mut self, described: &Described<'_>, counted: Result<Option<(Deleted, Cause)>, Error>, is_late: bool) {
+    /// `has_fetched` tells a lack of time from clusters that return no batches at all.
+    fn add(&mut self, described: &Described<'_>, counted: Result<Option<(Deleted, Cause)>, Error>, has_fetched: bool) {
+        let is_late = has_fetched && counted.as_ref().is_err_and(|error| error.kind == ErrorKind::BudgetExhausted);
         let Candidate { partition, starts_expired, retention, .. } = described.candidate;
         let topic = partition.source.topic.clone();
         match counted {
@@ -452,7 +432,7 @@ impl Findings {
             Err(_) if is_late && retention.ms < i64::MAX && !described.has_located_deletion() => {
                 self.uncounted_with_retention.insert(topic);
             }
-            Err(error) if error.kind == ErrorKind::Unsupported => {
+            Err(error) if is_late || error.kind == ErrorKind::Unsupported => {
                 self.uncounted.insert(topic);
             }
             Err(error) => self.note_error(error),

@@ -7,6 +7,7 @@ use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted, listed};
 use kafka::client::admin::ClusterAdmin;
+use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::{Instant, timeout_at};
 
@@ -145,13 +146,17 @@ async fn survey(
     topics: BTreeSet<TopicName>,
     timeout: Duration,
 ) -> Result<Vec<MarkerReport>, Error> {
-    // The last partition is read beyond the deadline.
-    let deadline = Instant::now() + timeout * 3 / 4;
+    // The results so far must arrive before the timeout.
+    let deadline = Instant::now() + timeout * 7 / 8;
+    let cancellation = Cancellation::default();
+    let _cancel = cancellation.on_drop();
     let access = api.probes.access();
     let clusters = (view.source.clone(), view.target.clone());
     let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
-        let client = access.batch_client(&view.source, &view.target)?;
-        reports(&view, source, target, client, |topic| topics.is_empty() || topics.contains(topic), deadline)
+        let clusters = ReadClusters::Both(&view.source, &view.target, IsolationLevel::ReadUncommitted);
+        let reader = access.reader("markers", clusters)?;
+        let is_selected = |topic: &TopicName| topics.is_empty() || topics.contains(topic);
+        reports(&view, source, target, &reader, is_selected, deadline, cancellation)
     };
     api.probes.ask_both(clusters, timeout, request).await
 }

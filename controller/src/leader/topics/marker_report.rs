@@ -8,13 +8,13 @@ use common::plural::counted;
 use common::reason::Reason;
 use kafka::batch::MARKER_BYTES;
 use kafka::client::admin::{ClusterAdmin, TopicConfigs};
-use kafka::client::batches::BatchClient;
+use kafka::client::reader::{Cancellation, Reader};
 use kafka::error::Error;
 use tokio::time::Instant;
 
 use super::config_sync::settings;
 use super::configs::{is_compacted, select};
-use super::marker_survey::{Retention, Subject, Survey, Surveyor};
+use super::marker_survey::{Deadline, Retention, Subject, Survey, Surveyor, TopicSurvey};
 use super::selection::Selected;
 use super::view::RouteView;
 
@@ -34,9 +34,10 @@ pub(crate) fn reports(
     view: &RouteView,
     source: &dyn ClusterAdmin,
     target: &dyn ClusterAdmin,
-    client: Box<dyn BatchClient>,
+    reader: &Reader,
     is_selected: impl Fn(&TopicName) -> bool,
     deadline: Instant,
+    cancellation: Cancellation,
 ) -> Result<Vec<MarkerReport>, Error> {
     let at_source = source.topics()?;
     let at_target = target.topics()?;
@@ -60,9 +61,12 @@ pub(crate) fn reports(
     }
     // Those first that can lose records.
     reports.sort_by_key(|report| (report.subject.retention.bytes.is_none(), !report.is_compacted));
-    let mut surveyor = Surveyor::new(view, source, target, client)?;
-    for report in reports.iter_mut().take_while(|_| Instant::now() < deadline) {
-        report.error = surveyor.advance(&report.subject, &mut report.survey, deadline).err();
+    let mut surveys = Vec::from_iter(reports.iter().map(|report| TopicSurvey::new(&report.subject, report.survey)));
+    let surveyor = Surveyor { view, source, target, reader };
+    surveyor.advance(&mut surveys, &Deadline::Hard(deadline, cancellation))?;
+    for (report, topic) in reports.iter_mut().zip(surveys) {
+        report.survey = topic.survey;
+        report.error = topic.error;
     }
     Ok(reports)
 }

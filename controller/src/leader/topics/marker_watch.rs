@@ -13,13 +13,14 @@ use std::time::Duration;
 
 use common::ids::TopicName;
 use common::reason::Reason;
+use kafka::client::reader::IsolationLevel;
 use kafka::error::Error;
 use tokio::time::Instant;
 use tracing::debug;
 
 use super::config_sync::ConfigSync;
 use super::marker_report::{EFFECTS, amount, larger_limit, reason_to_wait};
-use super::marker_survey::{Subject, Survey, Surveyor};
+use super::marker_survey::{Deadline, Subject, Survey, Surveyor, TopicSurvey};
 use super::observe::Observed;
 use super::outcome::{Findings, Inspection};
 use super::view::RouteView;
@@ -139,15 +140,21 @@ impl MarkerWatch {
             return Ok(());
         }
         due.sort_by_key(|watched| (!watched.is_urgent, watched.ended_at, watched.subject.retention.bytes.is_none()));
-        let mut surveyor = Surveyor::new(view, source.admin(), target.admin(), source.batch_client(target)?)?;
-        let deadline = Instant::now() + READ_TIME_MAX;
-        for watched in due.into_iter().take_while(|_| Instant::now() < deadline) {
-            let bytes_before = surveyor.read_bytes();
-            watched.last_error = surveyor.advance(&watched.subject, &mut watched.partial, deadline).err();
+        let reader = source.reader("markers", target, IsolationLevel::ReadUncommitted)?;
+        let surveyor = Surveyor { view, source: source.admin(), target: target.admin(), reader: &reader };
+        let mut surveys = Vec::from_iter(due.iter().map(|watched| TopicSurvey::new(&watched.subject, watched.partial)));
+        surveyor.advance(&mut surveys, &Deadline::Soft(Instant::now() + READ_TIME_MAX))?;
+        for (watched, topic) in due.into_iter().zip(surveys) {
             if !watched.is_urgent {
-                let millis = (surveyor.read_bytes() - bytes_before) * 1_000 / ROUTINE_BYTES_PER_SECOND;
+                let millis = topic.fetched_bytes * 1_000 / ROUTINE_BYTES_PER_SECOND;
                 self.routine_at = self.routine_at.max(Instant::now()) + Duration::from_millis(millis);
             }
+            if topic.error.is_none() && topic.survey == watched.partial {
+                // The time was up before its turn.
+                continue;
+            }
+            watched.partial = topic.survey;
+            watched.last_error = topic.error;
             if watched.last_error.is_some() {
                 watched.ended_at = Some(Instant::now());
             } else if watched.partial.partitions == watched.subject.partitions {

@@ -16,12 +16,15 @@ use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName, Topi
 use common::offsets::NextOffset;
 use common::plural::{counted, listed};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::reader::{IsolationLevel, ReadClusters};
 use kafka::error::Error;
+use parking_lot::Mutex;
 
 use super::handover::Handover;
 use crate::api::admin::route_start;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
+use crate::api::base::switches::OpenSearches;
 use crate::api::base::{Api, lookup};
 use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
@@ -48,7 +51,7 @@ pub async fn find(
     handle: &LeaderHandle,
     route: &RouteName,
     switch: &Switch,
-    searches: &mut Searches,
+    searches: &mut OpenSearches,
 ) -> Result<Found, ApiError> {
     let query = Query::of(handle, route, switch)?;
     let target = query.target.clone();
@@ -130,8 +133,10 @@ impl Query {
             let mut checkpoints = BTreeMap::new();
             for (id, slot) in state.slots_of(route, name) {
                 let Some(mut reached) = handle.reached(id, slot) else { continue };
-                // A trail from before a change of the engine does not know the later copies.
-                reached.offset_syncs = reached.offset_syncs.filter(|_| row.settings.engine == Engine::Batches);
+                if row.settings.engine != Engine::Batches {
+                    // Offset syncs from before a change of the engine do not cover the later copies.
+                    reached.offset_syncs = None;
+                }
                 checkpoints.insert(id.partition, state.storable(reached.checkpoint()));
             }
             let stranded = state.routes().get(&switch.plan.back).and_then(|back| back.handed_over(&topic.target));
@@ -152,15 +157,23 @@ impl Query {
         &self,
         access: &dyn ClusterAccess,
         admin: &dyn ClusterAdmin,
-        searches: &mut Searches,
+        unfinished: &mut OpenSearches,
     ) -> Result<Found, Error> {
+        let searches = &mut unfinished.searches;
         let mut cutovers = self.cutovers_at_ends(admin, searches)?;
         let open = cutovers.len();
         let mut last_error = None;
         let mut shared = BTreeSet::new();
         if !searches.is_empty() {
-            let mut client = access.target_reader(&self.target)?;
-            for (partition, result) in last_copy::find(&mut *client, searches, SEARCH_TIMEOUT) {
+            let reader = match unfinished.reader.take() {
+                Some((target, reader)) if target == self.target => reader.into_inner(),
+                _ => access.reader("switch", ReadClusters::Target(&self.target, IsolationLevel::ReadUncommitted))?,
+            };
+            let results = last_copy::find(&reader, searches, SEARCH_TIMEOUT);
+            if !searches.is_empty() {
+                unfinished.reader = Some((self.target.clone(), Mutex::new(reader)));
+            }
+            for (partition, result) in results {
                 let Some(cutover) = cutovers.get_mut(&partition) else { continue };
                 match result {
                     Ok(last_copy) => {
@@ -210,8 +223,8 @@ impl Query {
             for partition in (0..found.partitions).map(Partition) {
                 let id = RoutePartition { route: self.route.clone(), topic: topic.source_name.clone(), partition };
                 if !self.known.contains(&id) {
-                    let checkpoint =
-                        topic.checkpoints.get(&partition).copied().filter(|_| !found.id.contradicts(topic.target_id));
+                    let is_recreated = found.id.contradicts(topic.target_id);
+                    let checkpoint = if is_recreated { None } else { topic.checkpoints.get(&partition).copied() };
                     let cutover = Cutover { partition: id, start_offset: NextOffset::ZERO, checkpoint };
                     cutovers.insert(TopicPartition::new(name.clone(), partition), cutover);
                 }
@@ -220,8 +233,8 @@ impl Query {
         if cutovers.is_empty() {
             return Ok(cutovers);
         }
-        let offsets =
-            |query| admin.offsets(&Vec::from_iter(cutovers.keys().map(|partition| (partition.clone(), query))));
+        let partitions = Vec::from_iter(cutovers.keys().cloned());
+        let offsets = |query| admin.partition_offsets(&partitions, query);
         let logs = offsets(OffsetQuery::Earliest)?.into_iter().zip(offsets(OffsetQuery::HighWatermark)?);
         for ((partition, cutover), (start, end)) in cutovers.iter_mut().zip(logs) {
             let log = start?.0..end?.0;

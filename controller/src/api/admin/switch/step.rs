@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::ids::{RouteName, TopicName};
 use common::lag::Lag;
 use common::states::SwitchState;
+use futures_util::future::try_join_all;
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::{Instant, timeout};
@@ -13,10 +14,9 @@ use tokio::time::{Instant, timeout};
 use super::{cutover, handover};
 use crate::api::admin::{assignments, groups, routes, topics};
 use crate::api::base::errors::ApiError;
-use crate::api::base::switches::SwitchWork;
+use crate::api::base::switches::{OpenSearches, SwitchWork};
 use crate::api::base::{Api, Leadership, lookup};
 use crate::api::checks::{own_topics, route_check, schemas};
-use crate::leader::last_copy::Searches;
 use crate::leader::{Asked, LeaderHandle};
 use crate::state::{Command, Rejection, Risk, State, Switch, SwitchChange};
 use crate::switch::request::RouteRows;
@@ -98,7 +98,7 @@ impl Execution<'_> {
             }
             Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),
             Step::Pause => {
-                self.work.searches.clear();
+                self.work.searches = OpenSearches::default();
                 self.work.schemas = None;
                 self.change(SwitchChange::Pause).await?;
                 state = SwitchState::Paused;
@@ -121,7 +121,8 @@ impl Execution<'_> {
             return Ok(step);
         }
         let route = &self.request.route;
-        let found = cutover::find(self.api, &self.leading.handle, route, &self.switch, &mut Searches::new()).await?;
+        let found =
+            cutover::find(self.api, &self.leading.handle, route, &self.switch, &mut OpenSearches::default()).await?;
         if let Some(why) = found.waiting_for.filter(|_| found.shared.is_empty()) {
             return Ok(Step::Stay(Obstacle::WaitingFor(why)));
         }
@@ -139,9 +140,11 @@ impl Execution<'_> {
         }
         let found = cutover::find(self.api, handle, route, &self.switch, &mut self.work.searches).await?;
         if !found.entries.is_empty() || found.waiting_for.is_some() {
+            let mut proposals = Vec::new();
             for cutovers in found.entries {
-                self.change(SwitchChange::NoteCutovers(cutovers)).await?;
+                proposals.push(self.change(SwitchChange::NoteCutovers(cutovers)));
             }
+            try_join_all(proposals).await?;
             return Ok(self.work.machine.report(
                 SwitchState::Paused,
                 found.waiting_for.map(Obstacle::WaitingFor),
