@@ -6,7 +6,6 @@
 pub mod apply;
 pub mod assignment;
 mod backup;
-mod batch_reader;
 pub mod cluster;
 mod cluster_check;
 #[cfg(test)]

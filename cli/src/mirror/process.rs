@@ -3,6 +3,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::ids::{PoolName, RouteName, WorkerId};
 use common::lag::Lag;
@@ -10,7 +11,7 @@ use common::net::{Closed, LeaderLink};
 use common::weight::Weight;
 use controller::leader::command_log::{CommandLog, LocalLog};
 use controller::leader::net::{self, Dialer};
-use controller::leader::tombstones::describe_stale_keys;
+use controller::leader::tombstones::{Finding, describe_stale_keys};
 use controller::leader::{Leader, LeaderConfig, LeaderHandle, now_ms};
 use controller::state::{Command, Envelope, TopicState};
 use kafka::client::Clients;
@@ -27,6 +28,8 @@ use crate::output::failure::Failure;
 
 /// The name in the table for changes by the mirror itself.
 const ACTOR: &str = "mirror";
+/// How often the last check of tombstones is polled.
+const TOMBSTONES_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The running leader and worker.
 pub struct Process {
@@ -108,11 +111,18 @@ impl Process {
 
     /// Fails if the source has removed tombstones before this run could copy them.
     pub async fn check_tombstones(&self, route: &RouteName) -> Result<(), Failure> {
-        self.handle.tombstones().refresh(route).await;
+        let is_undecided =
+            |it: &Finding| (it.is_pending || it.is_unchecked) && it.stale_keys == 0 && it.error.is_none();
+        while self.handle.tombstones().refresh(route).await.is_some_and(|findings| findings.values().any(is_undecided))
+        {
+            tokio::time::sleep(TOMBSTONES_INTERVAL).await;
+        }
         let mut lines = Vec::new();
         for (topic, finding) in self.handle.tombstones().of(route) {
             if finding.stale_keys > 0 {
                 lines.push(format!("{topic}: {}", describe_stale_keys(finding.stale_keys)));
+            } else if finding.is_too_large {
+                tracing::warn!(%topic, "tombstones may have been missed, and the topic is too large to compare its keys");
             } else if let Some(error) = finding.error.filter(|_| finding.is_unchecked) {
                 tracing::warn!(%topic, %error, "tombstones may have been missed, and that cannot be checked");
             }

@@ -44,12 +44,6 @@ impl Estimate {
         }
     }
 
-    /// Takes a part out of the job, without counting it as done.
-    pub fn skip(&mut self, amount: u64) {
-        self.total = self.total.saturating_sub(amount);
-        self.samples.iter_mut().for_each(|(_, left)| *left = left.saturating_sub(amount));
-    }
-
     /// The share done. It is 100 only if nothing is left.
     pub fn percent(&self) -> Option<u64> {
         let done = self.total - self.samples.back()?.1;
@@ -133,13 +127,6 @@ mod tests {
     fn a_job_that_stands_still_has_no_time_left_and_is_not_done() {
         let lefts = std::iter::once(u64::MAX).chain([1; 21]);
         assert_eq!(figures(&after(lefts.map(Some))), (Some(99), Some(0.0), None));
-    }
-
-    #[test]
-    fn a_skipped_part_does_not_raise_the_rate() {
-        let mut estimate = after([1_000, 900].map(Some));
-        estimate.skip(600);
-        assert_eq!(figures(&estimate), (Some(25), Some(100.0), Some(3)));
     }
 
     #[test]

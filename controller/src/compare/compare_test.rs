@@ -4,16 +4,16 @@ use std::ops::Range;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, StartPosition};
+use futures_util::FutureExt;
 use kafka::batch::{Builder, Codec, RawRecord, body};
 use kafka::client::batches::Fetched;
 use kafka::error::Error;
-use kafka::fake::FakeCluster;
 use kafka::record::Record;
 
 use super::deleted::{Counter, Deleted, Location, locate};
-use super::keys::{ComparedKeys, KeyComparison};
+use super::key_table::{KeyTable, ROW_BYTES};
+use super::keys::{ComparedKeys, KeyComparison, add_other_source};
 use super::{CopiedPartition, Log};
-use crate::leader::clusters::Cluster;
 
 /// Offset, key and value.
 type Row = (i64, u8, Option<u8>);
@@ -29,7 +29,9 @@ fn end(rows: &[Row]) -> i64 {
 
 /// A response with one record.
 fn fetch(rows: &[Row], from: i64) -> Result<Fetched, Error> {
-    let (offset, key, value) = rows.iter().find(|row| row.0 >= from).expect("a read before the end");
+    let Some((offset, key, value)) = rows.iter().find(|row| row.0 >= from) else {
+        return Ok(Fetched { last_stable_offset: end(rows), ..Fetched::default() });
+    };
     let key = Some(std::slice::from_ref(key));
     let value = value.as_ref().map(std::slice::from_ref);
     let body = body(&Record { offset: 0, leader_epoch: None, timestamp_ms: None, key, value, headers: &[] });
@@ -56,21 +58,26 @@ fn partition(copied_until: i64) -> CopiedPartition {
     }
 }
 
-fn compare(source: &Log<'_>, target: &[Row], other: &[Row], copied_until: i64, keys_max: usize) -> ComparedKeys {
-    KeyComparison {
-        partition: &partition(copied_until),
+fn log(rows: &[Row]) -> Log<'_> {
+    Log::from_fn(0..end(rows), move |offset| fetch(rows, offset))
+}
+
+fn compare(source: Log<'_>, target: &[Row], other: &[Row], copied_until: i64, keys_max: usize) -> ComparedKeys {
+    let partition = partition(copied_until);
+    let mut comparison = KeyComparison {
+        partition: &partition,
         source,
-        target: &Log { offsets: 0..end(target), fetch: &|offset| fetch(target, offset) },
-        other_sources: &[Log { offsets: 0..end(other), fetch: &|offset| fetch(other, offset) }],
-        schema_ids: kafka::transform::IdComparison::Ignore,
-        is_foreign: &|_, _| false,
-        is_stranded: &|_, _, _| false,
+        target: log(target),
+        target_ids: None,
+        is_foreign: Box::new(|_, _| false),
+        is_stranded: Box::new(|_, _, _| false),
         source_alone_until: 0,
         target_alone_until: 0,
-        keys_max,
-    }
-    .run()
-    .unwrap()
+    };
+    let mut table = KeyTable::spilling(keys_max * ROW_BYTES, std::env::temp_dir());
+    comparison.read(&mut table).now_or_never().unwrap().unwrap();
+    add_other_source(&log(other), &mut table).now_or_never().unwrap().unwrap();
+    comparison.finish(table).now_or_never().unwrap().unwrap()
 }
 
 #[test]
@@ -79,9 +86,14 @@ fn the_same_keys_differ_with_any_limit_of_memory() {
     let changes = vec![(50, 1, Some(1)), (52, 50, Some(0)), (60, 3, Some(1)), (61, 4, None)];
     let source = [rows(5, 5..40), changes].concat();
     let target = [rows(0, 0..40), vec![(40, 2, None), (41, 60, Some(0))]].concat();
-    let log = Log { offsets: 0..end(&source), fetch: &|offset| fetch(&source, offset) };
     for keys_max in [1, 7, 1_000] {
-        let compared = compare(&log, &target, &rows(0, 60..61), 60, keys_max);
+        let fetches = Cell::new(0);
+        let counted = Log::from_fn(0..end(&source), |offset| {
+            fetches.set(fetches.get() + 1);
+            fetch(&source, offset)
+        });
+        let compared = compare(counted, &target, &rows(0, 60..61), 60, keys_max);
+        assert_eq!(fetches.get(), source.len() + 3, "each record, the two that differ, and the end");
         let found: Vec<_> =
             compared.differences.iter().map(|it| (it.key[0], it.source_offset, it.target_offset)).collect();
         assert_eq!(found, [(0, None, Some(0)), (1, Some(50), Some(1)), (50, Some(52), None)], "{keys_max}");
@@ -103,7 +115,7 @@ fn a_cleaner_that_runs_during_the_comparison_causes_no_difference() {
             }
             fetch(&source.borrow(), offset)
         };
-        let compared = compare(&Log { offsets: 0..7, fetch: &fetch_source }, &before, &[], 7, 100);
+        let compared = compare(Log::from_fn(0..7, fetch_source), &before, &[], 7, 100);
         assert_eq!(compared.differing, 0, "cleaned at fetch {cleaned_at}: {compared:?}");
     }
 }
@@ -142,17 +154,17 @@ fn only_deleted_copies_whose_originals_exist_are_located() {
 
 #[test]
 fn without_a_trail_the_first_record_of_the_target_is_searched() {
-    let cluster = Cluster::from(&FakeCluster::new("source"));
     let count = |source: &[Row], target: &[Row], is_compacted| {
         Counter {
             partition: &partition(end(source)),
-            source: &Log { offsets: 0..end(source), fetch: &|offset| fetch(source, offset) },
-            target: &Log { offsets: 70..end(target), fetch: &|offset| fetch(target, offset) },
-            source_admin: cluster.admin(),
+            source: &Log::from_fn(0..end(source), |offset| fetch(source, offset)),
+            target: &Log::from_fn(70..end(target), |offset| fetch(target, offset)),
             is_compacted,
             bytes_max: usize::MAX,
         }
-        .count()
+        .count(async |_: i64| -> Result<i64, Error> { unreachable!("all records are read") })
+        .now_or_never()
+        .unwrap()
         .unwrap()
     };
     let source = [rows(0, 0..10), rows(20, 10..30)].concat();

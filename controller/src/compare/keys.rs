@@ -1,46 +1,52 @@
 //! Compares the last record of each key: the table that an application builds from a compacted partition.
 //!
 //! ```text
-//!   one pass: read the target, then the source ── keys that differ ──> read both again ── still differ ──> result
+//!   read the target, then the source ── keys that differ ──> read their records again, and all new ones ──> result
 //! ```
 //!
-//! - Memory is bounded. A pass keeps the keys with the smallest hashes, and the next one continues behind them.
+//! - Each log is read once, into a `KeyTable`.
 //! - The source is read last, so it has each record of the target or a later one of its key. A later one that is not
 //!   copied yet is no difference.
 //! - A cleaner can remove a tombstone after the value before it was read. The second read does not find that value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
-use std::ops::RangeInclusive;
 
+use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka::batch::{Batch, Damaged};
-use kafka::error::Error;
-use kafka::transform::IdComparison;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka::client::reader::{Budget, Reader};
+use kafka::error::{Error, ErrorKind};
+use kafka::transform::{IdComparison, SchemaId, SchemaUse};
 
-use super::{CopiedPartition, Log};
+use super::key_table::{Entry, KeyTable, Last, Origin};
+use super::log::damaged;
+use super::{CopiedPartition, Log, readable_offsets};
 
+/// Records that are read again share a request if fewer offsets lie between them.
+const NEARBY_OFFSETS: i64 = 4_096;
 /// How many differences are described, and how much of each key.
 const DIFFERENCES_MAX: usize = 1_000;
 const KEY_BYTES_MAX: usize = 4_096;
 
+/// Call `read`, then `read_other_sources` if other routes write to the target, and then `finish`.
 pub struct KeyComparison<'a> {
     pub partition: &'a CopiedPartition,
-    pub source: &'a Log<'a>,
-    pub target: &'a Log<'a>,
-    pub schema_ids: IdComparison<'a>,
-    /// The sources of other routes into the target. The target may have their value of a key.
-    pub other_sources: &'a [Log<'a>],
+    /// Both are `growing` logs.
+    pub source: Log<'a>,
+    pub target: Log<'a>,
+    /// The schema ids that copies must have. Without it, ids are ignored.
+    pub target_ids: Option<Box<dyn Fn(SchemaUse) -> Option<SchemaId> + 'a>>,
     /// Whether the target's record of this producer at this offset is known to be no copy of the route.
-    pub is_foreign: &'a dyn Fn(i64, i64) -> bool,
+    pub is_foreign: Box<dyn Fn(i64, i64) -> bool + 'a>,
     /// Whether such a record of a side was stranded by a switch, and is not expected at the other one.
-    pub is_stranded: &'a dyn Fn(Side, i64, i64) -> bool,
+    pub is_stranded: Box<dyn Fn(Side, i64, i64) -> bool + 'a>,
     /// A side can begin with records that the other one has deleted or never got. They are before these offsets, and
     /// before the first record that both have.
     pub source_alone_until: i64,
     pub target_alone_until: i64,
-    /// How many keys a pass holds, with about 150 bytes each. At least one.
-    pub keys_max: usize,
 }
 
 /// Numbers of keys.
@@ -71,27 +77,6 @@ pub struct KeyDifference {
     pub key: Vec<u8>,
 }
 
-/// The last records of a key.
-#[derive(Default)]
-struct Entry {
-    source: Option<Last>,
-    target: Option<Last>,
-}
-
-#[derive(Clone, Copy)]
-struct Last {
-    offset: i64,
-    /// A hash of key, value and headers.
-    body: u64,
-    timestamp_ms: i64,
-    has_append_time: bool,
-    is_tombstone: bool,
-    is_foreign: bool,
-    is_stranded: bool,
-    /// Whether the route's filter drops it. The target may then have an earlier value of its key.
-    is_dropped: bool,
-}
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     Equal,
@@ -108,128 +93,141 @@ enum Outcome {
 /// By the hash of the key.
 type Entries = BTreeMap<u64, Entry>;
 
-impl KeyComparison<'_> {
-    pub fn run(mut self) -> Result<ComparedKeys, Error> {
+impl<'a> KeyComparison<'a> {
+    /// Takes in the next batch that consumers see, if the caller reads the log anyway.
+    pub fn add(&self, side: Side, batch: &Batch, table: &mut KeyTable) -> Result<(), Error> {
+        self.each_record(side, batch, |key, last| table.push(key_hash(key), side.into(), last))?;
+        table.read_until[side as usize] = batch.header.next_offset();
+        table.make_room()
+    }
+
+    /// Reads the rest of both logs.
+    pub async fn read(&mut self, table: &mut KeyTable) -> Result<(), Error> {
+        for side in self.sides() {
+            let from = table.read_until[side as usize];
+            let offsets = self.log(side).follow(from, |batch| self.add(side, batch, table)).await?;
+            table.read_until[side as usize] = offsets.end;
+            self.on_log_start(side, offsets.start);
+        }
+        Ok(())
+    }
+
+    /// Judges each key, and confirms as many differences as the table's memory holds.
+    pub async fn finish(mut self, mut table: KeyTable) -> Result<ComparedKeys, Error> {
+        if self.source_alone_until > 0 || self.target_alone_until > 0 {
+            table.each_entry(|_, entry| {
+                if let Some((source, target)) = entry.equal_records() {
+                    self.source_alone_until = self.source_alone_until.min(source.offset);
+                    self.target_alone_until = self.target_alone_until.min(target.offset);
+                }
+            })?;
+        }
         let mut compared = ComparedKeys::default();
-        let mut next_hash = Some(0);
-        while let Some(first_hash) = next_hash {
-            let mut hashes = first_hash..=u64::MAX;
-            let mut entries = self.collect(&mut hashes)?;
-            next_hash = hashes.end().checked_add(1);
-            entries.retain(|_, entry| {
-                let outcome = self.judge(entry);
-                compared.count(outcome);
-                outcome == Outcome::Differs
-            });
-            if !entries.is_empty() {
-                self.confirm(entries, &mut compared)?;
+        let mut suspects = Entries::new();
+        let suspects_max = table.entries_max().max(DIFFERENCES_MAX);
+        table.each_entry(|hash, entry| match self.judge(&entry) {
+            Outcome::Differs if entry.is_at_other_source => compared.foreign += 1,
+            Outcome::Differs if suspects.len() < suspects_max => {
+                suspects.insert(hash, entry);
             }
+            outcome => compared.count(outcome, &entry),
+        })?;
+        let read_until = table.read_until;
+        drop(table);
+        if !suspects.is_empty() {
+            self.confirm(suspects, read_until, &mut compared).await?;
+        }
+        if compared.differing > 0 && compared.differences.is_empty() {
+            return Err(Error::new(ErrorKind::Other, "too many keys have changed while they were compared"));
         }
         compared.differences.sort_unstable();
         Ok(compared)
     }
 
-    /// Reads the keys with these hashes, and lowers the end of the range if they are too many.
-    fn collect(&mut self, hashes: &mut RangeInclusive<u64>) -> Result<Entries, Error> {
-        let keys_max = self.keys_max;
-        let mut entries = Entries::new();
-        self.read_both(|side, key, last| {
-            let hash = key_hash(key);
-            if hashes.contains(&hash) {
-                entries.entry(hash).or_default().set(side, last);
-            }
-            if entries.len() > keys_max
-                && let Some((evicted, _)) = entries.pop_last()
-            {
-                *hashes = *hashes.start()..=evicted - 1;
-            }
-        })?;
-        for (source, target) in entries.values().filter_map(Entry::equal_records) {
-            self.source_alone_until = self.source_alone_until.min(source.offset);
-            self.target_alone_until = self.target_alone_until.min(target.offset);
-        }
-        Ok(entries)
-    }
-
     /// Reads the keys that seem to differ once more, and describes those that do.
-    fn confirm(&mut self, mut entries: Entries, compared: &mut ComparedKeys) -> Result<(), Error> {
-        self.drop_keys_of_other_sources(&mut entries, compared)?;
-        if entries.is_empty() {
-            return Ok(());
-        }
-        for entry in entries.values_mut() {
-            *entry = Entry::default();
-        }
-        let names_max = DIFFERENCES_MAX - compared.differences.len();
+    async fn confirm(
+        &mut self,
+        mut suspects: Entries,
+        read_until: [i64; 2],
+        compared: &mut ComparedKeys,
+    ) -> Result<(), Error> {
         let mut names = BTreeMap::new();
-        self.read_both(|side, key, last| {
-            let hash = key_hash(key);
-            let Some(entry) = entries.get_mut(&hash) else { return };
-            entry.set(side, last);
-            if names.len() < names_max {
-                names.entry(hash).or_insert_with(|| key[..key.len().min(KEY_BYTES_MAX)].to_vec());
-            }
-        })?;
-        for (hash, entry) in entries {
-            let outcome = self.judge(&entry);
-            compared.count(outcome);
-            if outcome == Outcome::Differs {
-                let source_offset = value_offset(entry.source);
-                let target_offset = value_offset(entry.target);
-                compared.differing += 1;
-                compared.extra += u64::from(source_offset.is_none());
-                let named = names.remove(&hash).map(|key| KeyDifference { source_offset, target_offset, key });
-                compared.differences.extend(named);
-            }
-        }
-        Ok(())
-    }
-
-    fn drop_keys_of_other_sources(&self, entries: &mut Entries, compared: &mut ComparedKeys) -> Result<(), Error> {
-        for log in self.other_sources {
-            log.follow(|batch| {
-                each_keyed_record(batch, |key, _| {
-                    compared.foreign += u64::from(entries.remove(&key_hash(key)).is_some())
-                })
-            })?;
-        }
-        Ok(())
-    }
-
-    fn read_both(&mut self, mut visit: impl FnMut(Side, &[u8], Last)) -> Result<(), Error> {
-        if self.read(Side::Target, &mut visit)? > self.target.offsets.start {
-            self.source_alone_until = i64::MAX;
-        }
-        if self.read(Side::Source, &mut visit)? > self.source.offsets.start {
-            self.target_alone_until = i64::MAX;
-        }
-        Ok(())
-    }
-
-    /// Returns where the log starts now.
-    fn read(&self, side: Side, visit: &mut impl FnMut(Side, &[u8], Last)) -> Result<i64, Error> {
-        let log = if side == Side::Source { self.source } else { self.target };
-        let transform = &self.partition.transform;
-        log.follow(|batch| {
-            let mut visit_all = |records: &Batch, are_copies: bool| {
-                let is_foreign = !are_copies && transform.has_provenance();
-                each_keyed_record(records, |key, mut last| {
-                    last.is_dropped = !are_copies && !is_foreign;
-                    last.has_append_time = batch.header.has_append_time();
-                    last.is_foreign =
-                        is_foreign || side == Side::Target && (self.is_foreign)(batch.header.producer, last.offset);
-                    last.is_stranded = (self.is_stranded)(side, batch.header.producer, last.offset);
-                    if last.offset >= log.offsets.start {
-                        visit(side, key, last);
+        for side in self.sides() {
+            let records = suspects.values_mut().filter_map(|entry| entry.side_mut(side).take());
+            let offsets = BTreeSet::from_iter(records.map(|last| last.offset));
+            let mut visit = |batch: &Batch| {
+                self.each_record(side, batch, |key, last| {
+                    let hash = key_hash(key);
+                    let Some(entry) = suspects.get_mut(&hash) else { return };
+                    entry.set(side.into(), last);
+                    if names.len() < DIFFERENCES_MAX {
+                        names.entry(hash).or_insert_with(|| key[..key.len().min(KEY_BYTES_MAX)].to_vec());
                     }
                 })
             };
-            // Records that are not copied replace values too. The copied ones are then visited a second time.
-            if transform.has_provenance() || (side == Side::Source && transform.has_filter()) {
-                visit_all(batch, false)?;
+            each_batch_at(self.log(side), &offsets, &mut visit).await?;
+            let start = self.log(side).follow(read_until[side as usize], visit).await?.start;
+            self.on_log_start(side, start);
+        }
+        for (hash, entry) in suspects {
+            let outcome = self.judge(&entry);
+            compared.count(outcome, &entry);
+            if outcome == Outcome::Differs
+                && let Some(key) = names.remove(&hash)
+            {
+                let source_offset = value_offset(entry.source);
+                let target_offset = value_offset(entry.target);
+                compared.differences.push(KeyDifference { source_offset, target_offset, key });
             }
-            transform.copies_in(side, batch, self.schema_ids)?.map_or(Ok(()), |copies| visit_all(&copies, true))
-        })
+        }
+        Ok(())
+    }
+
+    /// In the order of reading. What an empty target gets later counts as not copied yet.
+    fn sides(&self) -> Vec<Side> {
+        if self.target.offsets.is_empty() { vec![Side::Source] } else { vec![Side::Target, Side::Source] }
+    }
+
+    fn log(&self, side: Side) -> &Log<'a> {
+        if side == Side::Source { &self.source } else { &self.target }
+    }
+
+    fn on_log_start(&mut self, side: Side, start: i64) {
+        if start > self.log(side).offsets.start {
+            match side {
+                Side::Source => self.target_alone_until = i64::MAX,
+                Side::Target => self.source_alone_until = i64::MAX,
+            }
+        }
+    }
+
+    fn each_record(&self, side: Side, batch: &Batch, mut visit: impl FnMut(&[u8], Last)) -> Result<(), Error> {
+        let start = self.log(side).offsets.start;
+        let transform = &self.partition.transform;
+        let mut visit_all = |records: &Batch, are_copies: bool| {
+            let is_foreign = !are_copies && transform.has_provenance();
+            each_keyed_record(records, |key, mut last| {
+                last.is_copy = are_copies;
+                last.is_dropped = !are_copies && !is_foreign;
+                last.has_append_time = batch.header.has_append_time();
+                last.is_foreign =
+                    is_foreign || side == Side::Target && (self.is_foreign)(batch.header.producer, last.offset);
+                last.is_stranded = (self.is_stranded)(side, batch.header.producer, last.offset);
+                if last.offset >= start {
+                    visit(key, last);
+                }
+            })
+            .map_err(damaged)
+        };
+        // Records that are not copied replace values too. The copied ones are then visited a second time.
+        if transform.has_provenance() || (side == Side::Source && transform.has_filter()) {
+            visit_all(batch, false)?;
+        }
+        let ids = match &self.target_ids {
+            Some(target_ids) => IdComparison::Expect(&**target_ids),
+            None => IdComparison::Ignore,
+        };
+        transform.copies_in(side, batch, ids).map_err(damaged)?.map_or(Ok(()), |copies| visit_all(&copies, true))
     }
 
     fn judge(&self, entry: &Entry) -> Outcome {
@@ -264,33 +262,93 @@ impl KeyComparison<'_> {
 }
 
 impl ComparedKeys {
-    /// A difference counts only when it is confirmed.
-    fn count(&mut self, outcome: Outcome) {
+    fn count(&mut self, outcome: Outcome, entry: &Entry) {
         match outcome {
             Outcome::Equal => self.equal += 1,
             Outcome::Skipped => self.skipped += 1,
             Outcome::Foreign => self.foreign += 1,
             Outcome::Stranded => self.stranded += 1,
             Outcome::Uncopied(offset) => self.uncopied_from = Some(self.uncopied_from.unwrap_or(offset).min(offset)),
-            Outcome::Deleted | Outcome::Dropped | Outcome::Differs => {}
+            Outcome::Differs => {
+                self.differing += 1;
+                self.extra += u64::from(value_offset(entry.source).is_none());
+            }
+            Outcome::Deleted | Outcome::Dropped => {}
         }
     }
 }
 
 impl Entry {
-    fn set(&mut self, side: Side, last: Last) {
-        let known = if side == Side::Source { &mut self.source } else { &mut self.target };
-        if known.is_none_or(|known| known.offset <= last.offset) {
-            *known = Some(last);
-        }
-    }
-
     fn equal_records(&self) -> Option<(Last, Last)> {
         self.source.zip(self.target).filter(|(source, target)| {
             let ignores_time = source.has_append_time || target.has_append_time;
             source.body == target.body && (ignores_time || source.timestamp_ms == target.timestamp_ms)
         })
     }
+}
+
+/// Adds to each table the keys of these partitions of one cluster, from which other routes copy into its target. The
+/// target may have their value of a key. Blocks.
+pub fn read_other_sources(
+    admin: &dyn ClusterAdmin,
+    reader: &Reader,
+    budget: &Budget,
+    tables: Vec<(&mut KeyTable, Vec<TopicPartition>)>,
+) -> Result<Vec<Result<(), Error>>, Error> {
+    let distinct = BTreeSet::from_iter(tables.iter().flat_map(|(_, partitions)| partitions.iter().cloned()));
+    let distinct = Vec::from_iter(distinct);
+    let offsets = &BTreeMap::from_iter(distinct.iter().cloned().zip(readable_offsets(admin, &distinct)?));
+    let searches = tables.into_iter().map(|(table, partitions)| async move {
+        for partition in &partitions {
+            match offsets[partition].clone() {
+                Err(error) if error.kind == ErrorKind::UnknownTopic => {}
+                readable => add_other_source(&Log::growing(reader, Side::Source, partition, readable?), table).await?,
+            }
+        }
+        Ok::<(), Error>(())
+    });
+    Ok(reader.run(budget, searches))
+}
+
+pub(super) async fn add_other_source(log: &Log<'_>, table: &mut KeyTable) -> Result<(), Error> {
+    let add = |batch: &Batch| -> Result<(), Error> {
+        each_keyed_record(batch, |key, last| table.push(key_hash(key), Origin::OtherSource, last)).map_err(damaged)?;
+        table.make_room()
+    };
+    log.follow(0, add).await?;
+    Ok(())
+}
+
+/// Visits the batches that still have any of these offsets.
+async fn each_batch_at(
+    log: &Log<'_>,
+    offsets: &BTreeSet<i64>,
+    mut visit: impl FnMut(&Batch) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut position = 0;
+    let mut last_nearby = 0;
+    while let Some(&first) = offsets.range(position..).next() {
+        last_nearby = first.max(last_nearby);
+        while let Some(&next) = offsets.range(last_nearby + 1..last_nearby + NEARBY_OFFSETS).next_back() {
+            last_nearby = next;
+        }
+        let mut cursor = BatchCursor::new(first..i64::MAX);
+        cursor.load(log.fetch(first..last_nearby + 1).await?);
+        while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
+            let next = offsets.range(batch.header.base_offset..).next();
+            if is_visible && batch.header.records > 0 && next.is_some_and(|next| *next < batch.header.next_offset()) {
+                visit(&batch)?;
+            }
+        }
+        position = cursor.position();
+        if position <= first {
+            return Err(Error::new(
+                ErrorKind::OffsetOutOfRange,
+                format_args!("the log now ends before offset {first}"),
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn value_offset(last: Option<Last>) -> Option<i64> {
@@ -307,11 +365,8 @@ fn each_keyed_record(batch: &Batch, mut visit: impl FnMut(&[u8], Last)) -> Resul
                 offset: raw.offset,
                 body: raw.fingerprint(true),
                 timestamp_ms: raw.timestamp_ms,
-                has_append_time: false,
                 is_tombstone: record.value.is_none(),
-                is_foreign: false,
-                is_stranded: false,
-                is_dropped: false,
+                ..Last::default()
             };
             visit(key, last);
         });

@@ -40,6 +40,19 @@ impl<'a> Log<'a> {
         Self { offsets, fetch: Box::new(fetch), reader: Some(reader) }
     }
 
+    /// A log that can also be read behind `offsets`, where a response may be empty.
+    pub fn growing(reader: &'a Reader, side: Side, partition: &TopicPartition, offsets: Range<i64>) -> Self {
+        let partition = partition.clone();
+        let end = offsets.end;
+        Self::with_fetch(offsets, async move |range: Range<i64>| {
+            if range.start < end {
+                reader.read(side, &partition, range).await
+            } else {
+                reader.read_or_end(side, &partition, range).await
+            }
+        })
+    }
+
     /// Like `Reader::read`, each call of `fetch` must make progress.
     pub fn with_fetch(offsets: Range<i64>, fetch: impl AsyncFn(Range<i64>) -> Result<Fetched, Error> + 'a) -> Self {
         Self { offsets, fetch: Box::new(fetch), reader: None }
@@ -84,17 +97,23 @@ impl<'a> Log<'a> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Visits the batches that consumers see, until a response reaches the end that it states. An earlier end would not
-    /// do for a compacted log: a cleaner removes records in favour of later ones. Returns where the log starts now.
-    pub async fn follow(&self, mut visit: impl FnMut(&Batch) -> Result<(), Damaged>) -> Result<i64, Error> {
-        let Range { mut start, mut end } = self.offsets;
+    /// Visits the batches that consumers see in a `growing` log, until a response reaches the end that it states. An
+    /// earlier end would not do for a compacted log: a cleaner removes records in favour of later ones. Returns where
+    /// the log starts and ends now.
+    pub async fn follow(
+        &self,
+        from: i64,
+        mut visit: impl FnMut(&Batch) -> Result<(), Error>,
+    ) -> Result<Range<i64>, Error> {
+        let mut start = self.offsets.start;
+        let mut end = i64::MAX;
         let mut first_end = None;
         let mut late_fetches = 0;
-        let mut cursor = BatchCursor::new(start..i64::MAX);
+        let mut cursor = BatchCursor::new(from.max(start)..i64::MAX);
         while cursor.position() < end {
             if let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
                 if is_visible && batch.header.records > 0 {
-                    visit(&batch).map_err(damaged)?;
+                    visit(&batch)?;
                 }
                 continue;
             }
@@ -106,11 +125,11 @@ impl<'a> Log<'a> {
             }
             let fetched = self.fetch(cursor.remaining()).await?;
             start = start.max(fetched.log_start_offset);
-            end = fetched.last_stable_offset;
+            end = fetched.last_stable_offset.max(self.offsets.end);
             first_end.get_or_insert(end);
             cursor.load(fetched);
         }
-        Ok(start)
+        Ok(start..cursor.position())
     }
 
     /// The batch that contains an offset, if consumers see one.
@@ -126,6 +145,6 @@ impl<'a> Log<'a> {
     }
 }
 
-fn damaged(error: Damaged) -> Error {
+pub(super) fn damaged(error: Damaged) -> Error {
     Error::new(ErrorKind::Corrupt, error)
 }

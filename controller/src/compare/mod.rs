@@ -8,10 +8,11 @@
 #[cfg(test)]
 mod compare_test;
 pub mod deleted;
+pub mod key_table;
 pub mod keys;
 mod log;
 mod partition;
 pub mod transactions;
 
 pub use log::Log;
-pub use partition::{CopiedPartition, RouteCopies, list_offset, readable_offsets};
+pub use partition::{CopiedPartition, RouteCopies, readable_offsets};

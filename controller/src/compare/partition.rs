@@ -7,7 +7,7 @@ use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::{Error, ErrorKind};
+use kafka::error::Error;
 use kafka::transform::Transform;
 
 use crate::state::State;
@@ -112,11 +112,11 @@ impl<'a> RouteCopies<'a> {
 }
 
 /// From the log start offset to the last stable offset.
-pub fn readable_offsets(admin: &dyn ClusterAdmin, partition: &TopicPartition) -> Result<Range<i64>, Error> {
-    Ok(list_offset(admin, partition, OffsetQuery::Earliest)?..list_offset(admin, partition, OffsetQuery::LastStable)?)
-}
-
-pub fn list_offset(admin: &dyn ClusterAdmin, partition: &TopicPartition, query: OffsetQuery) -> Result<i64, Error> {
-    let offset = admin.offsets(&[(partition.clone(), query)])?.pop();
-    Ok(offset.ok_or_else(|| Error::new(ErrorKind::Other, "the response is incomplete"))??.0)
+pub fn readable_offsets(
+    admin: &dyn ClusterAdmin,
+    partitions: &[TopicPartition],
+) -> Result<Vec<Result<Range<i64>, Error>>, Error> {
+    let starts = admin.partition_offsets(partitions, OffsetQuery::Earliest)?;
+    let ends = admin.partition_offsets(partitions, OffsetQuery::LastStable)?;
+    Ok(starts.into_iter().zip(ends).map(|(start, end)| Ok(start?.0..end?.0)).collect())
 }

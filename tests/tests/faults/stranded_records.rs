@@ -323,7 +323,7 @@ fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_ba
     fill(east(), table, 1, 300, 0);
     let verified = fleet.cli(&["verify", "--route", "r"]);
     verified.expect(1, &["differ in 300 places", "and 250 more"]);
-    assert_eq!(verified.stdout.lines().count(), 51);
+    assert_eq!(verified.stdout.lines().count(), 3 + 51, "the summary, and the first differences");
 
     // Short transactions at the target are no finding, however old their timestamps are.
     let dry_run = thread::scope(|scope| {

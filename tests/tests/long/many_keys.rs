@@ -51,7 +51,8 @@ fn verify_finds_one_stale_key_among_ten_million_and_the_leader_keeps_its_budget(
     assert!(named.is_some(), "the leader does not name `verify`: {}", fleet.cli(&["status"]));
     // The checks of a switch wait for a current comparison.
     let fetched_after_comparison = || {
-        fleet.cli(&["route", "switch", NAME, "--dry-run"]).expect(4, &[]);
+        let checks = fleet.ok(&["route", "switch", NAME, "--dry-run", "--accept", "stale-keys"]).to_string();
+        assert!(checks.contains("too large"), "{checks}");
         let probe = fleet.controllers[0].probe();
         probe.sum("replisome_controller_fetched_bytes_total", r#"task="tombstones""#).expect("the metric") as u64
     };
@@ -60,9 +61,9 @@ fn verify_finds_one_stale_key_among_ten_million_and_the_leader_keeps_its_budget(
     eprintln!(
         "the leader fetched {during_copy} bytes, and {for_one_more} for one more check; the logs have {log_bytes:?}"
     );
-    // It can compare once while the copy is behind, and once afterwards.
+    // It searches the backlog for tombstones, and gives up one comparison.
     assert!(during_copy <= 2 * COMPARISON_BYTES_MAX);
-    assert!(for_one_more <= COMPARISON_BYTES_MAX);
+    assert_eq!(for_one_more, 0);
 
     for proxy in &proxies {
         proxy.take_traffic();

@@ -4,27 +4,34 @@
 //! `["MirrorSourceConnector",{"cluster":"west","partition":0,"topic":"orders"}]`, its value `{"offset":41}`: the offset of the
 //! last copied record (`MirrorUtils.wrapPartition`, `wrapOffset`). The first part of the key is the name of the connector.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
+use controller::compare::readable_offsets;
 use controller::leader::topics::configs::is_compacted;
 use kafka::client::Clients;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
 use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::states::{Activity, States};
-use crate::commands::batch_reader::{Span, Throttled};
 use crate::input::other_tools::{Connect, PositionStore};
 use crate::output::failure::Failure;
 
 /// How many other aliases a note names.
 const ALIASES_MAX: usize = 3;
+/// A quota can hold a read back for many seconds.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The positions of one flow.
 #[derive(Default)]
@@ -54,7 +61,7 @@ pub fn take(
         ErrorKind::Config => Failure::usage(error),
         _ => Failure::failed(format!("{error}; to write only the file, add --no-offsets")),
     };
-    let target = Target { source, target, admin: &*KafkaClients.admin(target).map_err(failed)? };
+    let target = Target { target, admin: &*KafkaClients.admin(target).map_err(failed)? };
     let runs = target.runs(store).map_err(failed)?;
     if runs == Some(true) {
         let how = match store.connect {
@@ -107,7 +114,6 @@ pub fn take(
 
 /// The cluster with the topics of Kafka Connect.
 struct Target<'a> {
-    source: &'a ClusterConfig,
     target: &'a ClusterConfig,
     admin: &'a dyn ClusterAdmin,
 }
@@ -180,18 +186,24 @@ impl Target<'_> {
         topic: &TopicName,
         note: &mut impl FnMut(&[u8], &[u8]) -> Result<(), String>,
     ) -> Result<bool, Error> {
-        let Self { source, target, admin } = *self;
+        let Self { target, admin } = *self;
         let partitions = match admin.describe_topics(std::slice::from_ref(topic))?.remove(0) {
             Err(error) if error.kind == ErrorKind::UnknownTopic => return Ok(false),
             described => described?.partitions,
         };
-        let mut throttled = Throttled::new(source, target, None)?;
-        for partition in (0..partitions).map(Partition) {
-            let place = TopicPartition { topic: topic.clone(), partition };
-            let offset = |query| Ok::<_, Error>(admin.offsets(&[(place.clone(), query)])?.remove(0)?.0);
-            let range = offset(OffsetQuery::Earliest)?..offset(OffsetQuery::LastStable)?;
-            let mut span = Span::new(Side::Target, place, range);
-            while let Some(batch) = span.next(&mut throttled)? {
+        let partitions =
+            Vec::from_iter((0..partitions).map(|index| TopicPartition::new(topic.clone(), Partition(index))));
+        let reader = &Reader::open(&KafkaClients, ReadClusters::Target(target, IsolationLevel::ReadCommitted))?;
+        let note = &RefCell::new(note);
+        let offsets = readable_offsets(admin, &partitions)?;
+        let searches = partitions.iter().zip(offsets).map(|(partition, offsets)| async move {
+            let mut cursor = BatchCursor::new(offsets?);
+            let fetch = |offsets: Range<i64>| reader.read(Side::Target, partition, offsets);
+            while let Some(LogBatch { batch, is_visible }) = cursor.next_batch(fetch).await? {
+                if !is_visible || batch.header.records == 0 {
+                    continue;
+                }
+                let note = &mut **note.borrow_mut();
                 let damaged = |error| Error::new(ErrorKind::Corrupt, error);
                 for record in batch.records().map_err(damaged)?.iter() {
                     let noted = record
@@ -201,7 +213,10 @@ impl Target<'_> {
                     noted.map_err(|why| Error::new(ErrorKind::Corrupt, format!("topic {topic}: {why}")))?;
                 }
             }
-        }
+            Ok::<(), Error>(())
+        });
+        let budget = Budget { bytes: u64::MAX, read_timeout: READ_TIMEOUT, ..Budget::default() };
+        reader.run(&budget, searches).into_iter().collect::<Result<(), Error>>()?;
         Ok(true)
     }
 }

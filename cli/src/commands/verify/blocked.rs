@@ -6,8 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use common::ids::{ClusterName, TopicPartition};
+use controller::compare::CopiedPartition;
 use controller::compare::transactions::{self, WATCH_TIME};
-use controller::compare::{CopiedPartition, list_offset};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
@@ -24,25 +24,35 @@ pub struct Blocked {
     pub hides_copies: bool,
 }
 
-/// The offsets that can be read, and how many follow behind an open transaction. Gives the transaction a moment to end
-/// if `should_wait` holds for its offset.
+/// The offsets that can be read, and how many follow behind an open transaction. Gives transactions a moment to end
+/// while `should_wait` holds for the index of a partition and the offset of its transaction.
 pub fn stable_offsets(
     admin: &dyn ClusterAdmin,
-    partition: &TopicPartition,
-    should_wait: impl Fn(i64) -> bool,
-) -> Result<(Range<i64>, u64), Error> {
+    partitions: &[TopicPartition],
+    should_wait: impl Fn(usize, i64) -> bool,
+) -> Result<Vec<(Range<i64>, u64)>, Error> {
     // Requested first, so that new records do not look like a transaction.
-    let high_watermark = list_offset(admin, partition, OffsetQuery::HighWatermark)?;
-    let offsets =
-        admin.offsets(&[OffsetQuery::Earliest, OffsetQuery::LastStable].map(|query| (partition.clone(), query)))?;
-    let start = offsets[0].clone()?.0;
-    let mut last_stable = offsets[1].clone()?.0;
+    let high_watermarks = list_offsets(admin, partitions, OffsetQuery::HighWatermark)?;
+    let starts = list_offsets(admin, partitions, OffsetQuery::Earliest)?;
+    let mut ends = list_offsets(admin, partitions, OffsetQuery::LastStable)?;
     let deadline = Instant::now() + WATCH_TIME;
-    while last_stable < high_watermark && should_wait(last_stable) && Instant::now() < deadline {
+    let is_awaited = |index: usize, end: i64| end < high_watermarks[index] && should_wait(index, end);
+    while ends.iter().enumerate().any(|(index, end)| is_awaited(index, *end)) && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
-        last_stable = list_offset(admin, partition, OffsetQuery::LastStable)?;
+        ends = list_offsets(admin, partitions, OffsetQuery::LastStable)?;
     }
-    Ok((start..last_stable, u64::try_from(high_watermark - last_stable).unwrap_or(0)))
+    let unstable = |index: usize| u64::try_from(high_watermarks[index] - ends[index]).unwrap_or(0);
+    Ok((0..partitions.len()).map(|index| (starts[index]..ends[index], unstable(index))).collect())
+}
+
+/// Fails with the first partition that has an error.
+pub fn list_offsets(
+    admin: &dyn ClusterAdmin,
+    partitions: &[TopicPartition],
+    query: OffsetQuery,
+) -> Result<Vec<i64>, Error> {
+    let results = admin.partition_offsets(partitions, query)?.into_iter().zip(partitions);
+    results.map(|(result, partition)| result.map(|offset| offset.0).map_err(|error| error.context(partition))).collect()
 }
 
 /// Whether committed copies can be at this target offset or behind it.
@@ -66,12 +76,13 @@ pub fn report_blocked(
 ) -> Result<(), Failure> {
     let failed = |error: Error| Failure::failed(format!("cluster {cluster}: {error}"));
     report.unreadable += blocked.values().map(|blocked| blocked.offsets).sum::<u64>();
-    let open = transactions::find(admin, &Vec::from_iter(blocked.keys().cloned())).map_err(failed)?;
-    if open.is_empty() {
-        return Ok(());
+    let mut open = transactions::find(admin, &Vec::from_iter(blocked.keys().cloned())).map_err(failed)?;
+    let deadline = Instant::now() + WATCH_TIME;
+    while !open.is_empty() && Instant::now() < deadline {
+        thread::sleep(POLL_INTERVAL);
+        open = transactions::unchanged(admin, &open).map_err(failed)?;
     }
-    thread::sleep(WATCH_TIME);
-    for open in transactions::unchanged(admin, &open).map_err(failed)? {
+    for open in open {
         let hides_copies = blocked[&open.partition].hides_copies;
         report.add_transaction(cluster, &open, hides_copies);
     }

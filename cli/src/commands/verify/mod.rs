@@ -11,12 +11,16 @@
 
 mod blocked;
 mod compare;
+mod comparer;
+mod feed;
+mod job;
 mod plan;
 mod progress;
 mod report;
 mod schemas;
 mod stranded;
 mod verifier;
+mod waves;
 
 use common::ids::{RouteName, TopicName};
 use jiff::Timestamp;

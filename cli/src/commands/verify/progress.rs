@@ -3,78 +3,44 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use common::ids::{Partition, TopicName, TopicPartition};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use proto::v1::Assignment;
-
 use crate::output::estimate::Estimate;
 use crate::output::fit::{Part, Rank};
 use crate::output::live::Progress;
-use crate::output::units;
+use crate::output::{grouped, units};
 
-/// The progress over all partitions, which are compared in order.
+/// The progress over all partitions.
 pub struct VerifyProgress {
-    /// The offsets of each partition. `None` if the source did not tell all of them.
-    ranges: Option<Vec<Range<i64>>>,
-    /// The number of partitions, and of those that are finished.
-    partitions: usize,
-    finished: usize,
-    /// The size of the unfinished partitions.
-    unfinished: u64,
+    /// The offsets of each partition that are left, and their number.
+    ranges: Vec<Range<i64>>,
+    left: u64,
     estimate: Estimate,
     progress: Progress,
 }
 
 impl VerifyProgress {
-    /// Asks the source for the size of the partitions, from `start` on.
-    pub fn start(source: &dyn ClusterAdmin, partitions: &[Assignment], start: OffsetQuery) -> Self {
-        let ranges = ranges(source, partitions, start);
-        let unfinished = ranges.iter().flatten().map(size).sum();
-        let (estimate, progress) = (Estimate::of(unfinished), Progress::start());
-        Self { ranges, partitions: partitions.len(), finished: 0, unfinished, estimate, progress }
+    pub fn start(ranges: Vec<Range<i64>>) -> Self {
+        let left = ranges.iter().map(size).sum();
+        Self { ranges, left, estimate: Estimate::of(left), progress: Progress::start() }
     }
 
-    /// The current partition is compared up to this source offset, and so many bytes were read in all.
-    pub fn show(&mut self, offset: i64, bytes: u64) {
-        let done = self.current().map(|range| size(&(range.start..offset.min(range.end))));
-        self.estimate.observe(done.map(|done| self.unfinished - done), Instant::now());
+    /// The partition with this index is read up to this source offset.
+    pub fn advance(&mut self, index: usize, offset: i64) {
+        let range = &mut self.ranges[index];
+        self.left -= size(&(range.start..offset.min(range.end)));
+        range.start = range.start.max(offset);
+    }
+
+    /// So many bytes were read in all.
+    pub fn show(&mut self, bytes: u64) {
+        self.estimate.observe(Some(self.left), Instant::now());
         self.progress.show(|| {
-            let place = Part::new(Rank::Detail, format!("partition {} of {}", self.finished + 1, self.partitions));
             let read = Part::new(Rank::Detail, format!("{} read", units::bytes(Some(bytes))));
-            self.estimate.around([read, place].into_iter().chain(self.estimate.rate_part()))
+            let left = Part::new(Rank::Detail, format!("{} offsets to go", grouped(self.left)));
+            self.estimate.around([read, left].into_iter().chain(self.estimate.rate_part()))
         });
     }
-
-    /// Continues with the next partition, because the current one is compared.
-    pub fn finish(&mut self) {
-        self.unfinished -= self.current().map_or(0, size);
-        self.finished += 1;
-    }
-
-    /// The same, because the current one is left out.
-    pub fn skip(&mut self) {
-        self.estimate.skip(self.current().map_or(0, size));
-        self.finish();
-    }
-
-    fn current(&self) -> Option<&Range<i64>> {
-        self.ranges.as_ref()?.get(self.finished)
-    }
 }
 
-fn size(range: &Range<i64>) -> u64 {
+pub fn size(range: &Range<i64>) -> u64 {
     u64::try_from(range.end.saturating_sub(range.start)).unwrap_or(0)
-}
-
-/// Errors are not reported here: the comparison meets them again.
-fn ranges(source: &dyn ClusterAdmin, partitions: &[Assignment], start: OffsetQuery) -> Option<Vec<Range<i64>>> {
-    let ask = |query| {
-        let question = |row: &Assignment| {
-            let place = row.partition.as_ref()?;
-            Some((TopicPartition::new(TopicName::new(&place.topic).ok()?, Partition(place.partition)), query))
-        };
-        source.offsets(&partitions.iter().map(question).collect::<Option<Vec<_>>>()?).ok()
-    };
-    let both = ask(start)?.into_iter().zip(ask(OffsetQuery::LastStable)?);
-    both.map(|(start, end)| Some(start.ok()?.0..end.ok()?.0)).collect()
 }

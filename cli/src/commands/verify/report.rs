@@ -183,12 +183,28 @@ impl Report {
 
     fn print_differences(&self) -> Result<(), Failure> {
         let (shown, omitted) = self.differences.split_at(self.differences.len().min(ROWS_MAX));
-        output::result(print::table(shown, 0))?;
+        let mut text = print::table(shown, 0);
+        if !omitted.is_empty() {
+            text = format!("{}\n\n{text}", print::table(&self.summary(), 0));
+        }
+        output::result(text)?;
         if let Some(more) = and_more(omitted.len()) {
             let topics: BTreeSet<&String> = omitted.iter().map(|row| &row.topic).collect();
             output::note(format!("{more} in {}; -o json lists them", listed(topics)));
         }
         Ok(())
+    }
+
+    fn summary(&self) -> Vec<SummaryRow> {
+        let topics = self.differences.chunk_by(|one, other| one.topic == other.topic);
+        let summarize = |rows: &[DifferenceRow]| SummaryRow {
+            topic: rows[0].topic.clone(),
+            partitions: rows.chunk_by(|one, other| one.partition == other.partition).count(),
+            places: rows.len(),
+            records: rows.iter().map(|row| row.difference.records).sum(),
+            kinds: rows.iter().map(|row| kind_text(row.difference.kind)).collect(),
+        };
+        topics.map(summarize).collect()
     }
 
     fn print_notes(&self) {
@@ -268,25 +284,53 @@ impl Row for DifferenceRow {
 
     fn cells(&self) -> Vec<String> {
         let Difference { kind, source_offset, target_offset, records } = &self.difference;
-        let kind = match kind {
-            Kind::Missing => "missing",
-            Kind::Extra => "extra",
-            Kind::Duplicate => "duplicate",
-            Kind::Changed => "changed",
-            Kind::Moved => "moved",
-            Kind::OtherOffset => "other offset",
-            Kind::Unrelated => "unrelated from here on",
-        };
         vec![
             self.topic.clone(),
             self.partition.to_string(),
-            kind.to_owned(),
+            kind_text(*kind).to_owned(),
             records.to_string(),
             units::offset(*source_offset),
             units::offset(*target_offset),
             self.target_topic.clone(),
             self.key.clone().unwrap_or_default(),
         ]
+    }
+}
+
+/// The differences of one topic.
+#[derive(Serialize)]
+struct SummaryRow {
+    topic: String,
+    partitions: usize,
+    places: usize,
+    records: u64,
+    kinds: BTreeSet<&'static str>,
+}
+
+impl Row for SummaryRow {
+    const COLUMNS: &'static [Column] = &[
+        Column::text("TOPIC"),
+        Column::number("PARTITIONS"),
+        Column::number("PLACES"),
+        Column::number("RECORDS"),
+        Column::text("DIFFERENCES"),
+    ];
+
+    fn cells(&self) -> Vec<String> {
+        let kinds = Vec::from_iter(self.kinds.iter().copied()).join(", ");
+        vec![self.topic.clone(), self.partitions.to_string(), self.places.to_string(), self.records.to_string(), kinds]
+    }
+}
+
+fn kind_text(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Missing => "missing",
+        Kind::Extra => "extra",
+        Kind::Duplicate => "duplicate",
+        Kind::Changed => "changed",
+        Kind::Moved => "moved",
+        Kind::OtherOffset => "other offset",
+        Kind::Unrelated => "unrelated from here on",
     }
 }
 

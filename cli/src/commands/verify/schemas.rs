@@ -1,7 +1,7 @@
 //! Asks the registries which schema ids the copies must have. It writes nothing. Blocks.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::TopicName;
 use common::route_options::RouteOptions;
@@ -15,7 +15,7 @@ use kafka::transform::{SchemaId, SchemaUse, is_schemaless};
 use super::plan::Plan;
 use crate::output;
 
-/// With more ids in one partition, all are forgotten.
+/// With more ids, all are forgotten.
 const KNOWN_MAX: usize = 100_000;
 
 #[derive(Default)]
@@ -25,9 +25,9 @@ pub struct ExpectedIds(RefCell<State>);
 struct State {
     /// Only a translated id needs them.
     resolvers: Option<Resolvers>,
-    /// The last topic with a note on ambiguous ids.
-    noted_topic: Option<TopicName>,
-    known: BTreeMap<SchemaUse, Option<SchemaId>>,
+    /// The topics with a note on ambiguous ids.
+    noted_topics: BTreeSet<TopicName>,
+    known: BTreeMap<(SchemaUse, TopicName), Option<SchemaId>>,
     error: Option<Error>,
 }
 
@@ -42,17 +42,18 @@ impl ExpectedIds {
     /// `None` if a registry lacks the schema, or after an error.
     pub fn get(&self, plan: &Plan, partition: &CopiedPartition, schema: SchemaUse) -> Option<SchemaId> {
         let mut state = self.0.borrow_mut();
-        if state.error.is_none() && !state.known.contains_key(&schema) {
-            state.error = state.look_up(plan, partition, schema).err();
+        let key = (schema, partition.source.topic.clone());
+        if state.error.is_none() && !state.known.contains_key(&key) {
+            let error = state.look_up(plan, partition, schema).err();
+            state.error =
+                error.map(|error| error.context("its schema ids cannot be compared").context(&partition.source));
         }
-        state.known.get(&schema).copied().flatten()
+        state.known.get(&key).copied().flatten()
     }
 
-    /// Fails if a lookup for the partition has failed, because its comparison then means nothing.
-    pub fn finish_partition(&mut self) -> Result<(), Error> {
-        let state = self.0.get_mut();
-        state.known.clear();
-        state.error.take().map_or(Ok(()), |error| Err(error.context("its schema ids cannot be compared")))
+    /// Fails if a lookup has failed, because the comparisons then mean nothing.
+    pub fn check(&self) -> Result<(), Error> {
+        self.0.borrow().error.clone().map_or(Ok(()), Err)
     }
 }
 
@@ -64,7 +65,7 @@ impl State {
         if self.known.len() >= KNOWN_MAX {
             self.known.clear();
         }
-        self.known.insert(schema, target_id);
+        self.known.insert((schema, topics.source), target_id);
         Ok(())
     }
 
@@ -82,12 +83,12 @@ impl State {
         }
         let Some(assumed) = resolvers.assuming.find(topics, schema)? else { return Ok(None) };
         let topic = &topics.source;
-        if assumed != schema.id && self.noted_topic.as_ref() != Some(topic) {
+        if assumed != schema.id && !self.noted_topics.contains(topic) {
             output::note(format!(
                 "note: topic {topic} has no subject, but data that looks like schema ids; if it has schemas, give it to \
                  the route's --schema-topics; otherwise, copies with a translated id are damaged"
             ));
-            self.noted_topic = Some(topic.clone());
+            self.noted_topics.insert(topic.clone());
         }
         Ok(Some(if must_stay_equal(&plan.options, topic, schema) { schema.id } else { assumed }))
     }

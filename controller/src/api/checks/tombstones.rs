@@ -22,6 +22,7 @@ pub fn standing(state: &State, leader: &LeaderHandle) -> Vec<Condition> {
         conditions.extend(of_unstarted_reverse_route(state, leader, route));
         let findings = leader.tombstones().of(route);
         conditions.extend(stale(route, &findings));
+        conditions.extend(too_large(route, &findings));
         if let Some(retention) = findings.values().filter_map(|finding| finding.waiting).min() {
             let waiting = findings.iter().filter(|(_, it)| it.waiting.is_some()).map(|(topic, _)| topic);
             let condition = Condition::failed(Code::TombstonesAtRisk, describe_waiting(retention), CATCH_UP);
@@ -62,14 +63,14 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let is_current = task_result::wait(api, route, leading.handle.tombstones().refresh(route)).await.is_some();
     let mut findings = leading.handle.tombstones().of(route);
     findings.retain(|topic, _| moving.is_empty() || moving.contains(topic));
-    if let Some(stale) = stale(route, &findings) {
-        return Ok(Some(stale));
+    if let Some(condition) = stale(route, &findings).or_else(|| too_large(route, &findings)) {
+        return Ok(Some(condition));
     }
     let error = findings.values().find_map(|finding| finding.error.as_ref());
     let failure = leading.handle.tasks().remove(&(TaskName::Tombstones, route.clone())).and_then(|task| task.failure);
     let why = failure.as_ref().or(error).map_or_else(|| "the check is still running".to_owned(), ToString::to_string);
     let detail = format!("compacted topics may have missed tombstones: {why}");
-    if !is_current || findings.values().any(|finding| finding.is_unchecked) {
+    if !is_current || findings.values().any(|finding| finding.is_unchecked || finding.is_pending) {
         return Ok(Some(Condition::unknown(Code::StaleKeys, detail)));
     }
     Ok(error.map(|_| Condition::unknown(Code::TombstonesAtRisk, detail)))
@@ -80,6 +81,15 @@ fn stale(route: &RouteName, findings: &RouteFindings) -> Option<Condition> {
     let remedy = repair(route, topics.clone().next()?);
     let keys: u64 = findings.values().map(|finding| finding.stale_keys).sum();
     Some(Condition::failed(Code::StaleKeys, describe_stale_keys(keys), remedy).on_route(route).about_topics(topics))
+}
+
+fn too_large(route: &RouteName, findings: &RouteFindings) -> Option<Condition> {
+    let topics = findings.iter().filter(|(_, finding)| finding.is_too_large).map(|(topic, _)| topic);
+    let first = topics.clone().next()?;
+    let verify = command!("replisome verify --route {} --topic {}", route, first);
+    let remedy = format!("switch with --accept stale-keys if this finds no extra key in these topics: {verify}");
+    let detail = "tombstones may have been missed in partitions that are too large for the leader to compare";
+    Some(Condition::unknown(Code::StaleKeys, detail).with_remedy(remedy).on_route(route).about_topics(topics))
 }
 
 fn repair(route: &RouteName, topic: &TopicName) -> String {

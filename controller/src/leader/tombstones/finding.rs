@@ -21,6 +21,10 @@ pub struct Finding {
     pub waiting: Option<Duration>,
     /// Whether tombstones may have been missed, and no read has told yet.
     pub is_unchecked: bool,
+    /// Whether a read has not ended yet, so that the other fields may be outdated.
+    pub is_pending: bool,
+    /// Whether tombstones may have been missed in a partition that is too large for the leader to compare.
+    pub is_too_large: bool,
     /// Why its settings or records cannot be read.
     pub error: Option<Error>,
 }

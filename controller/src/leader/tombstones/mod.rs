@@ -10,12 +10,19 @@
 //!
 //! Only positions and time count, so a pause, a lack of workers, an outage and a long lag are the same case. A route
 //! that keeps up and whose trails have no gaps causes no requests.
+//!
+//! Reads run beside the rounds, in steps with a budget each. A partition that exceeds the budget alone stays unknown.
 
 mod finding;
 mod read;
+mod scan;
 mod task;
 mod topic;
 mod window;
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
 
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{all_as_added, each_route};
@@ -26,11 +33,15 @@ use task::TombstonesTask;
 pub use finding::{Finding, Findings, RouteFindings, describe_stale_keys, describe_waiting};
 pub(super) use task::Inputs;
 
+/// How many routes may compare large partitions at once.
+const LARGE_STEPS_MAX: usize = 2;
+
 /// Watches each route of the table. A change of its settings does not restart the task.
 pub(super) async fn run(context: Context, pools: Pools<2>, inputs: Inputs, findings: Findings) -> Option<End> {
     let work = context.table_work();
+    let large_steps = Arc::new(Semaphore::new(LARGE_STEPS_MAX));
     each_route(context.clone(), all_as_added, findings, move |route| {
-        TombstonesTask::new(context.clone(), pools.clone(), work.clone(), inputs.clone(), route)
+        TombstonesTask::new(context.clone(), pools.clone(), work.clone(), inputs.clone(), large_steps.clone(), route)
     })
     .await
 }

@@ -1,36 +1,49 @@
-//! Searches the window of a partition for gaps and tombstones, and counts its stale keys. Blocks.
+//! One step of the reads of a route: scans windows, or counts stale keys, of many partitions at once. Blocks.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::ops::ControlFlow;
+use std::ops::Range;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
-use common::ids::{ClusterName, TopicPartition};
+use common::ids::TopicPartition;
 use common::offset_syncs::is_computed;
 use common::reason::Side;
-use kafka::batch::Damaged;
-use kafka::client::batches::Fetched;
-use kafka::client::reader::Reader;
+use kafka::client::admin::KEYS_MAX;
+use kafka::client::reader::{Budget, Cancellation, IsolationLevel, ReadClusters, Reader};
 use kafka::error::{Error, ErrorKind};
-use kafka::transform::IdComparison;
-use tokio_util::sync::CancellationToken;
 
-use super::window::{Request, Response};
-use crate::compare::keys::KeyComparison;
+use super::scan::scan;
+use super::window::{Progress, Read, Stage};
+use crate::compare::key_table::KeyTable;
+use crate::compare::keys::{KeyComparison, read_other_sources};
 use crate::compare::{CopiedPartition, Log, readable_offsets};
 use crate::leader::clusters::{Cluster, ClusterAccess};
 use crate::topology::Writer;
 
-const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// About 40 MB. A partition with more keys is read several times.
-const KEYS_MAX: usize = 250_000;
-/// How much of a backlog is searched. A longer one is taken to have tombstones.
-const BACKLOG_BYTES_MAX: usize = 64 << 20;
+const TASK: &str = "tombstones";
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the partitions of one step share.
+pub(super) struct Limits {
+    pub partitions: usize,
+    fetched_bytes: u64,
+    table_bytes: usize,
+}
+
+impl Limits {
+    /// With the responses in flight, a step fetches at most 128 MiB. A table of 32 MiB holds 260,000 keys.
+    pub fn of(stage: Stage) -> Self {
+        match stage {
+            Stage::Scan | Stage::LongScan => Self { partitions: KEYS_MAX, fetched_bytes: 32 << 20, table_bytes: 0 },
+            Stage::CompareMany => Self { partitions: 256, fetched_bytes: 16 << 20, table_bytes: 8 << 20 },
+            Stage::CompareFew => Self { partitions: 16, ..Self::of(Stage::CompareAlone) },
+            Stage::CompareAlone => Self { partitions: 1, fetched_bytes: 112 << 20, table_bytes: 32 << 20 },
+        }
+    }
+}
 
 pub(super) struct Job {
-    pub request: Request,
+    pub read: Read,
     pub partition: CopiedPartition,
     pub other_writers: Vec<Writer>,
     pub copies_batches: bool,
@@ -41,62 +54,139 @@ pub(super) struct Job {
 pub(super) struct Reads<'a> {
     pub access: &'a dyn ClusterAccess,
     /// The source and the target.
-    pub configs: &'a [ClusterConfig; 2],
     pub clusters: &'a [Cluster; 2],
     /// A mirror does not know the other mirrors into its target.
     pub is_mirror: bool,
-    pub cancelled: CancellationToken,
-    pub readers: RefCell<BTreeMap<ClusterName, Reader>>,
+    pub cancellation: Cancellation,
 }
 
-#[derive(Default)]
-struct Scan {
-    has_gap: bool,
-    has_waiting_tombstones: bool,
-}
+/// A comparison that has read both logs.
+type Started<'a> = Result<(KeyComparison<'a>, KeyTable), Error>;
 
 impl Reads<'_> {
-    pub fn run(&self, job: &Job) -> Result<Response, Error> {
-        let partition = &job.partition.source;
-        let source = Log {
-            offsets: readable_offsets(self.clusters[0].admin(), partition)?,
-            fetch: &|offset| self.fetch(&self.configs[0], partition, offset),
-        };
-        let Scan { has_gap, has_waiting_tombstones } = scan(&source, job.request)?;
-        let must_compare = job.request.has_stale_keys || has_gap && job.request.may_have_expired;
-        let stale_keys = if must_compare { self.count_stale_keys(job, &source)? } else { 0 };
-        Ok(Response { has_waiting_tombstones, stale_keys })
+    /// Returns one result for each job. All are at this stage.
+    pub fn run(&self, stage: Stage, jobs: &[Job]) -> Result<Vec<Result<Progress, Error>>, Error> {
+        let [source, target] = self.clusters;
+        let reader = source.reader(TASK, target, IsolationLevel::ReadCommitted)?;
+        let limits = Limits::of(stage);
+        if matches!(stage, Stage::Scan | Stage::LongScan) {
+            return self.scan_windows(&reader, &limits, jobs);
+        }
+        let counts = self.count_stale_keys(&reader, &limits, jobs)?;
+        let results = jobs.iter().zip(counts).map(|(job, count)| match count {
+            Err(error) if error.kind == ErrorKind::BudgetExhausted => Ok(job.read.over_budget(jobs.len())),
+            count => count.map(|stale_keys| job.read.done(Some(stale_keys))),
+        });
+        Ok(results.collect())
     }
 
-    fn count_stale_keys(&self, job: &Job, source: &Log<'_>) -> Result<u64, Error> {
-        let partition = &job.partition;
-        let target = Log {
-            offsets: readable_offsets(self.clusters[1].admin(), &partition.target)?,
-            fetch: &|offset| self.fetch(&self.configs[1], &partition.target, offset),
-        };
-        let mut others = Vec::new();
-        for writer in &job.other_writers {
-            let other = TopicPartition::new(writer.flow.source.topic.clone(), partition.source.partition);
-            match readable_offsets(&*self.access.admin(&writer.source)?, &other) {
-                Err(error) if error.kind == ErrorKind::UnknownTopic => {}
-                offsets => others.push((offsets?, move |offset: i64| self.fetch(&writer.source, &other, offset))),
+    fn scan_windows(
+        &self,
+        reader: &Reader,
+        limits: &Limits,
+        jobs: &[Job],
+    ) -> Result<Vec<Result<Progress, Error>>, Error> {
+        let searches = jobs.iter().zip(self.offsets(Side::Source, jobs)?).map(|(job, offsets)| async move {
+            let source = Log::new(reader, Side::Source, &job.partition.source, offsets?);
+            let mut read = job.read;
+            let result = scan(&source, read.request, &mut read.scan).await;
+            match result {
+                Err(error) if error.kind == ErrorKind::BudgetExhausted => Ok(read.over_budget(jobs.len())),
+                result => result.map(|()| read.scanned()),
+            }
+        });
+        Ok(reader.run(&self.budget(limits, 0), searches))
+    }
+
+    fn count_stale_keys(
+        &self,
+        reader: &Reader,
+        limits: &Limits,
+        jobs: &[Job],
+    ) -> Result<Vec<Result<u64, Error>>, Error> {
+        let offsets = self.offsets(Side::Target, jobs)?.into_iter().zip(self.offsets(Side::Source, jobs)?);
+        let searches = jobs.iter().zip(offsets).map(|(job, (target, source))| async move {
+            let partition = &job.partition;
+            let source = source?;
+            let mut comparison = KeyComparison {
+                partition,
+                source_alone_until: 0,
+                target_alone_until: partition.target_bound(source.start),
+                source: Log::growing(reader, Side::Source, &partition.source, source),
+                target: Log::growing(reader, Side::Target, &partition.target, target?),
+                target_ids: None,
+                is_foreign: Box::new(move |producer, offset| self.is_foreign(job, producer, offset)),
+                is_stranded: Box::new(|_, _, _| false),
+            };
+            let mut table = KeyTable::in_memory(limits.table_bytes / jobs.len());
+            comparison.read(&mut table).await?;
+            Ok::<_, Error>((comparison, table))
+        });
+        let mut started = reader.run(&self.budget(limits, 0), searches);
+        let mut fetched = reader.fetched_bytes();
+        let writers = jobs.iter().flat_map(|job| &job.other_writers);
+        for cluster in BTreeMap::from_iter(writers.map(|writer| (&writer.source.name, &writer.source))).into_values() {
+            fetched += self.read_other_cluster(cluster, &self.budget(limits, fetched), jobs, &mut started);
+        }
+        let searches = started.into_iter().map(|started| async move {
+            let (comparison, table) = started?;
+            comparison.finish(table).await.map(|compared| compared.extra)
+        });
+        Ok(reader.run(&self.budget(limits, fetched), searches))
+    }
+
+    /// Returns the fetched bytes. An error fails only the comparisons that need this cluster.
+    fn read_other_cluster(
+        &self,
+        cluster: &ClusterConfig,
+        budget: &Budget,
+        jobs: &[Job],
+        started: &mut [Started<'_>],
+    ) -> u64 {
+        let mut indexes = Vec::new();
+        let mut tables = Vec::new();
+        for (index, (job, started)) in jobs.iter().zip(started.iter_mut()).enumerate() {
+            let writers = job.other_writers.iter().filter(|writer| writer.source.name == cluster.name);
+            let topics = writers.map(|writer| writer.flow.source.topic.clone());
+            let partitions =
+                Vec::from_iter(topics.map(|topic| TopicPartition::new(topic, job.partition.source.partition)));
+            if let Ok((_, table)) = started
+                && !partitions.is_empty()
+            {
+                indexes.push(index);
+                tables.push((table, partitions));
             }
         }
-        let other_sources: Vec<Log<'_>> =
-            others.iter().map(|(offsets, fetch)| Log { offsets: offsets.clone(), fetch }).collect();
-        let comparison = KeyComparison {
-            partition,
-            source,
-            target: &target,
-            schema_ids: IdComparison::Ignore,
-            other_sources: &other_sources,
-            is_foreign: &|producer, offset| self.is_foreign(job, producer, offset),
-            is_stranded: &|_, _, _| false,
-            source_alone_until: 0,
-            target_alone_until: partition.target_bound(source.offsets.start),
-            keys_max: KEYS_MAX,
-        };
-        Ok(comparison.run()?.extra)
+        let mut fetched = 0;
+        let results = self.access.reader(TASK, ReadClusters::Source(cluster)).and_then(|reader| {
+            let results = read_other_sources(&*self.access.admin(cluster)?, &reader, budget, tables);
+            fetched = reader.fetched_bytes();
+            results
+        });
+        let results = results.unwrap_or_else(|error| vec![Err(error); indexes.len()]);
+        for (index, result) in indexes.into_iter().zip(results) {
+            if let Err(error) = result {
+                started[index] = Err(error);
+            }
+        }
+        fetched
+    }
+
+    fn offsets(&self, side: Side, jobs: &[Job]) -> Result<Vec<Result<Range<i64>, Error>>, Error> {
+        let partitions = jobs.iter().map(|job| match side {
+            Side::Source => job.partition.source.clone(),
+            Side::Target => job.partition.target.clone(),
+        });
+        readable_offsets(self.clusters[side as usize].admin(), &Vec::from_iter(partitions))
+    }
+
+    fn budget(&self, limits: &Limits, fetched_bytes: u64) -> Budget {
+        Budget {
+            bytes: limits.fetched_bytes.saturating_sub(fetched_bytes),
+            read_timeout: READ_TIMEOUT,
+            cancellation: self.cancellation.clone(),
+            ..Budget::default()
+        }
     }
 
     /// Whether the source never had a record of the target, so that it cannot have deleted its key.
@@ -116,7 +206,7 @@ impl Reads<'_> {
         }
         // Copies before a trail from offset 0 are those of another route, unless an operator has set the offset back.
         // That does not repair stale keys.
-        let may_have_earlier_offset_syncs = offset_syncs.first().source > 0 || job.request.has_stale_keys;
+        let may_have_earlier_offset_syncs = offset_syncs.first().source > 0 || job.read.request.has_stale_keys;
         if is_computed(producer) && may_have_earlier_offset_syncs && !self.is_mirror {
             return false;
         }
@@ -126,46 +216,4 @@ impl Reads<'_> {
             None => offset_syncs.first().source == 0,
         }
     }
-
-    fn fetch(&self, cluster: &ClusterConfig, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
-        if self.cancelled.is_cancelled() {
-            return Err(Error::new(ErrorKind::Unreachable, "the leadership has ended"));
-        }
-        let mut readers = self.readers.borrow_mut();
-        let reader = match readers.entry(cluster.name.clone()) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Reader::new(self.access.target_reader(cluster)?, FETCH_TIMEOUT)),
-        };
-        // Only the source of a reader tells which transactions were aborted.
-        reader.read(Side::Source, partition, offset).map_err(|error| error.context(format!("cluster {}", cluster.name)))
-    }
-}
-
-fn scan(source: &Log<'_>, request: Request) -> Result<Scan, Error> {
-    let end = if request.is_behind { source.offsets.end } else { request.next };
-    let mut scan = Scan::default();
-    let mut expected = request.from.max(source.offsets.start);
-    let mut backlog_bytes = 0;
-    let flow = source.each_batch(expected..end, |batch, is_visible| {
-        scan.has_gap |= batch.header.base_offset > expected || !batch.header.is_gapless();
-        expected = batch.header.next_offset();
-        if request.is_behind && expected > request.next {
-            backlog_bytes += batch.size();
-            if is_visible && batch.header.records > 0 && !scan.has_waiting_tombstones {
-                batch.each_record::<Damaged>(|record| {
-                    scan.has_waiting_tombstones |= record.read(|record| record.value.is_none()) == Some(true);
-                    Ok(())
-                })?;
-            }
-        }
-        let is_decided = scan.has_gap && (scan.has_waiting_tombstones || !request.is_behind);
-        Ok(if is_decided || backlog_bytes > BACKLOG_BYTES_MAX {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        })
-    })?;
-    scan.has_gap |= flow.is_continue() && expected < end;
-    scan.has_waiting_tombstones |= backlog_bytes > BACKLOG_BYTES_MAX;
-    Ok(scan)
 }

@@ -1,23 +1,24 @@
 //! The rounds of one route: observes positions, reads settings and records where they are needed, and publishes.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::{ClusterConfig, Engine};
 use common::ids::{Partition, Revision, RouteName, RoutePartition, TopicName};
+use kafka::client::reader::Cancellation;
 use kafka::error::Error;
-use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::finding::{Finding, RouteFindings, describe_stale_keys, describe_waiting};
-use super::read::{Job, Reads};
+use super::read::{Job, Limits, Reads};
 use super::topic::WatchedTopic;
-use super::window::{Gaps, Position, Request, Response};
+use super::window::{Gaps, Position, Progress, Read};
 use crate::compare::RouteCopies;
-use crate::leader::base::context::Context;
+use crate::leader::base::context::{Context, now_ms};
 use crate::leader::base::each_route::{Next, RoundOutcome, RoundResult, RouteTask, Stop};
 use crate::leader::base::latest::Round;
 use crate::leader::base::table_work::TableWork;
@@ -33,8 +34,8 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const SCAN_PAUSE: u32 = 60;
 /// The pause after reads, as a multiple of what they took beyond `ROUND_INTERVAL`.
 const READ_PAUSE: u32 = 20;
-/// How many partitions are read before the findings are published.
-const JOBS_MAX: usize = 100;
+/// How long a round waits for reads. A switch waits a little longer for the round.
+const READ_WAIT: Duration = Duration::from_secs(3);
 
 /// What the task shares with others.
 #[derive(Clone)]
@@ -52,6 +53,17 @@ pub(super) struct TombstonesTask {
     findings: RouteFindings,
     topics: Topics,
     next_reads: Instant,
+    step: Option<AbortOnDropHandle<Step>>,
+    large_steps: Arc<Semaphore>,
+}
+
+/// A step of reads that has ended.
+struct Step {
+    /// `None` for a partition that has left the table.
+    results: Vec<(RoutePartition, Option<Result<Progress, Error>>)>,
+    took: Duration,
+    /// Knows whether the call was slow.
+    pools: Pools<2>,
 }
 
 /// The route in the table and in the observations.
@@ -78,9 +90,25 @@ impl RouteTask for TombstonesTask {
 }
 
 impl TombstonesTask {
-    pub fn new(context: Context, pools: Pools<2>, work: TableWork, inputs: Inputs, id: (RouteName, Revision)) -> Self {
+    pub fn new(
+        context: Context,
+        pools: Pools<2>,
+        work: TableWork,
+        inputs: Inputs,
+        large_steps: Arc<Semaphore>,
+        id: (RouteName, Revision),
+    ) -> Self {
         let route = Arc::new(Route { name: id.0, added: id.1, context, inputs });
-        Self { route, pools, work, findings: RouteFindings::new(), topics: Topics::new(), next_reads: Instant::now() }
+        Self {
+            route,
+            pools,
+            work,
+            findings: RouteFindings::new(),
+            topics: Topics::new(),
+            next_reads: Instant::now(),
+            step: None,
+            large_steps,
+        }
     }
 
     async fn check(&mut self, clusters: &[ClusterConfig; 2], round: &Round<RouteFindings>) -> Result<(), End> {
@@ -100,30 +128,25 @@ impl TombstonesTask {
             self.publish(round).await?;
             self.read_settings(clusters, unknown, now).await;
         }
-        let mut due = Vec::new();
-        for (name, topic) in &mut self.topics {
+        for topic in self.topics.values_mut() {
             topic.apply_settings(now);
-            if !is_wanted(topic) || topic.needs_settings(now) {
-                continue;
-            }
-            for (partition, window) in &topic.windows {
-                let Some(request) = window.request(is_awaited) else { continue };
-                let id = RoutePartition { route: self.route.name.clone(), topic: name.clone(), partition: *partition };
-                due.push((id, request));
-            }
         }
         self.publish(round).await?;
 
-        if is_awaited || now >= self.next_reads {
-            let mut took = Duration::ZERO;
-            for requests in due.chunks(JOBS_MAX) {
-                let begun = Instant::now();
-                if self.read_records(clusters, requests, now).await {
-                    took += begun.elapsed();
+        // Reads start only between steps, so a window that is new cannot get the result of its predecessor. A step of
+        // an earlier round is not waited for.
+        if self.step.as_ref().is_none_or(|step| step.is_finished()) {
+            let deadline = now + READ_WAIT;
+            self.finish_step(deadline).await;
+            if is_awaited || now >= self.next_reads {
+                for topic in self.topics.values_mut().filter(|topic| is_wanted(topic) && !topic.needs_settings(now)) {
+                    topic.windows.values_mut().for_each(|window| window.start_due_read(is_awaited));
                 }
-                self.publish(round).await?;
+                while self.step.is_none() && self.start_step(clusters) {
+                    self.finish_step(deadline).await;
+                }
             }
-            self.next_reads = Instant::now() + took.saturating_sub(ROUND_INTERVAL) * READ_PAUSE;
+            self.publish(round).await?;
         }
         Ok(())
     }
@@ -146,57 +169,90 @@ impl TombstonesTask {
         }
     }
 
-    /// Returns whether any read has succeeded. A wait for a lost cluster is no load that needs a pause.
-    async fn read_records(
-        &mut self,
-        clusters: &[ClusterConfig; 2],
-        requests: &[(RoutePartition, Request)],
-        now: Instant,
-    ) -> bool {
-        let cancelled = CancellationToken::new();
-        let _cancel_with_task = cancelled.clone().drop_guard();
-        let route = self.route.clone();
-        let access = self.pools.access();
-        let configs = clusters.clone();
-        let requested = requests.to_vec();
-        let read = move |clusters: &[Cluster; 2]| {
-            let is_mirror = route.context.config.may_have_rival;
-            let readers = RefCell::default();
-            let reads = Reads { access: &*access, configs: &configs, clusters, is_mirror, cancelled, readers };
-            let mut results: Vec<Option<Result<Response, Error>>> = Vec::new();
-            for job in route.jobs(&requested) {
-                let result = job.map(|job| reads.run(&job));
-                // Each further read would wait for its own timeout.
-                let is_outage = matches!(&result, Some(Err(error)) if error.is_retryable())
-                    && clusters.iter().any(|cluster| cluster.admin().cluster_id().is_err());
-                results.push(result);
-                if is_outage {
-                    break;
-                }
-            }
-            Ok(results)
-        };
-        let results = self.pools.run(clusters.each_ref(), |_| (), read).await;
-        let results = results.unwrap_or_else(|error| vec![Some(Err(error)); requests.len()]);
-        let mut has_succeeded = false;
-        for ((id, _), result) in requests.iter().zip(results) {
-            let Some((topic, result)) = self.topics.get_mut(&id.topic).zip(result) else { continue };
-            match result {
-                Ok(response) => {
-                    has_succeeded = true;
-                    topic.windows.entry(id.partition).and_modify(|window| window.on_response(response));
-                    topic.forget_outdated_error();
-                }
-                Err(error) => topic.on_error(error, now),
+    /// Continues the reads of the first stage that has any. Returns whether there is one.
+    fn start_step(&mut self, clusters: &[ClusterConfig; 2]) -> bool {
+        let mut due = Vec::new();
+        for (name, topic) in &self.topics {
+            for (partition, window) in &topic.windows {
+                let Some(read) = window.read else { continue };
+                let id = RoutePartition { route: self.route.name.clone(), topic: name.clone(), partition: *partition };
+                due.push((id, read));
             }
         }
-        has_succeeded
+        let Some(stage) = due.iter().map(|(_, read)| read.stage).min() else { return false };
+        due.retain(|(_, read)| read.stage == stage);
+        due.truncate(Limits::of(stage).partitions);
+        let ids = Vec::from_iter(due.iter().map(|(id, _)| id.clone()));
+        let route = self.route.clone();
+        let configs = clusters.clone();
+        let large_steps = self.large_steps.clone();
+        let mut pools = self.pools.clone();
+        let step = async move {
+            let _permit = if stage.is_large() { large_steps.acquire_owned().await.ok() } else { None };
+            let cancellation = Cancellation::default();
+            let _cancel_with_task = cancellation.on_drop();
+            let access = pools.access();
+            let read = move |clusters: &[Cluster; 2]| {
+                let is_mirror = route.context.config.may_have_rival;
+                let reads = Reads { access: &*access, clusters, is_mirror, cancellation };
+                let (known, jobs) = route.jobs(&due);
+                reads.run(stage, &jobs).map(|results| BTreeMap::from_iter(known.into_iter().zip(results)))
+            };
+            let started_at = Instant::now();
+            let mut response = pools.run(configs.each_ref(), |_| (), read).await;
+            let mut results = Vec::new();
+            for id in ids {
+                let result = match &mut response {
+                    Ok(known) => known.remove(&id),
+                    Err(error) => Some(Err(error.clone())),
+                };
+                results.push((id, result));
+            }
+            Step { results, took: started_at.elapsed(), pools }
+        };
+        self.step = Some(AbortOnDropHandle::new(tokio::spawn(step)));
+        true
+    }
+
+    /// Takes in the results of the running step, if it ends in time.
+    async fn finish_step(&mut self, deadline: Instant) {
+        let Some(step) = &mut self.step else { return };
+        let Ok(ended) = timeout_at(deadline, step).await else { return };
+        self.step = None;
+        let Step { results, took, pools } = match ended {
+            Ok(step) => step,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            // The runtime is shutting down.
+            Err(_) => return std::future::pending().await,
+        };
+        self.pools = pools;
+        let now = Instant::now();
+        for (id, result) in results {
+            let Some(topic) = self.topics.get_mut(&id.topic) else { continue };
+            let Some(window) = topic.windows.get_mut(&id.partition) else { continue };
+            match result {
+                Some(Ok(progress)) => {
+                    window.on_progress(progress);
+                    topic.forget_outdated_error();
+                    // A wait for a lost cluster is no load that needs a pause.
+                    if took > ROUND_INTERVAL {
+                        self.next_reads = now + (took - ROUND_INTERVAL) * READ_PAUSE;
+                    }
+                }
+                Some(Err(error)) => {
+                    window.read = None;
+                    topic.on_error(error, now);
+                }
+                None => window.read = None,
+            }
+        }
     }
 
     /// Records events and what the next leader needs, and then shows the findings.
     async fn publish(&mut self, round: &Round<RouteFindings>) -> Result<(), End> {
         let Route { name: route, context, .. } = &*self.route;
         let may_note = context.log.read().keeps_topology_state();
+        let keeps_first_copies = context.log.read().keeps_target_state();
         let mut findings = RouteFindings::new();
         for (name, topic) in &mut self.topics {
             let finding = topic.finding();
@@ -210,7 +266,7 @@ impl TombstonesTask {
                 let text = describe_stale_keys(finding.stale_keys);
                 warn!(%route, topic = %name, "{text}; write the tombstones again, or copy the topic anew");
                 news = Some(text);
-            } else if finding.stale_keys == 0 && topic.announced_stale_keys > 0 {
+            } else if finding.stale_keys == 0 && topic.announced_stale_keys > 0 && !finding.is_too_large {
                 news = Some("the target no longer has keys that the source has deleted".to_owned());
             }
             topic.announced_stale_keys = finding.stale_keys;
@@ -218,7 +274,7 @@ impl TombstonesTask {
                 let event = NewEvent::new(EventKind::Topic, format!("topic {name}: {text}")).on_topic(route, name);
                 context.propose_or_log(Command::RecordEvents(vec![event])).await?;
             }
-            let checks = topic.checks();
+            let checks = topic.checks(keeps_first_copies);
             if may_note && checks != topic.noted {
                 // The next round finds out whether the table has them.
                 topic.noted.clone_from(&checks);
@@ -245,6 +301,7 @@ impl Route {
 
     /// Gives each window its position. Forgets the topics that are switched, removed or created again.
     fn observe(&self, mut before: Topics, now: Instant) -> Topics {
+        let now_ms = now_ms();
         let missing = self.context.missing();
         let Observations { positions, first_offsets, .. } = &*self.inputs.observations;
         let state = self.context.log.read();
@@ -269,7 +326,7 @@ impl Route {
                     let noted = slot.checkpoint.as_deref().map(|it| it.next_offset).or(slot.noted_offset.get());
                     found_at.get(&id.partition).copied().unwrap_or(noted).map(|offset| offset.0)
                 };
-                let window = topic.window(id.partition, now, from);
+                let window = topic.window(id.partition, now, now_ms, from);
                 let Some(reached) = positions.of(id, slot) else { continue };
                 let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
                 let is_current = owner.is_some_and(|owner| self.context.registry.reports_lag(owner, id))
@@ -286,11 +343,11 @@ impl Route {
         topics
     }
 
-    /// `None` for a partition that has left the table.
-    fn jobs(&self, requests: &[(RoutePartition, Request)]) -> Vec<Option<Job>> {
+    /// Those of the partitions that are still in the table.
+    fn jobs(&self, reads: &[(RoutePartition, Read)]) -> (Vec<RoutePartition>, Vec<Job>) {
         let state = self.context.log.read();
         let copies = RouteCopies::of(&state, &self.name);
-        let job = |(id, request): &(RoutePartition, Request)| {
+        let job = |(id, read): &(RoutePartition, Read)| {
             let reached = self.inputs.observations.positions.of(id, state.slots().get(id)?)?;
             let partition = copies.partition(id, reached.next_offset, reached.offset_syncs)?;
             let other_writers = copies.other_writers(&partition.target.topic);
@@ -300,8 +357,8 @@ impl Route {
             let handed_over = switched.and_then(|route| route.handed_over(&partition.target.topic));
             let cursor = handed_over.and_then(|topic| topic.cursors.get(id.partition.0 as usize));
             let stranded_until = cursor.map_or(0, |cursor| cursor.end.unwrap_or(i64::MAX));
-            Some(Job { request: *request, partition, other_writers, copies_batches, stranded_until })
+            Some((id.clone(), Job { read: *read, partition, other_writers, copies_batches, stranded_until }))
         };
-        requests.iter().map(job).collect()
+        reads.iter().filter_map(job).unzip()
     }
 }

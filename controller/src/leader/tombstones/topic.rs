@@ -46,11 +46,23 @@ impl WatchedTopic {
     }
 
     /// The window of a partition. A new one begins where the table says, or else at `from`.
-    pub fn window(&mut self, partition: Partition, now: Instant, from: impl FnOnce() -> Option<i64>) -> &mut Window {
+    pub fn window(
+        &mut self,
+        partition: Partition,
+        now: Instant,
+        now_ms: i64,
+        from: impl FnOnce() -> Option<i64>,
+    ) -> &mut Window {
         let window = self.windows.entry(partition).or_insert_with(|| {
             let noted = self.noted.iter().find(|check| check.partition == partition);
             let unchecked_from = noted.and_then(|check| check.unchecked_from);
-            let mut window = Window::new(unchecked_from.or_else(from), now);
+            let from = unchecked_from.or_else(from);
+            let mut window = Window::new(from, now);
+            if let Some(began_ms) = noted.and_then(|check| check.first_copy_ms) {
+                window.set_first_copy(began_ms, now_ms);
+            } else if from.is_none() {
+                window.set_first_copy(now_ms, now_ms);
+            }
             window.unchecked_from = unchecked_from;
             window.stale_keys = noted.map_or(0, |check| check.stale_keys);
             Box::new(window)
@@ -100,17 +112,24 @@ impl WatchedTopic {
             stale_keys: self.windows.values().map(|window| window.stale_keys).sum(),
             waiting: self.windows.values().find_map(|window| window.waiting()),
             is_unchecked: self.windows.values().any(|window| window.is_unchecked()),
+            is_pending: self.windows.values().any(Window::is_pending),
+            is_too_large: self.windows.values().any(|window| window.too_large_from.is_some()),
             error: self.last_error.as_ref().map(|(_, error)| error.clone()),
         }
     }
 
     /// What the table should have.
-    pub fn checks(&self) -> Vec<TombstoneCheck> {
+    pub fn checks(&self, keeps_first_copies: bool) -> Vec<TombstoneCheck> {
+        // A new leader has not read the settings yet.
+        let is_compacted = self.retention.is_some() || !self.noted.is_empty();
         let checks = self.windows.iter().map(|(partition, window)| TombstoneCheck {
             partition: *partition,
-            unchecked_from: window.unchecked_from,
+            unchecked_from: window.too_large_from.or(window.unchecked_from),
+            first_copy_ms: if keeps_first_copies && is_compacted { window.first_copy_ms } else { None },
             stale_keys: window.stale_keys,
         });
-        checks.filter(|check| check.unchecked_from.is_some() || check.stale_keys > 0).collect()
+        checks
+            .filter(|check| check.unchecked_from.is_some() || check.first_copy_ms.is_some() || check.stale_keys > 0)
+            .collect()
     }
 }

@@ -19,6 +19,8 @@ const END_AGE_MAX: Duration = Duration::from_secs(30);
 const BEHIND_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 /// How often stale keys are counted without new records. An operator may have deleted them at the target.
 const STALE_INTERVAL: Duration = Duration::from_secs(60);
+/// The same for a large partition, even with new records. On request, `STALE_INTERVAL` applies.
+const LARGE_STALE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// How far a partition is copied.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +62,77 @@ pub(super) struct Request {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Response {
     pub has_waiting_tombstones: bool,
-    pub stale_keys: u64,
+    /// `None` if the partition is too large to compare.
+    pub stale_keys: Option<u64>,
+}
+
+/// A request that is being served.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Read {
+    pub request: Request,
+    pub stage: Stage,
+    pub scan: Scan,
+}
+
+/// The next step of a read, in the order of priority. Offsets do not tell the size of a compacted partition, so it
+/// shares a budget with fewer others each time it exceeds one.
+///
+/// ```text
+///   Scan ──> LongScan ──> CompareMany ──> CompareFew ──> CompareAlone ──> too large
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Stage {
+    Scan,
+    CompareMany,
+    LongScan,
+    CompareFew,
+    CompareAlone,
+}
+
+/// What the offsets before `position` have shown.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Scan {
+    pub position: i64,
+    pub backlog_bytes: usize,
+    pub has_gap: bool,
+    pub has_waiting_tombstones: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Progress {
+    Continue(Read),
+    Done(Response),
+}
+
+impl Read {
+    pub fn scanned(self) -> Progress {
+        if self.request.has_stale_keys || self.scan.has_gap && self.request.may_have_expired {
+            Progress::Continue(Self { stage: Stage::CompareMany, ..self })
+        } else {
+            self.done(Some(0))
+        }
+    }
+
+    /// After a step in which so many partitions have shared the budget.
+    pub fn over_budget(self, partitions: usize) -> Progress {
+        let stage = match self.stage {
+            Stage::Scan | Stage::LongScan => Stage::LongScan,
+            Stage::CompareMany => Stage::CompareFew,
+            Stage::CompareFew if partitions > 1 => Stage::CompareAlone,
+            Stage::CompareFew | Stage::CompareAlone => return self.done(None),
+        };
+        Progress::Continue(Self { stage, ..self })
+    }
+
+    pub fn done(self, stale_keys: Option<u64>) -> Progress {
+        Progress::Done(Response { has_waiting_tombstones: self.scan.has_waiting_tombstones, stale_keys })
+    }
+}
+
+impl Stage {
+    pub fn is_large(self) -> bool {
+        matches!(self, Self::CompareFew | Self::CompareAlone)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +146,7 @@ pub(super) struct Window {
     from: i64,
     /// As they were at `from`.
     gaps: Option<Gaps>,
-    /// The retention of no tombstone in the window began before this time. `None` if that is unknown.
+    /// The earliest time at which a tombstone of the window can have begun to expire. `None` if that is unknown.
     opened: Option<Instant>,
     goal: Option<Sample>,
     position: Position,
@@ -86,6 +158,16 @@ pub(super) struct Window {
     /// With the position at that time.
     last_read: Option<Sample>,
     has_waiting_tombstones: bool,
+    /// The window stands still during a read, because the response is about the position of its request.
+    pub read: Option<Read>,
+    /// Whether the copy has moved meanwhile.
+    is_outdated: bool,
+    /// Whether the last read needed a large budget.
+    is_large: bool,
+    /// Where a loss could not be ruled out within the budget. Keys are then not compared again.
+    pub too_large_from: Option<i64>,
+    /// When the first copy began, until it has reached its goal.
+    pub first_copy_ms: Option<i64>,
     /// Where the next leader must begin.
     pub unchecked_from: Option<i64>,
     pub stale_keys: u64,
@@ -107,14 +189,29 @@ impl Window {
             retention: None,
             last_read: None,
             has_waiting_tombstones: false,
+            read: None,
+            is_outdated: false,
+            is_large: false,
+            too_large_from: None,
+            first_copy_ms: None,
             unchecked_from: None,
             stale_keys: 0,
         }
     }
 
+    /// For a first copy that began at this time, perhaps under another leader.
+    pub fn set_first_copy(&mut self, began_ms: i64, now_ms: i64) {
+        self.first_copy_ms = Some(began_ms);
+        self.opened = self.observed_at.checked_sub(Duration::from_millis(now_ms.abs_diff(began_ms)));
+    }
+
     pub fn observe(&mut self, position: Position, now: Instant) {
         // A read that the last round has put off must survive an election.
         self.was_delayed |= self.is_unchecked();
+        self.is_outdated = self.read.is_some() && position.next != self.position.next;
+        if self.read.is_some() {
+            return;
+        }
         self.position = position;
         self.observed_at = now;
         if let Some(end) = position.end
@@ -158,12 +255,19 @@ impl Window {
         let is_older = |age: Duration| self.last_read.is_none_or(|read| self.observed_at - read.at >= age);
         let has_moved = self.last_read.is_none_or(|read| read.offset != self.position.next);
         let is_due = match self.behind_for() {
+            Some(_) if self.too_large_from.is_some() && self.has_waiting_tombstones => false,
             Some(time) => (self.may_have_expired() || self.is_late()) && is_older(BEHIND_INTERVAL_MAX.min(time / 4)),
             None => self.is_unchecked(),
         };
         let has_stale_keys = self.stale_keys > 0;
-        let may_be_repaired = has_stale_keys && (is_awaited || has_moved || is_older(STALE_INTERVAL));
-        (is_due || may_be_repaired).then(|| Request {
+        let may_recount = if self.is_large {
+            is_older(if is_awaited { STALE_INTERVAL } else { LARGE_STALE_INTERVAL })
+        } else {
+            is_awaited || has_moved || is_older(STALE_INTERVAL)
+        };
+        // Each read of a partition with stale keys counts them.
+        let is_wanted = if has_stale_keys { may_recount || is_due && !self.is_large } else { is_due };
+        is_wanted.then(|| Request {
             from: self.from,
             next: self.position.next,
             is_behind: self.behind_for().is_some(),
@@ -172,10 +276,37 @@ impl Window {
         })
     }
 
-    pub fn on_response(&mut self, response: Response) {
+    pub fn start_due_read(&mut self, is_awaited: bool) {
+        if !self.is_pending() {
+            self.read =
+                self.request(is_awaited).map(|request| Read { request, stage: Stage::Scan, scan: Scan::default() });
+        }
+    }
+
+    /// Ignores the read of a window that this one has replaced.
+    pub fn on_progress(&mut self, progress: Progress) {
+        let Some(read) = self.read.take() else { return };
+        match progress {
+            Progress::Continue(next) => self.read = Some(next),
+            Progress::Done(response) => {
+                self.is_large = read.stage.is_large();
+                self.on_response(response);
+            }
+        }
+    }
+
+    pub fn is_pending(&self) -> bool {
+        self.read.is_some() || self.is_outdated
+    }
+
+    fn on_response(&mut self, response: Response) {
         self.last_read = Some(Sample { at: self.observed_at, offset: self.position.next });
         self.has_waiting_tombstones = response.has_waiting_tombstones;
-        self.stale_keys = response.stale_keys;
+        if response.stale_keys.is_none() {
+            // The gap that has caused known stale keys is before the window.
+            self.too_large_from = Some(if self.stale_keys > 0 { 0 } else { self.from });
+        }
+        self.stale_keys = response.stale_keys.unwrap_or(0);
         self.advance();
     }
 
@@ -203,6 +334,7 @@ impl Window {
         self.retention = None;
         self.has_waiting_tombstones = false;
         self.unchecked_from = None;
+        self.first_copy_ms = None;
     }
 
     fn has_reached_goal(&self) -> bool {
@@ -221,7 +353,7 @@ impl Window {
 
     fn may_have_expired(&self) -> bool {
         let age = self.opened.map_or(Duration::MAX, |opened| self.observed_at - opened + END_AGE_MAX);
-        self.retention.is_some_and(|retention| age >= retention)
+        self.too_large_from.is_none() && self.retention.is_some_and(|retention| age >= retention)
     }
 }
 
@@ -260,13 +392,61 @@ mod tests {
         let mut window = paused(DAY);
         assert_eq!(round(&mut window, 11, 100, 130, DAY), None);
         assert!(!round(&mut window, 2, 100, 130, DAY).unwrap().may_have_expired);
-        window.on_response(Response { has_waiting_tombstones: true, stale_keys: 0 });
+        window.on_response(Response { has_waiting_tombstones: true, stale_keys: Some(0) });
         assert_eq!(window.waiting(), DAY);
         let request = round(&mut window, 12, 130, 130, DAY).unwrap();
         assert_eq!((request.from, request.may_have_expired, window.unchecked_from), (100, true, Some(100)));
-        window.on_response(Response { has_waiting_tombstones: false, stale_keys: 30 });
+        window.on_response(Response { has_waiting_tombstones: false, stale_keys: Some(30) });
         assert_eq!((window.waiting(), window.unchecked_from, window.request(false)), (None, None, None));
         assert!(round(&mut window, 0, 160, 160, DAY).unwrap().has_stale_keys);
+    }
+
+    /// Has begun to compare keys after a long pause.
+    fn comparing() -> Window {
+        let mut window = paused(DAY);
+        round(&mut window, 30, 130, 130, DAY);
+        window.start_due_read(false);
+        let mut read = window.read.unwrap();
+        read.scan.has_gap = true;
+        window.on_progress(read.scanned());
+        window
+    }
+
+    #[test]
+    fn a_partition_beyond_the_budget_stays_unknown_and_is_not_read_again() {
+        let mut window = comparing();
+        for partitions in [200, 16, 1] {
+            window.on_progress(window.read.unwrap().over_budget(partitions));
+        }
+        round(&mut window, 30, 160, 160, DAY);
+        assert_eq!((window.too_large_from, window.request(true), window.is_pending()), (Some(100), None, false));
+    }
+
+    #[test]
+    fn new_records_do_not_make_a_large_partition_due_again() {
+        let mut window = comparing();
+        window.on_progress(window.read.unwrap().over_budget(1));
+        window.on_progress(window.read.unwrap().done(Some(1)));
+        assert_eq!(round(&mut window, 0, 160, 160, DAY), None);
+        assert!(round(&mut window, 1, 160, 160, DAY).is_some());
+    }
+
+    #[test]
+    fn a_response_does_not_cover_what_was_copied_during_its_read() {
+        let mut window = comparing();
+        round(&mut window, 30, 160, 160, DAY);
+        window.on_progress(window.read.unwrap().done(Some(0)));
+        assert!(window.is_pending());
+        assert_eq!(round(&mut window, 30, 160, 160, DAY).unwrap().from, 130);
+    }
+
+    #[test]
+    fn after_an_election_only_a_first_copy_that_outlasts_the_retention_is_read() {
+        for (hours, is_read) in [(1, false), (25, true)] {
+            let mut window = Window::new(Some(100), Instant::now() + HOUR * 25);
+            window.set_first_copy(0, hours * 3_600_000);
+            assert_eq!(round(&mut window, 0, 130, 900, DAY).is_some(), is_read);
+        }
     }
 
     #[test]

@@ -80,6 +80,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::NoteCheckpoints(_) | Command::NoteSources(_) => FAILOVER,
         Command::StartSwitch { plan, .. } => format_of_plan(plan),
         Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => FAILOVER,
+        Command::NoteTombstones { checks, .. } if checks.iter().any(|check| check.first_copy_ms.is_some()) => TARGETS,
         Command::NoteTombstones { .. } => TOPOLOGIES,
         Command::Stranded { .. } => FAILOVER,
         Command::AddRoute { settings, .. } => format_of_settings(settings),

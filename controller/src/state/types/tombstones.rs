@@ -10,4 +10,6 @@ pub struct TombstoneCheck {
     pub unchecked_from: Option<i64>,
     /// How many keys the source has deleted and the target still has.
     pub stale_keys: u64,
+    /// When a first copy began that has not ended yet, in milliseconds since the Unix epoch.
+    pub first_copy_ms: Option<i64>,
 }

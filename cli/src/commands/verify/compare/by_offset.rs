@@ -11,11 +11,12 @@ use kafka::error::Error;
 
 use super::{Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
 
-pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds, target_end: i64) -> Result<Compared, Error> {
+pub async fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds, target_end: i64) -> Result<Compared, Error> {
     let (mut source, mut target, mut compared) = (VecDeque::new(), VecDeque::new(), Compared::default());
     let start = bounds.starts.0.max(bounds.starts.1);
-    while let Some(here) = first(feed, Side::Source, &mut source, start)? {
-        let there = first(feed, Side::Target, &mut target, start)?;
+    let mut before = None;
+    while let Some(here) = first(feed, Side::Source, &mut source, start).await? {
+        let there = first(feed, Side::Target, &mut target, start).await?;
         if there.is_none() && here.offset >= bounds.copied_until {
             compared.uncopied_from = Some(here.offset);
             break;
@@ -29,19 +30,22 @@ pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds, target_end: i64) 
             Some(there) if feed.is_stranded(Side::Target, there.producer, there.offset) => {}
             None if here.offset >= target_end && there.is_none() => {
                 let source_offset = Some(here.offset);
-                compared.add(Difference { kind: Kind::Missing, source_offset, target_offset: None, records: 1 });
+                compared.add(
+                    Difference { kind: Kind::Missing, source_offset, target_offset: None, records: 1 },
+                    (before, None),
+                );
             }
             None => compared.unpaired += 1,
             Some(there) if here.matches(&there) => compared.equal += 1,
             Some(_) => {
                 let offset = Some(here.offset);
-                compared.add(Difference {
-                    kind: Kind::Changed,
-                    source_offset: offset,
-                    target_offset: offset,
-                    records: 1,
-                });
+                let changed =
+                    Difference { kind: Kind::Changed, source_offset: offset, target_offset: offset, records: 1 };
+                compared.add(changed, (before, before));
             }
+        }
+        if order.is_le() {
+            before = Some(here.offset);
         }
         if compared.differences.len() >= DIFFERENCES_MAX {
             compared.is_cut = true;
@@ -51,9 +55,14 @@ pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds, target_end: i64) 
     Ok(compared)
 }
 
-fn first(feed: &mut impl Feed, side: Side, queue: &mut VecDeque<Item>, start: i64) -> Result<Option<Item>, Error> {
+async fn first(
+    feed: &mut impl Feed,
+    side: Side,
+    queue: &mut VecDeque<Item>,
+    start: i64,
+) -> Result<Option<Item>, Error> {
     while queue.is_empty()
-        && let Some(batch) = feed.next(side)?
+        && let Some(batch) = feed.next(side).await?
     {
         queue.extend(items(&batch)?.into_iter().filter(|item| item.offset >= start));
     }

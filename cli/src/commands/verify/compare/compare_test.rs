@@ -1,3 +1,4 @@
+use futures_util::FutureExt;
 use kafka::batch::{Builder, Codec, RawRecord};
 
 use super::*;
@@ -16,11 +17,20 @@ struct Logs {
     source: VecDeque<Batch>,
     target: VecDeque<Batch>,
     has_gap: bool,
+    read_of_target: Vec<Batch>,
 }
 
 impl Feed for Logs {
-    fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
-        Ok(if side == Side::Source { self.source.pop_front() } else { self.target.pop_front() })
+    async fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
+        if side == Side::Source {
+            return Ok(self.source.pop_front());
+        }
+        self.read_of_target.extend(self.target.front().cloned());
+        Ok(self.target.pop_front())
+    }
+
+    async fn reread(&self, _: Range<i64>, visit: impl FnMut(&Batch) -> Result<(), Error>) -> Result<(), Error> {
+        self.read_of_target.iter().try_for_each(visit)
     }
 
     fn take_gap(&mut self) -> bool {
@@ -46,7 +56,8 @@ fn log(first_offset: i64, size: usize, numbers: impl IntoIterator<Item = u32>) -
 }
 
 fn differences(source: VecDeque<Batch>, target: VecDeque<Batch>, terms: Bounds) -> (u64, Vec<Difference>) {
-    let compared = compare(&mut Logs { source, target, has_gap: false }, terms).expect("no damage");
+    let compared =
+        compare(&mut Logs { source, target, ..Logs::default() }, terms).now_or_never().unwrap().expect("no damage");
     assert!(!compared.is_cut);
     (compared.equal, compared.differences)
 }
@@ -133,16 +144,16 @@ fn records_that_the_source_has_removed_excuse_nothing_that_the_target_lacks() {
 #[test]
 fn each_record_of_the_source_is_counted_once() {
     let terms = Bounds { copied_until: 500, may_lack: MayLack { source: false, target: true }, ..ALL };
-    let mut logs = Logs { source: log(0, 10, 0..1_000), target: log(0, 10, 100..700), has_gap: false };
-    let compared = compare(&mut logs, terms).expect("no damage");
+    let mut logs = Logs { source: log(0, 10, 0..1_000), target: log(0, 10, 100..700), ..Logs::default() };
+    let compared = compare(&mut logs, terms).now_or_never().unwrap().expect("no damage");
     assert_eq!((compared.skipped, compared.equal, compared.uncopied_from), (100, 600, Some(700)));
 }
 
 #[test]
 fn sides_with_nothing_in_common_end_the_comparison() {
     let mut logs =
-        Logs { source: log(0, 1_000, 0..1_100_000), target: log(0, 1_000, 2_000_000..3_100_000), has_gap: false };
-    let compared = compare(&mut logs, ALL).expect("no damage");
+        Logs { source: log(0, 1_000, 0..1_100_000), target: log(0, 1_000, 2_000_000..3_100_000), ..Logs::default() };
+    let compared = compare(&mut logs, ALL).now_or_never().unwrap().expect("no damage");
     assert_eq!(compared.differences, [difference(Kind::Unrelated, 0, 0, 0)]);
     assert!(compared.is_cut);
 }
@@ -160,16 +171,19 @@ fn with_identical_offsets_an_equal_record_at_another_offset_is_a_difference() {
 fn of_a_compacted_partition_the_offsets_that_both_sides_have_are_compared() {
     let source = [log(0, 5, 0..10), log(20, 5, 20..40)].into_iter().flatten().collect();
     let target = [log(5, 3, 5..25), log(25, 3, [0, 0]), log(27, 3, 27..30)].into_iter().flatten().collect();
-    let found = compare_by_offset(&mut Logs { source, target, has_gap: false }, Bounds { copied_until: 30, ..ALL }, 30)
-        .unwrap();
+    let found =
+        compare_by_offset(&mut Logs { source, target, ..Logs::default() }, Bounds { copied_until: 30, ..ALL }, 30)
+            .now_or_never()
+            .unwrap()
+            .unwrap();
     assert_eq!((found.equal, found.unpaired, found.uncopied_from), (13, 15, Some(30)));
     assert_eq!(found.differences, [difference(Kind::Changed, 25, 25, 2)]);
 }
 
 #[test]
 fn a_compacted_copy_that_has_lost_its_end_lacks_records() {
-    let logs = &mut Logs { source: log(0, 5, 0..20), target: log(0, 5, 0..10), has_gap: false };
-    let found = compare_by_offset(logs, ALL, 15).unwrap();
+    let logs = &mut Logs { source: log(0, 5, 0..20), target: log(0, 5, 0..10), ..Logs::default() };
+    let found = compare_by_offset(logs, ALL, 15).now_or_never().unwrap().unwrap();
     let lost = Difference { kind: Kind::Missing, source_offset: Some(15), target_offset: None, records: 5 };
     assert_eq!((found.equal, found.unpaired, found.differences), (10, 5, vec![lost]));
 }
@@ -179,8 +193,18 @@ fn among_the_records_of_other_routes_only_missing_ones_are_differences() {
     // Another source has an equal record 70, which arrives first.
     let mixed = (0..90).filter(|number| ![40, 41].contains(number)).flat_map(|number| [number, 1_000 + number]);
     let logs =
-        &mut Logs { source: log(0, 10, 0..100), target: log(0, 7, [70].into_iter().chain(mixed)), has_gap: false };
-    let found = compare_shared(logs, Bounds { copied_until: 80, ..ALL }).unwrap();
+        &mut Logs { source: log(0, 10, 0..100), target: log(0, 7, [70].into_iter().chain(mixed)), ..Logs::default() };
+    let found = compare_shared(logs, Bounds { copied_until: 80, ..ALL }).now_or_never().unwrap().unwrap();
     assert_eq!((found.equal, found.foreign, found.uncopied_from), (88, 89, Some(90)));
     assert_eq!(found.differences, [difference(Kind::Missing, 40, None, 2)]);
+}
+
+#[test]
+fn differences_are_joined_across_markers_but_not_across_equal_records() {
+    let source = || (0..10_u32).flat_map(|index| log(i64::from(index) * 6, 5, index * 5..index * 5 + 5)).collect();
+    let target = || log(0, 5, (0..5).chain(20..21).chain(40..50));
+    let expected = [difference(Kind::Missing, 6, None, 15), difference(Kind::Missing, 25, None, 19)];
+    assert_eq!(differences(source(), target(), ALL).1, expected);
+    let logs = &mut Logs { source: source(), target: target(), ..Logs::default() };
+    assert_eq!(compare_shared(logs, ALL).now_or_never().unwrap().unwrap().differences, expected);
 }

@@ -15,6 +15,7 @@ mod past;
 mod shared;
 
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::ops::Range;
 
 use common::reason::Side;
 use kafka::batch::{Batch, Damaged, HEADER_BYTES};
@@ -37,7 +38,13 @@ const ALIKE: usize = 4;
 /// Reads both sides.
 pub trait Feed {
     /// The next batch that consumers see. `None` at the end.
-    fn next(&mut self, side: Side) -> Result<Option<Batch>, Error>;
+    async fn next(&mut self, side: Side) -> Result<Option<Batch>, Error>;
+
+    /// Visits the batches of the target with these offsets a second time.
+    async fn reread(&self, offsets: Range<i64>, visit: impl FnMut(&Batch) -> Result<(), Error>) -> Result<(), Error>;
+
+    /// Declares how much memory the comparison holds now.
+    fn hold(&mut self, _bytes: usize) {}
 
     /// Whether records were removed before they could be read, since the last call.
     fn take_gap(&mut self) -> bool;
@@ -112,7 +119,12 @@ pub struct Compared {
     pub stranded: u64,
     /// The first source offset that is not copied yet, if there is one.
     pub uncopied_from: Option<i64>,
+    /// Those of the last record that differs.
+    last_offsets: Offsets,
 }
+
+/// At the source and at the target.
+type Offsets = (Option<i64>, Option<i64>);
 
 /// What is known about a partition.
 #[derive(Clone, Copy, Debug)]
@@ -136,7 +148,7 @@ pub struct MayLack {
 }
 
 /// Compares a partition.
-pub fn compare(feed: &mut impl Feed, terms: Bounds) -> Result<Compared, Error> {
+pub async fn compare(feed: &mut impl Feed, terms: Bounds) -> Result<Compared, Error> {
     let (source, target, past, compared) = Default::default();
     let mut comparer = Comparer {
         feed,
@@ -150,7 +162,7 @@ pub fn compare(feed: &mut impl Feed, terms: Bounds) -> Result<Compared, Error> {
         keeps_offsets: terms.keeps_offsets,
         is_source_hidden: terms.is_source_hidden,
     };
-    while comparer.step()? {}
+    while comparer.step().await? {}
     Ok(comparer.compared)
 }
 
@@ -177,16 +189,16 @@ struct Comparer<'a, F> {
 
 impl<F: Feed> Comparer<'_, F> {
     /// Compares the next records. Returns whether there are more.
-    fn step(&mut self) -> Result<bool, Error> {
-        if self.source.items.is_empty() && self.target.items.is_empty() && self.step_by_batch()? {
+    async fn step(&mut self) -> Result<bool, Error> {
+        if self.source.items.is_empty() && self.target.items.is_empty() && self.step_by_batch().await? {
             return Ok(true);
         }
-        self.read_ahead(1)?;
+        self.read_ahead(1).await?;
         match (self.source.items.front(), self.target.items.front()) {
             (None, None) => Ok(false),
             (None, Some(_)) if self.is_source_hidden => Ok(false),
             (Some(here), Some(there)) if here.matches(there) => {
-                self.past.push(*there);
+                self.past.push(there.offset..there.offset + 1, size_of::<Item>());
                 self.count((here.offset, there.offset), 1);
                 self.source.items.pop_front();
                 self.target.items.pop_front();
@@ -199,6 +211,7 @@ impl<F: Feed> Comparer<'_, F> {
             }
             (_, Some(there)) if self.is_stranded(Side::Target, there) => {
                 self.compared.stranded += 1;
+                self.past.interrupt();
                 self.target.items.pop_front();
                 Ok(true)
             }
@@ -206,7 +219,7 @@ impl<F: Feed> Comparer<'_, F> {
                 self.compared.uncopied_from = Some(here.offset);
                 Ok(false)
             }
-            _ => self.differ(),
+            _ => self.differ().await,
         }
     }
 
@@ -215,8 +228,8 @@ impl<F: Feed> Comparer<'_, F> {
     }
 
     /// Compares whole batches. Returns whether they are the same.
-    fn step_by_batch(&mut self) -> Result<bool, Error> {
-        let batches = (self.take(Side::Source)?, self.take(Side::Target)?);
+    async fn step_by_batch(&mut self) -> Result<bool, Error> {
+        let batches = (self.take(Side::Source).await?, self.take(Side::Target).await?);
         // Checksums need no check here: two sides are not damaged in the same way.
         if let (Some(here), Some(there)) = &batches
             && here.header.base_offset >= self.starts.0
@@ -224,7 +237,7 @@ impl<F: Feed> Comparer<'_, F> {
             && are_same(here, there)
         {
             self.count((here.header.base_offset, there.header.base_offset), here.header.records.unsigned_abs().into());
-            self.past.push_batch(there.clone());
+            self.past.push_batch(there);
             return Ok(true);
         }
         self.queue(Side::Source, batches.0)?;
@@ -263,12 +276,14 @@ impl<F: Feed> Comparer<'_, F> {
         Ok(())
     }
 
-    fn take(&mut self, side: Side) -> Result<Option<Batch>, Error> {
+    async fn take(&mut self, side: Side) -> Result<Option<Batch>, Error> {
+        let items = self.source.items.capacity() + self.target.items.capacity() + self.past.loaded_items();
+        self.feed.hold(items * size_of::<Item>());
         let queue = if side == Side::Source { &mut self.source } else { &mut self.target };
         if queue.has_ended {
             return Ok(None);
         }
-        let batch = self.feed.next(side)?;
+        let batch = self.feed.next(side).await?;
         queue.has_ended = batch.is_none();
         if self.feed.take_gap() {
             self.may_lack = MayLack { source: true, target: true };
@@ -277,14 +292,14 @@ impl<F: Feed> Comparer<'_, F> {
     }
 
     /// Reads until there are `count` records of each side, if there are so many.
-    fn read_ahead(&mut self, count: usize) -> Result<(), Error> {
+    async fn read_ahead(&mut self, count: usize) -> Result<(), Error> {
         for side in [Side::Source, Side::Target] {
             loop {
                 let queue = if side == Side::Source { &self.source } else { &self.target };
                 if queue.items.len() >= count || queue.has_ended {
                     break;
                 }
-                let batch = self.take(side)?;
+                let batch = self.take(side).await?;
                 self.queue(side, batch)?;
             }
         }
@@ -292,10 +307,10 @@ impl<F: Feed> Comparer<'_, F> {
     }
 
     /// Describes a difference, and continues after it. Returns whether that is possible.
-    fn differ(&mut self) -> Result<bool, Error> {
+    async fn differ(&mut self) -> Result<bool, Error> {
         let mut ahead = AHEAD;
         let (here, there) = loop {
-            self.read_ahead(ahead)?;
+            self.read_ahead(ahead).await?;
             let (source, target) = (&self.source, &self.target);
             if let Some(places) = continuation(&source.items, &target.items) {
                 break places;
@@ -321,6 +336,9 @@ impl<F: Feed> Comparer<'_, F> {
         };
         let mut here: Vec<Item> = self.source.items.drain(..here).collect();
         let mut there: Vec<Item> = self.target.items.drain(..there).collect();
+        if !there.is_empty() {
+            self.past.interrupt();
+        }
         let unmatched = here.len() + there.len();
         here.retain(|item| !self.is_stranded(Side::Source, item));
         there.retain(|item| !self.is_stranded(Side::Target, item));
@@ -332,26 +350,32 @@ impl<F: Feed> Comparer<'_, F> {
         if may_lack.source {
             there.clear();
         }
-        describe(&here, &there, &mut self.past)?.into_iter().for_each(|found| self.compared.add(found));
+        let repeated = self.past.find(&there, &mut *self.feed).await?;
+        for found in describe(&here, &there, &repeated) {
+            let source_before = found.source_offset.map(|offset| offset_before(&here, offset));
+            let target_before = found.target_offset.map(|offset| offset_before(&there, offset));
+            self.compared.add(found, (source_before, target_before));
+        }
         self.compared.is_cut = self.compared.differences.len() >= DIFFERENCES_MAX;
         Ok(!self.compared.is_cut)
     }
 }
 
 impl Compared {
-    /// Adds a difference of one record, perhaps to the previous one.
-    fn add(&mut self, found: Difference) {
-        if let Some(last) = self.differences.last_mut() {
-            let count = last.records.cast_signed();
-            let next = |offset: Option<i64>| offset.map(|offset| offset + count);
-            let places = (next(last.source_offset), next(last.target_offset));
-            if last.kind == found.kind && places == (found.source_offset, found.target_offset) {
-                last.records += found.records;
-                return;
-            }
+    /// Adds a difference of one record, and joins it with that of the record `before` it. Their offsets need not be
+    /// successive: markers, aborted transactions and compaction leave gaps.
+    fn add(&mut self, found: Difference, before: Offsets) {
+        let is_adjacent = self.last_offsets == before;
+        self.last_offsets = (found.source_offset, found.target_offset);
+        match self.differences.last_mut() {
+            Some(last) if is_adjacent && last.kind == found.kind => last.records += found.records,
+            _ => self.differences.push(found),
         }
-        self.differences.push(found);
     }
+}
+
+fn offset_before(items: &[Item], offset: i64) -> i64 {
+    items[..items.partition_point(|item| item.offset < offset)].last().map_or(offset - 1, |item| item.offset)
 }
 
 /// Whether consumers see the same in both batches, as far as this can be said without decompression.
@@ -411,7 +435,7 @@ fn continuation(source: &VecDeque<Item>, target: &VecDeque<Item>) -> Option<(usi
 }
 
 /// Describes what differs between two places where both sides are alike.
-fn describe(source: &[Item], target: &[Item], past: &mut Past) -> Result<Vec<Difference>, Error> {
+fn describe(source: &[Item], target: &[Item], repeated: &HashSet<i64>) -> Vec<Difference> {
     // Otherwise, all records of a side with the broker's time would differ.
     let has_times = source.iter().chain(target).all(|item| item.time.is_some());
     let key = |item: &Item| (item.body, item.time.filter(|_| has_times));
@@ -420,8 +444,6 @@ fn describe(source: &[Item], target: &[Item], past: &mut Past) -> Result<Vec<Dif
     let only_here = steps.iter().flat_map(|step| &source[step.old_range()][..width(step, false)]);
     let mut gone: HashMap<_, VecDeque<i64>> = HashMap::new();
     only_here.for_each(|item| gone.entry(key(item)).or_default().push_back(item.offset));
-    let added = steps.iter().flat_map(|step| &target[step.new_range()][..width(step, true)]);
-    let repeated = past.find(&added.copied().collect::<Vec<_>>())?;
     let known: HashSet<_> = source.iter().map(key).collect();
 
     let (mut found, mut moved) = (Vec::new(), HashSet::new());
@@ -455,7 +477,7 @@ fn describe(source: &[Item], target: &[Item], past: &mut Past) -> Result<Vec<Dif
             }
         }
     }
-    Ok(found)
+    found
 }
 
 /// How many records of one side a step concerns that the other side does not have there.

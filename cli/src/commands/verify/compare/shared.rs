@@ -3,39 +3,41 @@
 //! Each record of the target settles one equal record of the source. Nothing tells whose the other ones are, so they
 //! are only counted. A record that was changed is therefore missing.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use common::reason::Side;
 use kafka::error::{Error, ErrorKind};
 
 use super::{AHEAD_MAX, Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
 
-/// Records of the source that were not found yet, as body, time and offset.
-type Pending = BTreeSet<(u64, Option<i64>, i64)>;
+/// Records of the source that were not found yet, as body, time and offset, with the offset of the record before.
+type Pending = BTreeMap<(u64, Option<i64>, i64), i64>;
 
-pub fn compare_shared(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, Error> {
+pub async fn compare_shared(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, Error> {
     let mut compared = Compared::default();
     let mut pending = Pending::new();
     let mut has_source_ended = false;
     // Whether the target may lack the records before the next equal one.
     let mut may_lack = bounds.may_lack.target;
     let mut expected_from = 0;
+    let mut before = -1;
     loop {
         while !has_source_ended && pending.len() < AHEAD_MAX {
-            match feed.next(Side::Source)? {
+            match feed.next(Side::Source).await? {
                 Some(batch) => {
                     for item in items(&batch)?.into_iter().filter(|item| item.offset >= bounds.starts.0) {
                         if feed.is_stranded(Side::Source, item.producer, item.offset) {
                             compared.stranded += 1;
                         } else {
-                            pending.insert((item.body, item.time, item.offset));
+                            pending.insert((item.body, item.time, item.offset), before);
                         }
+                        before = item.offset;
                     }
                 }
                 None => has_source_ended = true,
             }
         }
-        let batch = feed.next(Side::Target)?;
+        let batch = feed.next(Side::Target).await?;
         may_lack |= feed.take_gap();
         let Some(batch) = batch else { break };
         for item in items(&batch)?.into_iter().filter(|item| item.offset >= bounds.starts.1) {
@@ -50,21 +52,18 @@ pub fn compare_shared(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, 
             }
         }
     }
-    let mut offsets: Vec<i64> = pending.into_iter().map(|(.., offset)| offset).collect();
+    let mut offsets: Vec<(i64, i64)> = pending.into_iter().map(|((.., offset), before)| (offset, before)).collect();
     offsets.sort_unstable();
-    for offset in offsets {
+    for (offset, before) in offsets {
         if offset >= bounds.copied_until {
             compared.uncopied_from = Some(offset);
             return Ok(compared);
         } else if may_lack || offset < expected_from {
             compared.skipped += 1;
         } else if compared.differences.len() < DIFFERENCES_MAX {
-            compared.add(Difference {
-                kind: Kind::Missing,
-                source_offset: Some(offset),
-                target_offset: None,
-                records: 1,
-            });
+            let missing =
+                Difference { kind: Kind::Missing, source_offset: Some(offset), target_offset: None, records: 1 };
+            compared.add(missing, (Some(before), None));
         } else {
             compared.is_cut = true;
         }
@@ -79,7 +78,8 @@ pub fn compare_shared(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, 
 
 /// Removes the first record that equals one of the target, and returns its offset.
 fn settle(pending: &mut Pending, Item { body, time, .. }: Item) -> Option<i64> {
-    let first_between = |first, last| pending.range((body, first, i64::MIN)..=(body, last, i64::MAX)).next().copied();
+    let first_between =
+        |first, last| pending.range((body, first, i64::MIN)..=(body, last, i64::MAX)).next().map(|(key, _)| *key);
     let found = match time {
         Some(_) => first_between(time, time).or_else(|| first_between(None, None)),
         None => first_between(None, Some(i64::MAX)),

@@ -23,7 +23,7 @@ messages! {
     RoutePartition as Partition { route, topic, partition };
     ClusterConfig as Cluster { name, properties };
     NameFilter as Filter { include, exclude };
-    TombstoneCheck as TombstoneCheck { partition, unchecked_from, stale_keys };
+    TombstoneCheck as TombstoneCheck { partition, unchecked_from, stale_keys, first_copy_ms };
     TopicFacts as TopicFacts { source_topic_id, target_topic_id, partitions };
     NewEvent as NewEvent { kind, route, topic, partition, text, detail, change } + pause_reason => InText::unpacked;
     Change as Change { address, request, old, new };

@@ -1,0 +1,296 @@
+//! The search for one partition: decides where both sides begin, and chooses the comparison.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use common::ids::{ClusterName, TopicPartition};
+use common::offset_syncs::is_computed;
+use common::offsets::StartPosition;
+use common::reason::Side;
+use controller::compare::deleted::{Counter, Deleted};
+use controller::compare::key_table::KeyTable;
+use controller::compare::keys::KeyComparison;
+use controller::compare::{CopiedPartition, Log};
+use controller::leader::topics::comparison::Comparison;
+use controller::leader::topics::intent::{Intent, shorter_retention};
+use futures_util::future::try_join;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::reader::{Lookup, Reader};
+use kafka::error::{Error, ErrorKind};
+use kafka::transform::IdComparison;
+
+use super::compare::{Bounds, Compared, MayLack, compare, compare_by_offset, compare_shared};
+use super::feed::{Sides, Span};
+use super::job::{Extent, Job, Outcome, TopicSettings};
+use super::plan::Plan;
+use super::progress::VerifyProgress;
+use super::schemas::ExpectedIds;
+use crate::output;
+
+/// How much is read of each side to count deleted records.
+const COUNT_BYTES_MAX: usize = 64 << 20;
+
+/// What the searches of a wave share.
+pub struct Comparer<'a> {
+    pub plan: &'a Plan,
+    pub since_ms: Option<i64>,
+    pub reader: &'a Reader,
+    pub source_times: TimeLookup<'a>,
+    pub target_times: TimeLookup<'a>,
+    pub expected_ids: &'a ExpectedIds,
+    pub progress: &'a RefCell<VerifyProgress>,
+    /// The sources of other routes that can be read.
+    pub other_clusters: BTreeSet<ClusterName>,
+    pub table_bytes: usize,
+}
+
+/// A partition whose logs are read. Its keys may still need the sources of other routes.
+pub struct Started<'a> {
+    outcome: Outcome,
+    pub keys: Option<(KeyComparison<'a>, KeyTable)>,
+}
+
+impl Started<'_> {
+    pub async fn finish(mut self) -> Result<Outcome, Error> {
+        if let Some((comparison, table)) = self.keys {
+            self.outcome.keys = Some(comparison.finish(table).await?);
+        }
+        Ok(self.outcome)
+    }
+}
+
+impl<'a> Comparer<'a> {
+    pub async fn start(&self, job: &'a Job) -> Result<Started<'a>, Error> {
+        let partition = &job.partition;
+        let is_compacted = job.settings.is_compacted;
+        let mut extent = job.extent.clone();
+        let mut outcome = Outcome { deleted: self.count_deleted(job).await?, ..Outcome::default() };
+        let deleted = outcome.deleted.unwrap_or_default();
+        if deleted.records > 0
+            && self.since_ms.is_none()
+            && self.is_deletion_a_loss(partition, &job.settings, deleted).await?
+        {
+            outcome.lost = deleted.records;
+        }
+        if let Some(time) = self.since_ms {
+            let start = self.target_times.get((partition.target.clone(), time)).await?;
+            // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
+            extent.may_lack = MayLack { source: true, target: extent.may_lack.target && start == extent.target.start };
+            extent.target.start = start;
+        } else if !is_compacted && job.is_interleaved {
+            outcome.skipped += skip_to_first_copy(partition, deleted, &mut extent);
+        } else if !is_compacted {
+            outcome.skipped += self.align_starts(job, &mut extent).await?;
+        }
+        outcome.skipped += self.skip_unknown_rules(job, &mut extent);
+        let mut keys = None;
+        // A hidden record can be the last one of any key.
+        if is_compacted && !extent.is_source_hidden {
+            keys =
+                Some((self.key_comparison(job, &extent), KeyTable::spilling(self.table_bytes, std::env::temp_dir())));
+        }
+        if !is_compacted || self.plan.options.keeps_offsets() {
+            outcome.records = Some(self.compare_records(job, &extent, keys.as_mut()).await?);
+        }
+        if let Some((comparison, table)) = &mut keys {
+            comparison.read(table).await?;
+        }
+        self.progress.borrow_mut().advance(job.index, i64::MAX);
+        Ok(Started { outcome, keys })
+    }
+
+    /// Two topics with the same retention delete a record at different times, which is no loss.
+    async fn is_deletion_a_loss(
+        &self,
+        partition: &CopiedPartition,
+        settings: &TopicSettings,
+        deleted: Deleted,
+    ) -> Result<bool, Error> {
+        if shorter_retention(&self.plan.options).is_ok_and(|topics| topics.matches(&partition.source.topic)) {
+            return Ok(false);
+        }
+        let TopicSettings { source, target, .. } = settings;
+        // An original may keep the defaults of its own cluster.
+        let has_own_limit = target.0.iter().any(|(key, config)| key.starts_with("retention.") && config.is_override);
+        let original = (self.plan.is_reverse && !has_own_limit).then(BTreeMap::new);
+        let intent = &Intent { is_shared: partition.is_shared, original, ..Intent::default() };
+        let comparison = Comparison { source, target, intent };
+        if comparison.loses_records() {
+            return Ok(true);
+        }
+        // The retention may have been raised since.
+        if target.retention_bytes().is_some() {
+            return Ok(false);
+        }
+        let Some(retention_ms) = target.retention_ms() else { return Ok(true) };
+        // One percent allows for clocks that differ.
+        let expired_before_ms = (jiff::Timestamp::now().as_millisecond() - retention_ms / 100 * 99).max(0);
+        match deleted.max_timestamp_ms {
+            Some(timestamp) => Ok(timestamp >= expired_before_ms),
+            None => Ok(self.source_times.get((partition.source.clone(), expired_before_ms)).await? < deleted.until),
+        }
+    }
+
+    /// Starts both sides at an offset sync if it is unknown which of the earlier records were meant to be copied. Returns
+    /// how many offsets of the source that skips.
+    fn skip_unknown_rules(&self, job: &Job, extent: &mut Extent) -> u64 {
+        let known_from = job.rules_known_from;
+        if known_from <= 0 && !self.plan.starts_at_switch {
+            return 0;
+        }
+        let Some(syncs) = job.partition.offset_syncs else {
+            return 0;
+        };
+        let sync = syncs.entries().iter().copied().rfind(|sync| sync.source >= known_from).unwrap_or(syncs.newest());
+        if extent.source.start <= sync.source && extent.target.start <= sync.target {
+            extent.may_lack = MayLack::default();
+        }
+        let before = extent.source.start;
+        extent.source.start = before.max(sync.source);
+        extent.target.start = extent.target.start.max(sync.target);
+        extent.source.start.abs_diff(before)
+    }
+
+    /// `None` if the number is unknown.
+    async fn count_deleted(&self, job: &Job) -> Result<Option<Deleted>, Error> {
+        let partition = &job.partition;
+        let source = Log::new(self.reader, Side::Source, &partition.source, job.extent.source.clone());
+        let target = Log::new(self.reader, Side::Target, &partition.target, job.extent.target.clone());
+        let counter = Counter {
+            partition,
+            source: &source,
+            target: &target,
+            is_compacted: job.settings.is_compacted,
+            bytes_max: COUNT_BYTES_MAX,
+        };
+        match counter.count(async |ms: i64| self.source_times.get((partition.source.clone(), ms)).await).await {
+            Err(error) if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::OffsetOutOfRange) => {
+                output::note(format!("note: {}: deleted records were not counted: {error}", partition.source));
+                Ok(None)
+            }
+            deleted => deleted.map(Some),
+        }
+    }
+
+    /// Retention may have removed more on one side. Lets the other one begin at the same record or before it, and
+    /// returns how many offsets of the source that skips.
+    async fn align_starts(&self, job: &Job, extent: &mut Extent) -> Result<u64, Error> {
+        if !extent.may_lack.source && !extent.may_lack.target {
+            return Ok(0);
+        }
+        let source = self.log(Side::Source, job, extent);
+        let target = self.log(Side::Target, job, extent);
+        let times = try_join(Span::new(&source).first_timestamp(), Span::new(&target).first_timestamp()).await?;
+        let before = extent.source.start;
+        match times {
+            (Some(source), Some(target)) if source < target && extent.may_lack.target => {
+                extent.source.start = self.source_times.get((job.partition.source.clone(), target)).await?;
+            }
+            (Some(source), Some(target)) if source > target && extent.may_lack.source => {
+                extent.target.start = self.target_times.get((job.partition.target.clone(), source)).await?;
+            }
+            _ => {}
+        }
+        Ok(extent.source.start.abs_diff(before))
+    }
+
+    async fn compare_records(
+        &self,
+        job: &Job,
+        extent: &Extent,
+        keys: Option<&mut (KeyComparison<'a>, KeyTable)>,
+    ) -> Result<Compared, Error> {
+        let partition = &job.partition;
+        let bounds = Bounds {
+            copied_until: partition.copied_until,
+            starts: (extent.source.start, extent.target.start),
+            may_lack: extent.may_lack,
+            keeps_offsets: self.plan.options.keeps_offsets(),
+            is_source_hidden: extent.is_source_hidden,
+        };
+        let source = self.log(Side::Source, job, extent);
+        let target = self.log(Side::Target, job, extent);
+        let target_ids = |schema| self.expected_ids.get(self.plan, partition, schema);
+        let mut sides = Sides {
+            source: Span::new(&source),
+            target: Span::new(&target),
+            transform: &partition.transform,
+            schema_ids: IdComparison::Expect(&target_ids),
+            stranded: self.plan.stranded(&partition.source),
+            keys: keys.map(|(comparison, table)| (&*comparison, table)),
+            memory: self.reader.hold(0),
+        };
+        if job.settings.is_compacted {
+            compare_by_offset(&mut sides, bounds, extent.target.end).await
+        } else if job.is_interleaved {
+            compare_shared(&mut sides, bounds).await
+        } else {
+            compare(&mut sides, bounds).await
+        }
+    }
+
+    fn key_comparison(&self, job: &'a Job, extent: &Extent) -> KeyComparison<'a> {
+        let Self { plan, expected_ids, .. } = *self;
+        let partition = &job.partition;
+        let topic = partition.source.topic.as_str();
+        let mut others = plan.other_sources.get(topic).into_iter().flatten();
+        let lacks_other_source = plan.formerly_shared.contains(topic)
+            || others.any(|other| !self.other_clusters.contains(&other.cluster.name));
+        let is_foreign = move |producer: i64, _offset: i64| {
+            let is_own = partition.offset_syncs.is_some_and(|offset_syncs| offset_syncs.producer == producer);
+            partition.is_shared && !is_own && (lacks_other_source || is_computed(producer))
+        };
+        let is_partial = self.since_ms.is_some() || !plan.complete.contains(topic);
+        // A route that began later has not written the target's earlier records.
+        let source_start = extent.source.start.max(i64::from(is_partial || plan.partial_copies.contains(topic)));
+        let stranded = plan.stranded(&partition.source);
+        KeyComparison {
+            partition,
+            source: self.log(Side::Source, job, extent),
+            target: self.log(Side::Target, job, extent),
+            target_ids: Some(Box::new(move |schema| expected_ids.get(plan, partition, schema))),
+            is_foreign: Box::new(is_foreign),
+            is_stranded: Box::new(move |side, producer, offset| stranded.contains(side, producer, offset)),
+            source_alone_until: if is_partial || extent.may_lack.target { i64::MAX } else { 0 },
+            target_alone_until: partition.target_bound(source_start),
+        }
+    }
+
+    /// A log whose reads show the progress.
+    fn log(&self, side: Side, job: &Job, extent: &Extent) -> Log<'a> {
+        let Self { reader, progress, .. } = *self;
+        let index = job.index;
+        let log = match side {
+            Side::Source => Log::growing(reader, side, &job.partition.source, extent.source.clone()),
+            Side::Target => Log::growing(reader, side, &job.partition.target, extent.target.clone()),
+        };
+        Log::with_fetch(log.offsets.clone(), async move |offsets: Range<i64>| {
+            if side == Side::Source {
+                progress.borrow_mut().advance(index, offsets.start);
+            }
+            progress.borrow_mut().show(reader.fetched_bytes());
+            log.fetch(offsets).await
+        })
+    }
+}
+
+/// The first record of a shared target can be another route's, so its time tells nothing. Returns how many offsets of
+/// the source are skipped.
+fn skip_to_first_copy(partition: &CopiedPartition, deleted: Deleted, extent: &mut Extent) -> u64 {
+    let before = extent.source.start;
+    let late_offset_syncs = partition.offset_syncs.filter(|_| partition.start == StartPosition::Latest);
+    extent.source.start =
+        before.max(deleted.until).max(late_offset_syncs.map_or(0, |offset_syncs| offset_syncs.first().source));
+    extent.source.start.abs_diff(before)
+}
+
+/// Finds the offset of a timestamp in a partition.
+type TimeLookup<'a> = Lookup<'a, (TopicPartition, i64), i64>;
+
+pub fn time_lookup<'a>(reader: &'a Reader, admin: &'a dyn ClusterAdmin) -> TimeLookup<'a> {
+    Lookup::new(reader, move |keys: &[(TopicPartition, i64)]| {
+        let queries = Vec::from_iter(keys.iter().map(|(partition, ms)| (partition.clone(), OffsetQuery::Time(*ms))));
+        Ok(admin.chunked_offsets(&queries)?.into_iter().map(|result| result.map(|offset| offset.0)).collect())
+    })
+}

@@ -1,0 +1,134 @@
+//! Reads both sides of a partition for the comparison of records.
+
+use std::ops::Range;
+
+use common::reason::Side;
+use controller::compare::Log;
+use controller::compare::key_table::KeyTable;
+use controller::compare::keys::KeyComparison;
+use futures_util::future::try_join;
+use kafka::batch::Batch;
+use kafka::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka::client::reader::MemoryGuard;
+use kafka::error::{Error, ErrorKind};
+use kafka::transform::{IdComparison, Transform};
+
+use super::compare::Feed;
+use super::stranded::Stranded;
+
+/// The first request for a first batch.
+const PROBE_OFFSETS: i64 = 16;
+
+pub struct Sides<'a> {
+    pub source: Span<'a>,
+    pub target: Span<'a>,
+    pub transform: &'a Transform,
+    pub schema_ids: IdComparison<'a>,
+    pub stranded: Stranded<'a>,
+    /// A comparison of keys that gets the same batches.
+    pub keys: Option<(&'a KeyComparison<'a>, &'a mut KeyTable)>,
+    pub memory: MemoryGuard,
+}
+
+impl Sides<'_> {
+    fn copies_in(&self, side: Side, batch: &Batch) -> Result<Option<Batch>, Error> {
+        self.transform.copies_in(side, batch, self.schema_ids).map_err(|error| Error::new(ErrorKind::Corrupt, error))
+    }
+}
+
+impl Feed for Sides<'_> {
+    async fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
+        loop {
+            let (span, other) = match side {
+                Side::Source => (&mut self.source, &mut self.target),
+                Side::Target => (&mut self.target, &mut self.source),
+            };
+            if span.ahead.is_none() {
+                try_join(span.read_ahead(), other.read_ahead()).await?;
+            }
+            let Some(batch) = span.next_batch().await? else { return Ok(None) };
+            if let Some((comparison, table)) = &mut self.keys {
+                comparison.add(side, &batch, table)?;
+            }
+            if let Some(copies) = self.copies_in(side, &batch)? {
+                return Ok(Some(copies));
+            }
+        }
+    }
+
+    async fn reread(
+        &self,
+        offsets: Range<i64>,
+        mut visit: impl FnMut(&Batch) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let mut span = Span { cursor: BatchCursor::new(offsets), ..Span::new(self.target.log) };
+        while let Some(batch) = span.next_batch().await? {
+            if let Some(copies) = self.copies_in(Side::Target, &batch)? {
+                visit(&copies)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn hold(&mut self, bytes: usize) {
+        self.memory.resize(bytes);
+    }
+
+    fn is_stranded(&self, side: Side, producer: i64, offset: i64) -> bool {
+        self.stranded.contains(side, producer, offset)
+    }
+
+    fn take_gap(&mut self) -> bool {
+        std::mem::take(&mut self.source.has_gap) | std::mem::take(&mut self.target.has_gap)
+    }
+}
+
+/// The batches of a log that consumers see.
+pub struct Span<'a> {
+    log: &'a Log<'a>,
+    cursor: BatchCursor,
+    /// The size of the next request. It doubles each time.
+    offsets_max: i64,
+    ahead: Option<Batch>,
+    /// Whether records were removed before they could be read: before `ahead`, and before a returned batch.
+    has_gap_ahead: bool,
+    has_gap: bool,
+}
+
+impl<'a> Span<'a> {
+    pub fn new(log: &'a Log<'a>) -> Self {
+        let cursor = BatchCursor::new(log.offsets.clone());
+        Self { log, cursor, offsets_max: i64::MAX, ahead: None, has_gap_ahead: false, has_gap: false }
+    }
+
+    pub async fn first_timestamp(mut self) -> Result<Option<i64>, Error> {
+        self.offsets_max = PROBE_OFFSETS;
+        Ok(self.next_batch().await?.map(|batch| batch.header.base_timestamp))
+    }
+
+    async fn next_batch(&mut self) -> Result<Option<Batch>, Error> {
+        self.read_ahead().await?;
+        self.has_gap |= std::mem::take(&mut self.has_gap_ahead);
+        Ok(self.ahead.take())
+    }
+
+    async fn read_ahead(&mut self) -> Result<(), Error> {
+        while self.ahead.is_none() {
+            match self.cursor.next_loaded()? {
+                Some(LogBatch { batch, is_visible }) if is_visible && batch.header.records > 0 => {
+                    self.ahead = Some(batch)
+                }
+                Some(_) => {}
+                None if self.cursor.is_at_end() => break,
+                None => {
+                    let Range { start, end } = self.cursor.remaining();
+                    let fetched = self.log.fetch(start..end.min(start.saturating_add(self.offsets_max))).await?;
+                    self.offsets_max = self.offsets_max.saturating_mul(2);
+                    self.has_gap_ahead |= fetched.log_start_offset > start;
+                    self.cursor.load(fetched);
+                }
+            }
+        }
+        Ok(())
+    }
+}

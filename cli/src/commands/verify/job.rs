@@ -1,0 +1,107 @@
+//! One partition to verify, and its result.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use controller::compare::CopiedPartition;
+use controller::compare::deleted::Deleted;
+use controller::compare::keys::ComparedKeys;
+use kafka::client::admin::TopicConfigs;
+
+use super::compare::{Compared, MayLack};
+use super::plan::Plan;
+use super::progress::size;
+use super::report::Report;
+use crate::output::failure::Failure;
+
+pub struct Job {
+    /// Its position in the report.
+    pub index: usize,
+    pub partition: CopiedPartition,
+    /// Whether it is known how far the partition is copied.
+    pub is_position_known: bool,
+    /// The source offset from which on it is known which records were meant to be copied.
+    pub rules_known_from: i64,
+    /// Whether records of other routes can lie between the copies. With identical offsets, those are a difference.
+    pub is_interleaved: bool,
+    pub settings: Rc<TopicSettings>,
+    pub extent: Extent,
+}
+
+/// The settings of a topic and of its copy.
+pub struct TopicSettings {
+    pub source: TopicConfigs,
+    pub target: TopicConfigs,
+    /// Whether one of them is.
+    pub is_compacted: bool,
+}
+
+/// The offsets of a partition that are compared.
+#[derive(Clone, Default)]
+pub struct Extent {
+    pub source: Range<i64>,
+    pub target: Range<i64>,
+    pub may_lack: MayLack,
+    /// How many further offsets are behind an open transaction.
+    pub source_unstable: u64,
+    pub target_unstable: u64,
+    /// Whether the target can have records that an open transaction hides at the source. Only a switch causes that.
+    pub is_source_hidden: bool,
+    /// Whether an open transaction at the target can hide copies.
+    pub is_target_hidden: bool,
+}
+
+#[derive(Default)]
+pub struct Outcome {
+    /// `None` if the number is unknown.
+    pub deleted: Option<Deleted>,
+    /// How many of them the target should have kept.
+    pub lost: u64,
+    pub skipped: u64,
+    pub records: Option<Compared>,
+    pub keys: Option<ComparedKeys>,
+}
+
+impl Job {
+    /// The number of offsets on both sides together.
+    pub fn offsets(&self) -> u64 {
+        size(&self.extent.source) + size(&self.extent.target)
+    }
+
+    pub fn report(&self, outcome: Outcome, plan: &Plan, report: &mut Report) -> Result<(), Failure> {
+        let Self { partition, extent, .. } = self;
+        let Outcome { deleted, lost, skipped, records, keys } = outcome;
+        report.hidden_partitions += usize::from(extent.is_source_hidden || extent.is_target_hidden);
+        report.deleted += deleted.map_or(0, |deleted| deleted.records);
+        report.deleted_is_estimate |= deleted.is_none_or(|deleted| deleted.is_estimate);
+        report.skipped += skipped;
+        if lost > 0 {
+            report.add_lost(partition, extent.source.start, lost);
+        }
+        let mut uncopied_from = None;
+        if let Some(records) = records {
+            uncopied_from = records.uncopied_from;
+            report.add_stranded(plan.stranded(&partition.source), records.stranded);
+            report.add_records(partition, records);
+        } else if let Some(keys) = &keys {
+            uncopied_from = keys.uncopied_from;
+            report.equal += keys.equal;
+        }
+        if let Some(keys) = keys {
+            report.add_stranded(plan.stranded(&partition.source), keys.stranded);
+            report.add_keys(partition, keys);
+        }
+        if extent.is_target_hidden {
+            // The rest may be copied, and counts as unreadable.
+            return Ok(());
+        }
+        let lag = uncopied_from.map_or(0, |from| size(&(from..extent.source.end)));
+        if !self.is_position_known && lag > 0 {
+            let why =
+                "the fleet does not know how far it is copied; wait until a worker has it, then repeat the command";
+            return Err(Failure::failed(format!("{}: {why}", partition.source)));
+        }
+        report.lag += lag;
+        Ok(())
+    }
+}
