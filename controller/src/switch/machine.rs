@@ -24,6 +24,11 @@ use crate::state::{Risk, SwitchPlan};
 
 /// For how long nothing may change before the producers count as stopped. Offsets are committed and read every few seconds.
 pub const QUIET: Duration = Duration::from_secs(6);
+/// A group sync must start this late in `QUIET` to show a running consumer: `auto.commit.interval.ms` defaults to 5 s.
+const LAST_SYNC_AFTER: Duration = Duration::from_millis(5_250);
+/// The wait for that sync extends the quiet time in these steps, up to this length. Then it is an obstacle.
+const QUIET_EXTENSION_MS: u64 = 100;
+const QUIET_MAX: Duration = Duration::from_secs(12);
 /// The clusters are checked so long before the end of `QUIET`, because applications stand still meanwhile.
 const EARLY_CHECKS_MS: u64 = 2_000;
 /// How long a failover waits for workers. Those that are alive finish their writes in less, but cannot confirm that
@@ -76,7 +81,7 @@ pub struct Machine {
 
 impl Machine {
     /// What to refresh before `next`. A failover does not wait for the source.
-    pub fn refresh(&self, stage: Stage, plan: &SwitchPlan, observed: &Observation) -> Option<Refresh> {
+    pub fn refresh(&self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Option<Refresh> {
         if plan.now {
             return None;
         }
@@ -88,7 +93,10 @@ impl Machine {
         // The last commits of the consumers would otherwise appear later, and restart the quiet time.
         let may_lack_commits = self.previous.is_none() && observed.groups.is_some();
         let awaits_groups = is_copied && observed.groups_left().any(|group| group.state != GroupState::Failing);
-        (may_lack_commits || awaits_groups).then_some(Refresh::Groups)
+        let quiet_for = self.quiet_since.map_or(Duration::ZERO, |since| now - since);
+        let needs_last_sync =
+            quiet_for > LAST_SYNC_AFTER && !are_groups_read_within(observed, quiet_for - LAST_SYNC_AFTER);
+        (may_lack_commits || awaits_groups || needs_last_sync).then_some(Refresh::Groups)
     }
 
     pub fn next(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
@@ -163,16 +171,16 @@ impl Machine {
             return Some(Obstacle::QuietLeftMs((QUIET - quiet_for).as_millis() as u64));
         }
         // Nothing changes either while the leader cannot read the clusters.
-        let are_groups_read = observed
-            .groups
-            .iter()
-            .all(|groups| groups.unread.is_none() && groups.age.is_some_and(|age| age < quiet_for));
-        (observed.may_lack_topics || !are_groups_read).then(|| {
-            Obstacle::WaitingFor(format!(
-                "the topics or groups of route {} were not read before the timeout",
-                observed.route
-            ))
-        })
+        if !observed.may_lack_topics && are_groups_read_within(observed, quiet_for) {
+            if are_groups_read_within(observed, quiet_for - LAST_SYNC_AFTER) {
+                return None;
+            }
+            if quiet_for < QUIET_MAX {
+                return Some(Obstacle::QuietLeftMs(QUIET_EXTENSION_MS));
+            }
+        }
+        let route = &observed.route;
+        Some(Obstacle::WaitingFor(format!("the topics or groups of route {route} were not read before the timeout")))
     }
 
     fn finish(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
@@ -220,6 +228,10 @@ impl Machine {
             Some(why) => Step::Stay(Obstacle::WaitingFor(why)),
         }
     }
+}
+
+fn are_groups_read_within(observed: &Observation, age_max: Duration) -> bool {
+    observed.groups.iter().all(|groups| groups.unread.is_none() && groups.age.is_some_and(|age| age < age_max))
 }
 
 /// Refuses to wait for records that an operator's pause holds back.

@@ -66,6 +66,22 @@ fn each_record_and_each_commit_starts_the_quiet_time_again() {
 }
 
 #[test]
+fn the_quiet_time_lasts_until_a_sync_could_show_the_next_automatic_commit() {
+    let mut switch = Switch::new(false);
+    let mut listing = listing(Lag::ZERO, vec![group("g", "synced", 50, 0)]);
+    switch.at(0, Stage::Draining, &listing);
+    listing.groups.age_ms = Some(1_900);
+    let observed = Observation::of(&listing, &switch.plan);
+    let now = switch.start + Duration::from_secs(6);
+    assert_eq!(switch.machine.refresh(Stage::Draining, &switch.plan, &observed, now), Some(Refresh::Groups));
+    assert_eq!(switch.at(6, Stage::Draining, &listing), Step::Stay(Obstacle::QuietLeftMs(100)));
+    listing.groups.age_ms = Some(7_900);
+    assert_waits(switch.at(12, Stage::Draining, &listing), "were not read before the timeout");
+    listing.groups.age_ms = Some(7_000);
+    assert_eq!(switch.at(13, Stage::Draining, &listing), Step::Pause);
+}
+
+#[test]
 fn a_paused_switch_completes_only_when_the_source_confirms_it() {
     let mut switch = Switch::new(false);
     for seconds in [0, 100] {
@@ -120,7 +136,7 @@ fn checks_during_the_quiet_time_count_only_if_they_pass_and_it_lasts() {
 #[test]
 fn only_a_planned_switch_requests_the_results_that_it_waits_for() {
     let refresh = |switch: &Switch, stage, listing: &Listing| {
-        switch.machine.refresh(stage, &switch.plan, &Observation::of(listing, &switch.plan))
+        switch.machine.refresh(stage, &switch.plan, &Observation::of(listing, &switch.plan), switch.start)
     };
     let mut switch = Switch::new(false);
     let mut copied = listing(Lag::ZERO, vec![group("g", "synced", 50, 0)]);

@@ -79,7 +79,8 @@ impl Execution<'_> {
         };
         let mut listing = read_listing(self.api, route).await?;
         let mut observed = Observation::of(&listing, &self.switch.plan);
-        if let Some(result) = self.work.machine.refresh(stage, &self.switch.plan, &observed) {
+        if let Some(result) = self.work.machine.refresh(stage, &self.switch.plan, &observed, Instant::now().into_std())
+        {
             // The listing shows whether the result has arrived.
             let _ = timeout(REFRESH_TIMEOUT, refresh(&self.leading.handle, route, result)).await;
             listing = read_listing(self.api, route).await?;
