@@ -179,7 +179,7 @@ async fn find(
     let cancellation = Cancellation::default();
     let _cancel = cancellation.on_drop();
     let request = move |source: &dyn ClusterAdmin, _: &dyn ClusterAdmin| {
-        let deadline = Instant::now() + STEP_MAX;
+        let started_at = Instant::now();
         let mut described = describe(source, &candidates, &mut findings)?;
         if depth == Depth::Suspicious {
             described.retain(|partition| partition.has_located_deletion() || !partition.has_retained_offsets());
@@ -187,6 +187,9 @@ async fn find(
         if described.is_empty() {
             return Ok(findings);
         }
+        // Like the timeout of the probe, it counts from the last response.
+        let elapsed = source.time_since_response().unwrap_or_else(|| started_at.elapsed());
+        let deadline = Instant::now() + STEP_MAX.saturating_sub(elapsed);
         let clusters = ReadClusters::Both(&configs.0, &configs.1, IsolationLevel::ReadCommitted);
         let reader = access.reader("deleted-records", clusters)?;
         let source_offsets = Lookup::new(&reader, |keys: &[(TopicPartition, i64)]| {
