@@ -15,7 +15,7 @@ use crate::api::base::view::{NEVER_SEEN, PartitionState};
 use crate::api::checks::regular;
 use crate::api::figures::Metrics;
 use crate::api::{Api, CurrentLeader, Leadership};
-use crate::leader::{LeaderHandle, now_ms};
+use crate::leader::{LeaderHandle, catch_panic, now_ms};
 use crate::metrics::{APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM};
 use crate::raft::RaftNode;
 
@@ -79,8 +79,18 @@ async fn of_leaderships(current_leader: &CurrentLeader, api: &Api) -> Infallible
     }
 }
 
-/// Its series disappear when it is dropped.
+/// After a panic, the series are absent until an update succeeds, because old values would look current.
 async fn of_fleet(api: &Api, leading: &Leadership) -> Infallible {
+    loop {
+        let Err(error) = catch_panic(update_fleet(api, leading)).await;
+        tracing::error!(%error, "could not update the metrics of the fleet");
+        publish_partitions(|_| 0);
+        sleep(REST_MAX).await;
+    }
+}
+
+/// Its series disappear when it is dropped.
+async fn update_fleet(api: &Api, leading: &Leadership) -> Infallible {
     let collector = Collector::default();
     loop {
         let begun = Instant::now();
