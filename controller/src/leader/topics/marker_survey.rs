@@ -22,6 +22,7 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::view::RouteView;
+use crate::compare::readable_offsets;
 
 /// The samples of a range of offsets, if the size of the copy matters, and if it only matters whether there are
 /// markers. The first half is contiguous from the start. The second half is spread over the rest.
@@ -210,8 +211,8 @@ impl<'a> Surveyor<'a> {
                 }
             }
         }
-        let target_logs = readable_offsets(self.target, targets)?;
-        let source_logs = readable_offsets(self.source, sources)?;
+        let target_logs = BTreeMap::from_iter(targets.iter().cloned().zip(readable_offsets(self.target, &targets)?));
+        let source_logs = BTreeMap::from_iter(sources.iter().cloned().zip(readable_offsets(self.source, &sources)?));
         let found = self.source.chunked_offsets(&by_time)?;
         let at_time = BTreeMap::from_iter(by_time.into_iter().map(|(partition, _)| partition).zip(found));
         let extent = |source: &TopicPartition, target: &TopicPartition| -> Result<Extent, Error> {
@@ -251,15 +252,6 @@ impl<'a> Surveyor<'a> {
         let of_route = if is_later { StartPosition::Earliest } else { self.view.settings.start };
         self.view.topics.get(topic).and_then(|known| known.start).unwrap_or(of_route)
     }
-}
-
-type ReadableOffsets = BTreeMap<TopicPartition, Result<Range<i64>, Error>>;
-
-fn readable_offsets(admin: &dyn ClusterAdmin, partitions: Vec<TopicPartition>) -> Result<ReadableOffsets, Error> {
-    let starts = admin.partition_offsets(&partitions, OffsetQuery::Earliest)?;
-    let ends = admin.partition_offsets(&partitions, OffsetQuery::LastStable)?;
-    let logs = starts.into_iter().zip(ends).map(|(start, end)| Ok::<_, Error>(start?.0..end?.0));
-    Ok(partitions.into_iter().zip(logs).collect())
 }
 
 fn read(reader: &Reader, mut scans: Vec<PartitionScan<'_>>, topics: &mut [TopicSurvey], deadline: &Deadline) {
