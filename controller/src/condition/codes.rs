@@ -131,6 +131,9 @@ codes! {
     OtherProducer = "other-producer" => Rule::new(Topics, Warning).warns("writers"),
     /// The target has keys whose tombstones the source removed before they were copied.
     StaleKeys = "stale-keys" => Rule::new(Topics, Critical).stops("tombstones", Risk::StaleKeys),
+    /// A partition may have stale keys, and is too large for the leader to compare. `verify` can tell.
+    KeysNotCompared = "keys-not-compared" =>
+        Rule::at_switch(Topics).stops("tombstones", Risk::StaleKeys).if_unknown(Effect::Stop).noted(),
     /// The source may remove tombstones before they are copied.
     TombstonesAtRisk = "tombstones-at-risk" => Rule::new(Topics, Warning).warns("tombstones"),
     /// Offsets differ although the route has `--offsets identical`.

@@ -89,7 +89,7 @@ fn too_large(route: &RouteName, findings: &RouteFindings) -> Option<Condition> {
     let verify = command!("replisome verify --route {} --topic {}", route, first);
     let remedy = format!("switch with --accept stale-keys if this finds no extra key in these topics: {verify}");
     let detail = "tombstones may have been missed in partitions that are too large for the leader to compare";
-    Some(Condition::unknown(Code::StaleKeys, detail).with_remedy(remedy).on_route(route).about_topics(topics))
+    Some(Condition::unknown(Code::KeysNotCompared, detail).with_remedy(remedy).on_route(route).about_topics(topics))
 }
 
 fn repair(route: &RouteName, topic: &TopicName) -> String {
@@ -99,4 +99,20 @@ fn repair(route: &RouteName, topic: &TopicName) -> String {
         command!("replisome verify --route {} --topic {}", route, topic),
         command!("replisome topic resume --route {} {} --from-start", route, topic)
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::condition::Effect;
+    use crate::leader::tombstones::Finding;
+
+    #[test]
+    fn a_partition_that_is_too_large_is_a_note_and_stops_a_switch() {
+        let finding = Finding { is_too_large: true, ..Finding::default() };
+        let findings = RouteFindings::from([(TopicName::new("t").unwrap(), finding)]);
+        let condition = too_large(&RouteName::new("r").unwrap(), &findings).unwrap();
+        assert!(condition.is_note());
+        assert_eq!(condition.code.rule().effect(condition.state), Effect::Stop);
+    }
 }

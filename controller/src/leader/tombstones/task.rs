@@ -266,8 +266,13 @@ impl TombstonesTask {
                 let text = describe_stale_keys(finding.stale_keys);
                 warn!(%route, topic = %name, "{text}; write the tombstones again, or copy the topic anew");
                 news = Some(text);
-            } else if finding.stale_keys == 0 && topic.announced_stale_keys > 0 && !finding.is_too_large {
-                news = Some("the target no longer has keys that the source has deleted".to_owned());
+            } else if finding.stale_keys == 0 && topic.announced_stale_keys > 0 {
+                let text = if finding.is_too_large {
+                    "its stale keys may remain, but it is too large for the leader to count them again"
+                } else {
+                    "the target no longer has keys that the source has deleted"
+                };
+                news = Some(text.to_owned());
             }
             topic.announced_stale_keys = finding.stale_keys;
             if let Some(text) = news {
