@@ -62,8 +62,8 @@ fn log(rows: &[Row]) -> Log<'_> {
     Log::from_fn(0..end(rows), move |offset| fetch(rows, offset))
 }
 
-fn compare(source: Log<'_>, target: &[Row], other: &[Row], copied_until: i64, keys_max: usize) -> ComparedKeys {
-    let partition = partition(copied_until);
+fn compare(source: Log<'_>, target: &[Row], other: &Log<'_>, copied_until: i64, keys_max: usize) -> ComparedKeys {
+    let partition = CopiedPartition { is_shared: !other.offsets.is_empty(), ..partition(copied_until) };
     let mut comparison = KeyComparison {
         partition: &partition,
         source,
@@ -76,7 +76,7 @@ fn compare(source: Log<'_>, target: &[Row], other: &[Row], copied_until: i64, ke
     };
     let mut table = KeyTable::spilling(keys_max * ROW_BYTES, std::env::temp_dir());
     comparison.read(&mut table).now_or_never().unwrap().unwrap();
-    add_other_source(&log(other), &mut table).now_or_never().unwrap().unwrap();
+    add_other_source(other, &mut table).now_or_never().unwrap().unwrap();
     comparison.finish(table).now_or_never().unwrap().unwrap()
 }
 
@@ -92,13 +92,35 @@ fn the_same_keys_differ_with_any_limit_of_memory() {
             fetches.set(fetches.get() + 1);
             fetch(&source, offset)
         });
-        let compared = compare(counted, &target, &rows(0, 60..61), 60, keys_max);
+        let compared = compare(counted, &target, &log(&rows(0, 60..61)), 60, keys_max);
         assert_eq!(fetches.get(), source.len() + 3, "each record, the two that differ, and the end");
         let found: Vec<_> =
             compared.differences.iter().map(|it| (it.key[0], it.source_offset, it.target_offset)).collect();
         assert_eq!(found, [(0, None, Some(0)), (1, Some(50), Some(1)), (50, Some(52), None)], "{keys_max}");
         assert_eq!((compared.equal, compared.extra, compared.foreign, compared.uncopied_from), (35, 1, 1, Some(60)));
     }
+}
+
+#[test]
+fn other_sources_are_not_read_without_a_difference() {
+    let both = rows(0, 0..5);
+    let other = Log::from_fn(0..1, |_| unreachable!("no key differs"));
+    assert_eq!(compare(log(&both), &both, &other, 5, 100).equal, 5);
+}
+
+#[test]
+fn keys_that_are_read_only_once_do_not_count_as_differing() {
+    let mut builder = Builder::new(Codec::None);
+    for offset in 0..1_200_i64 {
+        let bytes = offset.to_be_bytes();
+        let key = Some(bytes.as_slice());
+        let body = body(&Record { offset, leader_epoch: None, timestamp_ms: None, key, value: key, headers: &[] });
+        builder.push(&RawRecord { offset, timestamp_ms: 1, body: &body });
+    }
+    let batches = builder.finish(0, 0).unwrap().bytes().clone();
+    let fetched = Fetched { batches, last_stable_offset: 1_200, ..Fetched::default() };
+    let compared = compare(Log::from_fn(0..1_200, |_| Ok(fetched.clone())), &[], &log(&[]), 1_200, 100);
+    assert_eq!((compared.differing, compared.unconfirmed), (1_000, 200));
 }
 
 #[test]
@@ -115,7 +137,7 @@ fn a_cleaner_that_runs_during_the_comparison_causes_no_difference() {
             }
             fetch(&source.borrow(), offset)
         };
-        let compared = compare(Log::from_fn(0..7, fetch_source), &before, &[], 7, 100);
+        let compared = compare(Log::from_fn(0..7, fetch_source), &before, &log(&[]), 7, 100);
         assert_eq!(compared.differing, 0, "cleaned at fetch {cleaned_at}: {compared:?}");
     }
 }

@@ -24,6 +24,8 @@ pub struct KeyTable {
     spill: Option<Spill>,
     /// The next offset of each `Side`.
     pub(super) read_until: [i64; 2],
+    /// Only a key that differs needs the sources of other routes.
+    pub(super) may_differ: bool,
 }
 
 /// The last records of a key.
@@ -81,7 +83,13 @@ struct RunReader {
 impl KeyTable {
     /// Beyond this memory, it fails with `BudgetExhausted`.
     pub fn in_memory(bytes_max: usize) -> Self {
-        Self { rows: Vec::new(), rows_max: (bytes_max / ROW_BYTES).max(1), spill: None, read_until: [0; 2] }
+        Self {
+            rows: Vec::new(),
+            rows_max: (bytes_max / ROW_BYTES).max(1),
+            spill: None,
+            read_until: [0; 2],
+            may_differ: true,
+        }
     }
 
     /// Beyond this memory, it opens a file in the directory.

@@ -55,8 +55,12 @@ pub struct ComparedKeys {
     pub equal: u64,
     /// Those that only the target has a value for.
     pub extra: u64,
-    /// All that differ.
+    /// All that differ in two reads.
     pub differing: u64,
+    /// Further ones that differed in the first read, and did not fit into the memory for the second.
+    pub unconfirmed: u64,
+    /// Those of them that only the target had a value for.
+    pub unconfirmed_extra: u64,
     /// Those from before the target begins.
     pub skipped: u64,
     /// Those that another route or producer writes.
@@ -109,11 +113,6 @@ impl<'a> KeyComparison<'a> {
             table.read_until[side as usize] = offsets.end;
             self.on_log_start(side, offsets.start);
         }
-        Ok(())
-    }
-
-    /// Judges each key, and confirms as many differences as the table's memory holds.
-    pub async fn finish(mut self, mut table: KeyTable) -> Result<ComparedKeys, Error> {
         if self.source_alone_until > 0 || self.target_alone_until > 0 {
             table.each_entry(|_, entry| {
                 if let Some((source, target)) = entry.equal_records() {
@@ -122,6 +121,16 @@ impl<'a> KeyComparison<'a> {
                 }
             })?;
         }
+        if self.partition.is_shared {
+            let mut has_suspects = false;
+            table.each_entry(|_, entry| has_suspects |= self.judge(&entry) == Outcome::Differs)?;
+            table.may_differ = has_suspects;
+        }
+        Ok(())
+    }
+
+    /// Judges each key, and confirms as many differences as the table's memory holds.
+    pub async fn finish(mut self, mut table: KeyTable) -> Result<ComparedKeys, Error> {
         let mut compared = ComparedKeys::default();
         let mut suspects = Entries::new();
         let suspects_max = table.entries_max().max(DIFFERENCES_MAX);
@@ -130,6 +139,10 @@ impl<'a> KeyComparison<'a> {
             Outcome::Differs if suspects.len() < suspects_max => {
                 suspects.insert(hash, entry);
             }
+            Outcome::Differs => {
+                compared.unconfirmed += 1;
+                compared.unconfirmed_extra += u64::from(value_offset(entry.source).is_none());
+            }
             outcome => compared.count(outcome, &entry),
         })?;
         let read_until = table.read_until;
@@ -137,7 +150,7 @@ impl<'a> KeyComparison<'a> {
         if !suspects.is_empty() {
             self.confirm(suspects, read_until, &mut compared).await?;
         }
-        if compared.differing > 0 && compared.differences.is_empty() {
+        if compared.differing + compared.unconfirmed > 0 && compared.differences.is_empty() {
             return Err(Error::new(ErrorKind::Other, "too many keys have changed while they were compared"));
         }
         compared.differences.sort_unstable();
@@ -311,6 +324,9 @@ pub fn read_other_sources(
 }
 
 pub(super) async fn add_other_source(log: &Log<'_>, table: &mut KeyTable) -> Result<(), Error> {
+    if !table.may_differ {
+        return Ok(());
+    }
     let add = |batch: &Batch| -> Result<(), Error> {
         each_keyed_record(batch, |key, last| table.push(key_hash(key), Origin::OtherSource, last)).map_err(damaged)?;
         table.make_room()

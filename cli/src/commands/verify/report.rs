@@ -117,6 +117,10 @@ impl Report {
             let keys = counted_with(grouped(compared.differing), "key", ["differs", "differ"]);
             self.cut.push(format!("{}: {keys}, and only some are listed", partition.source));
         }
+        if compared.unconfirmed > 0 {
+            let keys = counted(grouped(compared.unconfirmed), "more key");
+            self.cut.push(format!("{}: {keys} may differ; there are too many to confirm all", partition.source));
+        }
         for KeyDifference { source_offset, target_offset, key } in compared.differences {
             let kind = match (source_offset, target_offset) {
                 (None, _) => Kind::Extra,

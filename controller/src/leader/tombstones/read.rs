@@ -15,13 +15,14 @@ use kafka::error::{Error, ErrorKind};
 use super::scan::scan;
 use super::window::{Progress, Read, Stage};
 use crate::compare::key_table::KeyTable;
-use crate::compare::keys::{KeyComparison, read_other_sources};
+use crate::compare::keys::{ComparedKeys, KeyComparison, read_other_sources};
 use crate::compare::{CopiedPartition, Log, readable_offsets};
 use crate::leader::clusters::{Cluster, ClusterAccess};
 use crate::topology::Writer;
 
 const TASK: &str = "tombstones";
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const UNLIMITED: u64 = u64::MAX;
 
 /// What the partitions of one step share.
 pub(super) struct Limits {
@@ -38,6 +39,16 @@ impl Limits {
             Stage::CompareMany => Self { partitions: 256, fetched_bytes: 16 << 20, table_bytes: 8 << 20 },
             Stage::CompareFew => Self { partitions: 16, ..Self::of(Stage::CompareAlone) },
             Stage::CompareAlone => Self { partitions: 1, fetched_bytes: 112 << 20, table_bytes: 32 << 20 },
+        }
+    }
+
+    /// The table for one of so many partitions.
+    fn table(&self, partitions: usize) -> KeyTable {
+        let bytes = self.table_bytes / partitions;
+        if self.fetched_bytes == UNLIMITED {
+            KeyTable::spilling(bytes, std::env::temp_dir())
+        } else {
+            KeyTable::in_memory(bytes)
         }
     }
 }
@@ -68,14 +79,24 @@ impl Reads<'_> {
     pub fn run(&self, stage: Stage, jobs: &[Job]) -> Result<Vec<Result<Progress, Error>>, Error> {
         let [source, target] = self.clusters;
         let reader = source.reader(TASK, target, IsolationLevel::ReadCommitted)?;
-        let limits = Limits::of(stage);
+        let mut limits = Limits::of(stage);
         if matches!(stage, Stage::Scan | Stage::LongScan) {
             return self.scan_windows(&reader, &limits, jobs);
         }
-        let counts = self.count_stale_keys(&reader, &limits, jobs)?;
+        let is_last_attempt = stage.is_large() && jobs.len() == 1;
+        // A mirror cannot leave a partition to `verify`, and its exit code depends on the result.
+        if self.is_mirror && is_last_attempt {
+            limits.fetched_bytes = UNLIMITED;
+        }
+        let counts = self.compare_keys(&reader, &limits, jobs)?;
         let results = jobs.iter().zip(counts).map(|(job, count)| match count {
             Err(error) if error.kind == ErrorKind::BudgetExhausted => Ok(job.read.over_budget(jobs.len())),
-            count => count.map(|stale_keys| job.read.done(Some(stale_keys))),
+            Err(error) => Err(error),
+            // In the end, a part of the stale keys says more than none.
+            Ok(keys) if keys.unconfirmed_extra == 0 || is_last_attempt && keys.extra > 0 => {
+                Ok(job.read.done(Some(keys.extra)))
+            }
+            Ok(_) => Ok(job.read.over_budget(jobs.len())),
         });
         Ok(results.collect())
     }
@@ -98,12 +119,12 @@ impl Reads<'_> {
         Ok(reader.run(&self.budget(limits, 0), searches))
     }
 
-    fn count_stale_keys(
+    fn compare_keys(
         &self,
         reader: &Reader,
         limits: &Limits,
         jobs: &[Job],
-    ) -> Result<Vec<Result<u64, Error>>, Error> {
+    ) -> Result<Vec<Result<ComparedKeys, Error>>, Error> {
         let offsets = self.offsets(Side::Target, jobs)?.into_iter().zip(self.offsets(Side::Source, jobs)?);
         let searches = jobs.iter().zip(offsets).map(|(job, (target, source))| async move {
             let partition = &job.partition;
@@ -118,7 +139,7 @@ impl Reads<'_> {
                 is_foreign: Box::new(move |producer, offset| self.is_foreign(job, producer, offset)),
                 is_stranded: Box::new(|_, _, _| false),
             };
-            let mut table = KeyTable::in_memory(limits.table_bytes / jobs.len());
+            let mut table = limits.table(jobs.len());
             comparison.read(&mut table).await?;
             Ok::<_, Error>((comparison, table))
         });
@@ -130,7 +151,7 @@ impl Reads<'_> {
         }
         let searches = started.into_iter().map(|started| async move {
             let (comparison, table) = started?;
-            comparison.finish(table).await.map(|compared| compared.extra)
+            comparison.finish(table).await
         });
         Ok(reader.run(&self.budget(limits, fetched), searches))
     }
