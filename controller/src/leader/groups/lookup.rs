@@ -33,8 +33,8 @@ use crate::state::TopicFacts;
 
 /// The timeout of one fetch, including its retries.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
-/// No further search starts once a lookup has run for this long.
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(5);
+/// No further search starts once a lookup has run for this long. Running ones can take two more seconds.
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(4);
 /// The label of the fetched bytes.
 const TASK: &str = "offsets";
 

@@ -21,6 +21,7 @@
 
 mod age;
 mod commits;
+mod failures;
 mod group_types;
 mod limits;
 pub(crate) mod lookup;

@@ -1,11 +1,12 @@
 //! What the searches of all partitions share while they run at once: the reader, admin requests and limits.
 //!
 //! A comparison cannot continue in a later run. So when the time or the bytes are used up, the oldest searches may
-//! still finish their current offsets. The others stop at their next fetch.
+//! still finish their current offsets. The others stop at their next fetch. The number that continues is halved step by
+//! step, so that many short comparisons finish, or a few long ones.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
@@ -19,9 +20,13 @@ use crate::leader::topics::configs::is_compacted;
 pub(super) const MEMORY_MAX: usize = 32 << 20;
 /// After this many bytes, a run is overdue.
 const DUE_BYTES: u64 = 256 << 20;
-/// How many searches continue in an overdue run.
-const OVERDUE_SEARCHES_MAX: usize = 4;
-/// Leaves each of those searches enough for the counts and comparisons of one offset.
+/// How many searches continue in an overdue run, at first and in the end.
+const OVERDUE_SEARCHES_MAX: usize = 1_024;
+const OVERDUE_SEARCHES_MIN: usize = 4;
+/// That number is halved after each such time or size: a round trip at a distance, or one filling of the memory.
+const HALVING_TIME: Duration = Duration::from_millis(250);
+const HALVING_BYTES: u64 = MEMORY_MAX as u64;
+/// Leaves each of the last searches enough for the counts and comparisons of one offset.
 pub(super) const RUN_BYTES_MAX: u64 = 2 << 30;
 
 /// The lookups are those of the target.
@@ -42,7 +47,7 @@ impl<'a> Run<'a> {
             reader,
             offsets_for_times: Lookup::new(reader, move |keys: &[(TopicPartition, i64)]| {
                 let queries = keys.iter().map(|(partition, time)| (partition.clone(), OffsetQuery::Time(*time)));
-                target.offsets(&Vec::from_iter(queries))
+                target.chunked_offsets(&Vec::from_iter(queries))
             }),
             last_stable_offsets: Lookup::new(reader, move |partitions: &[TopicPartition]| {
                 target.partition_offsets(partitions, OffsetQuery::LastStable)
@@ -67,12 +72,13 @@ impl<'a> Run<'a> {
 
     /// No search for a further offset starts in an overdue run.
     pub fn is_overdue(&self) -> bool {
-        Instant::now() >= self.deadline || self.reader.fetched_bytes() - self.fetched_bytes_before >= DUE_BYTES
+        Instant::now() >= self.deadline || self.fetched_bytes() >= DUE_BYTES
     }
 
     /// Fails if this search must not fetch any more.
     pub fn check_turn(&self, index: usize) -> Result<(), Error> {
-        if self.is_overdue() && self.active.borrow().range(..index).nth(OVERDUE_SEARCHES_MAX - 1).is_some() {
+        let searches = overdue_searches(self.deadline.elapsed(), self.fetched_bytes().saturating_sub(DUE_BYTES));
+        if self.is_overdue() && self.active.borrow().range(..index).nth(searches - 1).is_some() {
             return Err(Error::new(ErrorKind::BudgetExhausted, "the search continues in the next round"));
         }
         Ok(())
@@ -81,5 +87,27 @@ impl<'a> Run<'a> {
     /// How much a search may cache of each side.
     pub fn cache_bytes(&self) -> usize {
         MEMORY_MAX / 4 / self.active.borrow().len().max(1)
+    }
+
+    fn fetched_bytes(&self) -> u64 {
+        self.reader.fetched_bytes() - self.fetched_bytes_before
+    }
+}
+
+/// How many searches continue in a run that has exceeded its limits by this much.
+fn overdue_searches(time: Duration, bytes: u64) -> usize {
+    let halvings = (time.as_millis() / HALVING_TIME.as_millis()).max(u128::from(bytes / HALVING_BYTES));
+    (OVERDUE_SEARCHES_MAX >> halvings.min(u128::from(OVERDUE_SEARCHES_MAX.ilog2()))).max(OVERDUE_SEARCHES_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overdue_run_stops_its_searches_step_by_step() {
+        let searches = [0, 1, 2, 3_600].map(|seconds| overdue_searches(Duration::from_secs(seconds), 0));
+        assert_eq!(searches, [1_024, 64, 4, 4]);
+        assert_eq!(overdue_searches(Duration::ZERO, 64 << 20), 256);
     }
 }

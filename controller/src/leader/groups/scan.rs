@@ -18,10 +18,11 @@ use kafka::error::{Error, ErrorKind};
 use kafka::transform::{IdComparison, Transform};
 use tokio_util::bytes::BytesMut;
 
+use super::failures::StalledFetch;
 use super::response_cache::ResponseCache;
 use super::run::Run;
 
-/// How many bytes one count or comparison may fetch. A longer count continues in a later call.
+/// How many bytes one count or comparison may read. A longer count continues in a later call.
 const BYTES_MAX: u64 = 64 << 20;
 /// How many source records are searched for at the target at a time. One is not enough, because compaction may have
 /// removed its copy.
@@ -43,8 +44,9 @@ pub(super) struct Scanner<'a> {
     target: &'a TopicPartition,
     /// Indexed by `Side`.
     caches: [ResponseCache; 2],
-    /// What the current count or comparison has fetched.
+    /// What the current count or comparison has read. Cached batches count, because each pass decodes them again.
     bytes: u64,
+    pub stalled_fetch: Option<StalledFetch>,
     /// The last timestamp that was looked up at the target, and its offset.
     last_time_lookup: Option<(i64, i64)>,
     /// The source offsets to translate, in ascending order.
@@ -88,6 +90,7 @@ impl<'a> Scanner<'a> {
             target,
             caches: Default::default(),
             bytes: 0,
+            stalled_fetch: None,
             last_time_lookup: None,
             requested: Vec::new(),
             filter: None,
@@ -133,6 +136,7 @@ impl<'a> Scanner<'a> {
             // Retention can have deleted the first offsets.
             count.skip_gap(cursor.position());
             while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
+                self.bytes += batch.bytes().len() as u64;
                 let header = &batch.header;
                 let is_filtered =
                     self.filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
@@ -352,6 +356,7 @@ impl<'a> Scanner<'a> {
             cursor.load(fetched);
             let unvisited_offsets = cursor.position()..offsets.end;
             while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
+                self.bytes += batch.bytes().len() as u64;
                 if !is_visible {
                     continue;
                 }
@@ -387,8 +392,11 @@ impl<'a> Scanner<'a> {
             Side::Source => self.source,
             Side::Target => self.target,
         };
-        let fetched = self.run.reader.read(side, partition, offsets).await?;
-        self.bytes += fetched.batches.len() as u64;
+        let result = self.run.reader.read(side, partition, offsets).await;
+        if result.as_ref().is_err_and(|error| error.kind == ErrorKind::Unreachable) {
+            self.stalled_fetch = Some(StalledFetch { side, partition: partition.clone(), offset });
+        }
+        let fetched = result?;
         self.caches[side as usize].insert(offset, &fetched, self.run.cache_bytes());
         Ok(fetched)
     }

@@ -212,7 +212,7 @@ fn what_cannot_be_read_is_an_error_and_not_the_end() {
 
 #[test]
 fn only_the_oldest_searches_continue_in_an_overdue_run() {
-    for (older, expected) in [(3, Ok(2)), (4, Err(ErrorKind::BudgetExhausted))] {
+    for (older, expected) in [(3, Ok(2)), (1_024, Err(ErrorKind::BudgetExhausted))] {
         let logs = logs(vec![batch(0, "ab", |_| ())], Vec::new());
         let count = scan_behind(older, Duration::ZERO, logs, async |scanner| scanner.count(0..2).await);
         assert_eq!(count.map(|count| count.records).map_err(|error| error.kind), expected);

@@ -9,6 +9,7 @@ use common::offset_syncs::OffsetSync;
 use kafka::batch::ProducerSequence;
 use kafka::error::{Error, ErrorKind};
 
+use super::failures::StalledFetch;
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::Run;
 use super::scan::{Filters, Match, RecordCount, Scanner};
@@ -39,6 +40,7 @@ pub(super) struct Outcome {
     pub results: Vec<(i64, Option<SearchResult>)>,
     /// Why the other offsets have no entry.
     pub error: Option<Error>,
+    pub stalled_fetch: Option<StalledFetch>,
 }
 
 pub(super) struct SearchResult {
@@ -62,15 +64,16 @@ impl PartitionSearch<'_> {
         scanner.requested = self.requests.iter().map(|request| request.source_offset).collect();
         scanner.requested.sort_unstable();
         let mut results = Vec::new();
+        let mut search = Search { scanner, run };
         run.start_search(index);
-        let error = self.translate_all(Search { scanner, run }, method, &mut results).await.err();
+        let error = self.translate_all(&mut search, method, &mut results).await.err();
         run.end_search(index);
-        Outcome { partition: first.source.clone(), results, error }
+        Outcome { partition: first.source.clone(), results, error, stalled_fetch: search.scanner.stalled_fetch }
     }
 
     async fn translate_all(
         self,
-        mut search: Search<'_>,
+        search: &mut Search<'_>,
         method: Method,
         results: &mut Vec<(i64, Option<SearchResult>)>,
     ) -> Result<(), Error> {

@@ -20,6 +20,7 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::client::reader::{Budget, Cancellation, Reader};
 use kafka::error::{Error, ErrorKind};
 
+use super::failures::Failures;
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::{MEMORY_MAX, RUN_BYTES_MAX, Run};
 use super::scan::Filters;
@@ -29,8 +30,6 @@ use super::search::{Method, PartitionSearch, SearchResult};
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 /// After repeating comparisons for this time, a round repeats no further one.
 const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
-/// How long a partition is not searched after a failed search.
-const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 /// How many comparisons a round repeats. More would only interrupt each other.
 const REFRESHES_MAX: usize = 64;
 /// How long the connections stay open without a search. Consumers commit every 5 s, and Kafka Streams every 30 s.
@@ -90,15 +89,9 @@ pub(crate) struct Translator {
     reader: Option<(Reader, Instant)>,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
     results: BTreeMap<SourceOffset, SearchResult>,
-    /// The partitions whose last search has failed.
-    failures: BTreeMap<TopicPartition, SearchFailure>,
+    failures: Failures,
     /// The next round begins with this partition, which the last one has not finished.
     interrupted_at: Option<TopicPartition>,
-}
-
-struct SearchFailure {
-    error: Error,
-    failed_at: Instant,
 }
 
 impl TranslationRequest {
@@ -165,7 +158,7 @@ impl Translator {
         match (self.locate(request), self.results.get(&request.key())) {
             (Mapping::At(offset), _) => Ok(Some(Translation::at(offset))),
             (_, Some(result)) => Ok(Some(result.translation)),
-            (_, None) => self.failures.get(&request.source).map_or(Ok(None), |failure| Err(failure.error.clone())),
+            (_, None) => self.failures.error(&request.source).map_or(Ok(None), |error| Err(error.clone())),
         }
     }
 
@@ -183,13 +176,14 @@ impl Translator {
             .collect();
         self.results.retain(|key, _| unresolved.contains_key(key));
         let partitions = BTreeSet::from_iter(unresolved.values().copied().map(|request| &request.source));
-        self.failures.retain(|partition, _| partitions.contains(partition));
+        self.failures.retain(&partitions);
         self.reader.take_if(|(_, used_at)| used_at.elapsed() >= IDLE_TIME_MAX);
         let now = Instant::now();
+        self.failures.probe(context.connect, context.read_timeout, now)?;
         let mut new_requests = Vec::new();
         let mut refreshes = Vec::new();
         for (key, request) in unresolved {
-            if self.failures.get(&request.source).is_some_and(|failure| failure.failed_at.elapsed() < RETRY_BACKOFF) {
+            if !self.failures.may_search(&request.source, now) {
                 continue;
             }
             let Some(result) = self.results.get(&key) else {
@@ -276,7 +270,7 @@ impl Translator {
                         // The next reader loads the secrets again.
                         self.reader = None;
                     }
-                    self.failures.insert(partition, SearchFailure { error, failed_at: Instant::now() });
+                    self.failures.insert(partition, error, outcome.stalled_fetch);
                 }
             }
         }
