@@ -60,7 +60,8 @@ tests:
       - {series: 'replisome_route_partitions{route="r", state="unassigned"}', values: '3x40'}
       - {series: 'replisome_route_groups{route="r", state="failing"}', values: '1x40'}
       - {series: 'replisome_route_groups_age_seconds{route="r"}', values: '600x40'}
-      - {series: 'replisome_route_failover_group_age_seconds{route="r"}', values: '600x40'}
+      - {series: 'replisome_route_failover_group_age_seconds{route="current"}', values: '600x40'}
+      - {series: 'replisome_route_lag_seconds{route="current"}', values: '2x40'}
       - {series: 'replisome_route_repeated_records_total{route="r"}', values: '0+5x40'}
       - {series: 'replisome_problems{kind="routes"}', values: '1x40'}
       - {series: 'replisome_certificate_start_timestamp_seconds', values: '-31536000x40'}
@@ -116,6 +117,14 @@ tests:
           - {labels: '{alertname="ReplisomeLagUnknown"}', value: 1}
           - {labels: '{alertname="ReplisomeGroupsStale"}', value: 1}
           - {labels: '{alertname="ReplisomeGroupsBehind"}', value: 1}
+
+  - name: groups wait for a long first copy
+    interval: 1m
+    input_series:
+      - {series: 'replisome_route_lag_seconds{route="r"}', values: '0+60x11'}
+      - {series: 'replisome_route_failover_group_age_seconds{route="r"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
+    alert_rule_test:
+      - {alertname: ReplisomeGroupsBehind, eval_time: 11m, exp_alerts: []}
 
   - name: a paused route may lag, and a token that has expired is no news
     interval: 1m

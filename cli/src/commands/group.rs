@@ -210,6 +210,7 @@ async fn describe(fleet: Fleet, route: RouteName, group: String) -> Result<(), F
             ("Group", row.group.clone()),
             ("Type", row.group_type.clone()),
             ("State", row.state.clone()),
+            ("Age", units::behind(row.age_seconds)),
             ("Trouble", row.trouble.clone().unwrap_or_default()),
             ("Not copied", row.left_out.join(", ")),
         ]);

@@ -263,10 +263,12 @@ groups:
           summary: "The offsets of the consumer groups of route {{ $labels.route }} are outdated"
           runbook_url: docs/monitoring.md#replisomegroupsstale
 
+      # Groups cannot be ahead of the copy, whose lag has its own alert.
       - alert: ReplisomeGroupsBehind
         expr: |
           max without (instance, pod) (replisome_route_failover_group_age_seconds > 300
             or replisome_route_failover_group_age_seconds != replisome_route_failover_group_age_seconds)
+          unless max without (instance, pod) (replisome_route_lag_seconds) > 300
           unless ignoring (state) max without (instance, pod) (replisome_route_state{state="paused"}) == 1
         for: 10m
         labels: {severity: warning}
