@@ -3,9 +3,10 @@
 {{- define "replisome.podMetadata" -}}
 labels:
   {{- merge (include "replisome.selector" . | fromYaml) .values.podLabels | toYaml | nindent 2 }}
-{{- $evictable := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "replisome-tmp" }}
+{{- with .values.podAnnotations }}
 annotations:
-  {{- mergeOverwrite $evictable (.values.podAnnotations | default dict) | toYaml | nindent 2 }}
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{- define "replisome.pod" -}}
@@ -58,11 +59,6 @@ resources:
 
 {{/* The remaining templates are for controllers and workers. */}}
 
-{{/* `verify` needs a writable /tmp. Empty unless the values mount one. */}}
-{{- define "replisome.hasOwnTmp" -}}
-{{- range .root.Values.extraVolumeMounts }}{{ if eq (clean .mountPath) "/tmp" }}true{{ end }}{{ end }}
-{{- end }}
-
 {{- define "replisome.memberPod" -}}
 {{ include "replisome.pod" . }}
 serviceAccountName: {{ include "replisome.serviceAccount" .root | quote }}
@@ -97,9 +93,6 @@ volumes:
 {{- with (.root.Values.kerberos).configMap }}
   - name: kerberos
     configMap: {name: {{ quote . }}, items: [{key: krb5.conf, path: krb5.conf}]}
-{{- end }}
-{{- if not (include "replisome.hasOwnTmp" .) }}
-  - {name: replisome-tmp, emptyDir: {}}
 {{- end }}
 {{- with .root.Values.extraVolumes }}
   {{- toYaml . | nindent 2 }}
@@ -150,9 +143,6 @@ readinessProbe:
 {{- end }}
 {{- if (.root.Values.kerberos).configMap }}
 - {name: kerberos, mountPath: /etc/replisome/kerberos, readOnly: true}
-{{- end }}
-{{- if not (include "replisome.hasOwnTmp" .) }}
-- {name: replisome-tmp, mountPath: /tmp}
 {{- end }}
 {{- with .root.Values.extraVolumeMounts }}
 {{ toYaml . }}
