@@ -7,6 +7,7 @@ use common::config::ClusterConfig;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
+use kafka::client::reader::ReadClusters;
 use kafka::error::Error;
 use tokio::time::timeout;
 
@@ -38,6 +39,10 @@ impl ClusterAccess for Panicking {
 
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
         self.inner.batch_client(source, target)
+    }
+
+    fn fetch_client(&self, clusters: ReadClusters<'_>) -> Result<Box<dyn BatchClient>, Error> {
+        self.inner.fetch_client(clusters)
     }
 }
 
