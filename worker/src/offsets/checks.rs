@@ -201,8 +201,8 @@ pub(super) fn read_target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
     }
 }
 
-/// Looks up the start of claims without a committed offset, and checks that the source has the next records of all
-/// claims.
+/// Looks up the start of claims without a committed offset, and checks that the source has the next records of the
+/// other claims.
 pub(super) fn resolve_starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
     let queries = pending(jobs).filter(|job| job.is_claim()).flat_map(|job| {
         let start = job.start_query.map(|query| (job.source.clone(), query));
@@ -212,19 +212,25 @@ pub(super) fn resolve_starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
     for job in pending(jobs).filter(|job| job.is_claim()) {
         let range = next_range(&mut results);
         let start = job.start_query.and_then(|_| results.next()).transpose();
-        job.outcome = match range.and_then(|range| Ok((range, start?))) {
-            Ok((range, start)) => {
-                job.position = job.position.or(start.map(Position::at));
-                // If nothing was copied yet, the position may be below the log start offset without a loss: another
-                // route may have written filler records there and deleted them. The lane checks that.
-                let has_no_copy =
-                    job.target_end.and(job.request.offset_syncs).is_some_and(|it| it.newest().sequence == 0);
-                let checked =
-                    job.position.filter(|position| !has_no_copy || position.next_offset >= range.log_start_offset);
-                checked.and_then(|position| range.out_of_range(position.next_offset)).map(Outcome::Blocked)
-            }
-            Err(error) => Some(unreachable(Side::Source, &error)),
-        };
+        match range.and_then(|range| Ok((range, start?))) {
+            Ok((range, start)) => resolve_start(job, range, start),
+            Err(error) => job.outcome = Some(unreachable(Side::Source, &error)),
+        }
+    }
+}
+
+/// A start that was just looked up is not compared with `range`: they come from different responses, and both ends of
+/// the log can move between those.
+pub(super) fn resolve_start(job: &mut Job, range: SourceRange, looked_up: Option<NextOffset>) {
+    let Some(position) = job.position else {
+        job.position = looked_up.map(Position::at);
+        return;
+    };
+    // If nothing was copied yet, the position may be below the log start offset without a loss: another route may have
+    // written filler records there and deleted them. The lane checks that.
+    let has_no_copy = job.target_end.and(job.request.offset_syncs).is_some_and(|it| it.newest().sequence == 0);
+    if !has_no_copy || position.next_offset >= range.log_start_offset {
+        job.outcome = range.out_of_range(position.next_offset).map(Outcome::Blocked);
     }
 }
 

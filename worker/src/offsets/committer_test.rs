@@ -14,7 +14,7 @@ use kafka::fake::CommitFault;
 use super::*;
 use crate::host::Work;
 use crate::offsets::queue::CommitQueue;
-use crate::offsets::request::History;
+use crate::offsets::request::{History, SourceRange};
 use crate::world_test::{Clusters, cluster, committer, grant, route};
 
 type Rig = Clusters;
@@ -362,4 +362,14 @@ fn a_partition_whose_broker_did_not_respond_delays_no_other() {
     slow.turn(Duration::ZERO);
     let response = queue.responses().next().expect("the other committer has served it");
     assert_eq!((response.outcome, response.request.history.was_unreachable), (claimed(0), false));
+}
+
+#[test]
+fn a_log_that_moves_during_the_lookup_of_a_start_has_lost_nothing() {
+    let range = SourceRange { log_start_offset: NextOffset(5), high_watermark: NextOffset(13) };
+    for (start, offset) in [(StartPosition::Latest, NextOffset(14)), (StartPosition::Earliest, NextOffset(4))] {
+        let mut job = Job::new(rig().request(1, start, RequestKind::Claim), SessionId::from_number(1));
+        checks::resolve_start(&mut job, range, Some(offset));
+        assert_eq!((job.position, job.outcome), (Some(Position::at(offset)), None), "{start}");
+    }
 }
