@@ -51,6 +51,9 @@ use crate::offsets::request::{Assignment, History, Outcome, Request, RequestKind
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before an urgent request (one that copying or a release waits for) is repeated.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+/// How long a new target partition may lack a leader before that is reported. A broker lists a thousand new partitions
+/// long before it has created their logs.
+const TARGET_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives
 /// even later.
 const FINAL_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -468,6 +471,12 @@ impl Claim {
     /// Retries a failed claim, unless its cause needs an operator.
     fn on_claim_failed(&mut self, reason: Reason, copy_state: CopyState, now: Now) {
         self.retry_at = now.instant + RETRY_BACKOFF;
+        if self.history.is_target_starting && self.report.time_since_progress(now) < TARGET_START_TIMEOUT {
+            if matches!(self.state, State::Claiming(Some(_))) {
+                self.enter(State::Claiming(None));
+            }
+            return;
+        }
         if matches!(&self.state, State::Claiming(Some(previous)) if *previous == reason) {
             return;
         }
@@ -605,4 +614,40 @@ fn corrupt_batch_message(error: &str) -> String {
         "the source contains a damaged batch: {error}; if another replica is intact, make it the leader; to skip the batch, \
          stop copying the partition, and set the group's offset after the last offset that kafka-dump-log shows for it"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::world_test::{grant, route};
+
+    fn claim(now: Now) -> Claim {
+        Claim::new(Arc::new(Assignment { route: Arc::new(route()), grant: grant(0, 1) }), now.instant, now)
+    }
+
+    fn idle_at(offset: i64) -> CopyState {
+        CopyState {
+            acked_offset: Position::at(NextOffset(offset)),
+            read_offset: NextOffset(offset),
+            is_writing: false,
+            is_settled: true,
+            can_detect_foreign_writes: false,
+        }
+    }
+
+    #[test]
+    fn a_new_target_partition_gets_time_to_start() {
+        let reason = Reason::Unreachable { side: Side::Target, error: "not the leader".to_owned() };
+        let held = Phase::held(reason.clone());
+        for (is_starting, seconds, expected) in
+            [(true, 59, Phase::Claiming), (true, 60, held.clone()), (false, 0, held)]
+        {
+            let begun = Instant::now();
+            let mut claim = claim(Now::at(begun, 0));
+            claim.history.is_target_starting = is_starting;
+            let now = Now::at(begun + Duration::from_secs(seconds), 0);
+            claim.on_claim_failed(reason.clone(), idle_at(0), now);
+            assert_eq!(claim.status(idle_at(0), &Delays::default(), now).phase, expected, "after {seconds} s");
+        }
+    }
 }

@@ -43,7 +43,8 @@ pub(super) struct Job {
 }
 
 impl Job {
-    pub(super) fn new(request: Request, session: SessionId) -> Self {
+    pub(super) fn new(mut request: Request, session: SessionId) -> Self {
+        request.history.is_target_starting = false;
         let Assignment { route, grant } = &*request.assignment;
         let identity = Identity {
             fleet: route.fleet.clone(),
@@ -196,7 +197,12 @@ pub(super) fn read_target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
     for (job, end) in pending(jobs).filter(applies).zip(ends) {
         match end {
             Ok(end) => job.target_end = Some(end),
-            Err(error) => job.outcome = Some(unreachable(Side::Target, &error)),
+            Err(error) => {
+                let is_transient = error.is_retryable() || error.kind == ErrorKind::UnknownTopic;
+                let is_new = job.request.assignment.grant.noted_offset.is_none();
+                job.request.history.is_target_starting = is_new && is_transient && error.suspect.is_none();
+                job.outcome = Some(unreachable(Side::Target, &error));
+            }
         }
     }
 }

@@ -72,6 +72,8 @@ pub struct History {
     pub unreadable_since: Option<Instant>,
     /// Whether a broker did not respond during the last request.
     pub was_unreachable: bool,
+    /// Whether the last request was a first claim, and the target listed the partition but did not serve it.
+    pub is_target_starting: bool,
     /// Whether the worker was recently isolated from both the controllers and the target.
     pub cut_off: CutOff,
 }
