@@ -183,7 +183,8 @@ impl LeaderHandle {
     /// inspection adds all of them to the table.
     pub fn new_topics(&self, state: &State, route: &RouteName) -> (BTreeMap<TopicName, Lag>, Basis) {
         let is_surveyed = state.routes().get(route).is_none_or(|route| route.surveyed || route.leaving);
-        if is_surveyed && !self.topics.errors.has(route) {
+        let is_recovery = state.routes().get(route).is_some_and(|route| route.recovers.is_some());
+        if is_recovery || is_surveyed && !self.topics.errors.has(route) {
             return (BTreeMap::new(), Basis::Current);
         }
         let (mut topics, basis) = self.lags.all_beyond(route);

@@ -567,7 +567,8 @@ impl Claim {
             stored_offset: self.committed_offset,
             ..Progress::unknown(grant.partition.clone(), grant.epoch)
         };
-        PartitionStatus { phase, progress: self.report.progress(progress, copy_state, delays, now) }
+        let end_offset = grant.filter.as_ref().and_then(|filter| filter.end_offset).map(NextOffset);
+        PartitionStatus { phase, progress: self.report.progress(progress, end_offset, copy_state, delays, now) }
     }
 }
 
@@ -618,7 +619,10 @@ fn corrupt_batch_message(error: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use common::batch_filter::BatchFilter;
+
     use super::*;
+    use crate::offsets::ends::EndOffsets;
     use crate::world_test::{grant, route};
 
     fn claim(now: Now) -> Claim {
@@ -632,6 +636,20 @@ mod tests {
             is_writing: false,
             is_settled: true,
             can_detect_foreign_writes: false,
+        }
+    }
+
+    #[test]
+    fn records_and_transactions_beyond_the_end_of_a_grant_are_no_lag() {
+        let now = Now::at(Instant::now(), 0);
+        let mut claim = claim(now);
+        let filter = BatchFilter { end_offset: Some(10), ..BatchFilter::default() };
+        Arc::make_mut(&mut claim.assignment).grant.filter = Some(Box::new(filter));
+        claim.committed_offset = Some(NextOffset::ZERO);
+        claim.report.source_end = Some(EndOffsets::new(NextOffset(50), NextOffset(60), None, now.instant, 0));
+        for (offset, lag) in [(7, 3), (10, 0), (50, 0)] {
+            let progress = claim.status(idle_at(offset), &Delays::default(), now).progress;
+            assert_eq!((progress.lag().current(), progress.open_transaction(0)), (Some(lag), None), "at {offset}");
         }
     }
 

@@ -269,11 +269,19 @@ impl Report {
         reason.map_or(Phase::Copying, Phase::held)
     }
 
-    /// Completes a progress report, of which the caller has set the acked and the committed offset.
-    pub(super) fn progress(&mut self, offsets: Progress, copy_state: CopyState, delays: &Delays, now: Now) -> Progress {
+    /// Completes a progress report, of which the caller has set the acked and the committed offset. Records from
+    /// `end_offset` on are not to be copied.
+    pub(super) fn progress(
+        &mut self,
+        offsets: Progress,
+        end_offset: Option<NextOffset>,
+        copy_state: CopyState,
+        delays: &Delays,
+        now: Now,
+    ) -> Progress {
         let is_recent = |event: &&Event| now.instant.saturating_duration_since(event.occurred_at) < EVENT_RETENTION;
         let is_throttled = |until: std::time::Instant| now.instant.into_std() < until + THROTTLE_RETENTION;
-        let end = self.source_end;
+        let end = self.source_end.map(|end| end_offset.map_or(end, |limit| end.limited_to(limit)));
         let mut progress = Progress {
             // The end offsets can be older than the last records that were read.
             source_end: end.map(|end| end.last_stable.max(copy_state.read_offset)),

@@ -68,6 +68,17 @@ impl EndOffsets {
         let transaction_since_ms = (last_stable < high_watermark).then_some(since);
         Self { last_stable, high_watermark, requested_at, is_stale: false, transaction_since_ms }
     }
+
+    /// The end offsets for a reader that stops at `limit`.
+    #[must_use]
+    pub fn limited_to(self, limit: NextOffset) -> Self {
+        Self {
+            last_stable: self.last_stable.min(limit),
+            high_watermark: self.high_watermark.min(limit),
+            transaction_since_ms: if self.last_stable < limit { self.transaction_since_ms } else { None },
+            ..self
+        }
+    }
 }
 
 /// The latest end offsets of partitions at one cluster.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use common::assignment::{Phase, Progress};
 use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
-use common::lag::Lag;
+use common::lag::{Basis, Lag};
 use common::reason::Reason;
 
 use crate::leader::groups::SyncResult;
@@ -168,7 +168,10 @@ impl Observed {
         topic: &Topic,
         mut see: impl FnMut(Row<'_>),
     ) -> Sum {
-        let beyond = unless_switched(state, route, self.handle.lag_beyond(route, name, topic));
+        let beyond = match state.recovery_records_beyond(route, name, topic) {
+            Some(records) => Lag::new(records, Basis::Current),
+            None => unless_switched(state, route, self.handle.lag_beyond(route, name, topic)),
+        };
         let mut sum = Sum { lag: beyond, ..Sum::default() };
         for (id, slot) in state.slots_of(route, name) {
             let (row, owner) = (self.row(state, topic, id, slot), slot.life.owner());
@@ -259,6 +262,20 @@ impl Observed {
             && self.deleted.get_or_init(all).get(&id.route).is_some_and(|deleted| deleted.contains(&id.topic))
     }
 
+    /// The stranded records of a partition that its recovery is not known to have copied.
+    fn left_to_recover(
+        &self,
+        state: &State,
+        id: &RoutePartition,
+        slot: &PartitionRow,
+        progress: Option<&Progress>,
+    ) -> u64 {
+        let Some(cursor) = state.recovered_cursor(id) else { return 0 };
+        let reported = progress.and_then(|progress| progress.next_offset);
+        let next = reported.or_else(|| Some(self.handle.reached(id, slot)?.next_offset));
+        next.map_or(cursor.records, |next| cursor.records_from(next.0))
+    }
+
     /// The row of one partition.
     pub fn row<'a>(
         &'a self,
@@ -285,6 +302,10 @@ impl Observed {
         // The records that a switched topic gets are copies, and a deleted one has none.
         let lag = if topic.switched || is_deleted {
             Lag::ZERO
+        } else if state.routes()[&id.route].recovers.is_some() {
+            let left = self.left_to_recover(state, id, slot, progress.as_ref());
+            let may_be_outdated = left > 0 && slot.life.owner().is_some() && !is_heard;
+            Lag::new(left, if may_be_outdated { Basis::LastKnown } else { Basis::Current })
         } else {
             self.handle.lag(id, slot, progress.as_ref(), is_heard)
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use common::config::{ClusterConfig, NameFilter};
 use common::identity::{Identity, Owner};
-use common::ids::{Epoch, Revision, TopicId, TopicName, TopicPartition};
+use common::ids::{Epoch, Revision, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
 
@@ -79,6 +79,8 @@ impl LagQuery {
             let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
             owner.is_some_and(|owner| context.registry.reports_lag(owner, id))
         };
+        let is_recovery = route.recovers.is_some();
+        let is_copied = |id: &RoutePartition| !is_recovery || state.recovered_cursor(id).is_some();
         let mut partitions = Vec::new();
         let deleted = state.deleted_topics(name);
         for (topic_name, topic) in state.topics_of(name) {
@@ -88,22 +90,25 @@ impl LagQuery {
             let is_recreated = topic.is_source_recreated();
             let ids = topic.facts.map(|facts| facts.ids()).unwrap_or_default();
             let identity = identity(ids.0, ids.1);
-            let unreported =
-                state.slots_of(name, topic_name).filter(|(id, slot)| is_recreated || !is_reported(id, slot));
+            let unreported = state
+                .slots_of(name, topic_name)
+                .filter(|(id, slot)| is_copied(id) && (is_recreated || !is_reported(id, slot)));
             partitions.extend(unreported.map(|(id, slot)| Unreported {
                 partition: id.source(),
                 is_recreated,
                 checkpoint_epoch: (!route.switched && !is_recreated).then(|| slot.checkpoint_epoch()),
                 identity: identity.clone(),
                 noted: slot.noted_offset.get(),
-                start: Some(slot.start),
+                start: Some(
+                    state.recovered_cursor(id).map_or(slot.start, |it| StartPosition::Offset(NextOffset(it.from))),
+                ),
             }));
         }
         let lists = has_failed || !route.surveyed || state.topics_of(name).any(|(_, topic)| has_more(topic));
         let known = |(topic_name, topic): (&TopicName, &Topic)| {
             (topic_name.clone(), (topic.facts.map_or(0, |facts| facts.partitions), topic.start))
         };
-        let listing = lists.then(|| Listing {
+        let listing = (lists && !is_recovery).then(|| Listing {
             filter: route.settings.filter.clone(),
             removed: route.removed_topics.clone(),
             known: state.topics_of(name).map(known).collect(),

@@ -1,7 +1,9 @@
+use common::assignment::Grant;
 use common::config::RouteSettings;
-use common::ids::TopicName;
+use common::ids::{Epoch, RoutePartition, TopicId, TopicName};
+use common::offsets::{NextOffset, StartPosition};
 
-use crate::state::state_test::{cluster, done, fleet, route, topic, try_do};
+use crate::state::state_test::{cluster, done, fleet, id, ready, route, topic, try_do};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Cursor, EventKind, State, StrandedAction};
 
@@ -70,4 +72,40 @@ fn a_cancelled_recovery_leaves_the_records_until_they_are_dismissed() {
     done(&mut state, command(StrandedAction::Dismiss { with_unknown: false }));
     let audit = state.events().into_iter().find(|stored| stored.event.kind == EventKind::Audit).unwrap();
     assert_eq!(audit.event.text, format!("10 stranded records of topic {} dismissed", topic(0)));
+}
+
+#[test]
+fn a_recovery_grants_only_partitions_with_stranded_records() {
+    let (state, _) = recovering();
+    let recovery = state.recovery_of(&route(0)).unwrap().0;
+    let row = &state.topics()[&(recovery.clone(), topic(0))];
+    let start = |partition| {
+        let grant = Grant {
+            partition: RoutePartition { route: recovery.clone(), ..id(partition) },
+            epoch: Epoch(1),
+            target_topic: row.target.clone(),
+            source_topic_id: TopicId::NONE,
+            target_topic_id: TopicId::NONE,
+            start: StartPosition::Earliest,
+            noted_offset: None,
+            accept_foreign_offset: false,
+            filter: None,
+        };
+        state.filtered(grant, row).map(|grant| grant.start)
+    };
+    assert_eq!([0, 1].map(start), [Some(StartPosition::Offset(NextOffset(5))), None]);
+}
+
+#[test]
+fn a_recovery_has_only_its_stranded_records_left() {
+    let (mut state, _) = recovering();
+    let recovery = state.recovery_of(&route(0)).unwrap().0.clone();
+    let key = (recovery.clone(), topic(0));
+    let beyond = |state: &State| state.recovery_records_beyond(&recovery, &topic(0), &state.topics()[&key]);
+    assert_eq!(beyond(&state), Some(10), "before its target topic exists");
+    let report = ready(&state, recovery.clone(), topic(0), 1, 2, 0);
+    done(&mut state, report);
+    assert_eq!(beyond(&state), Some(0));
+    let cursor = state.recovered_cursor(&RoutePartition { route: recovery, ..id(0) }).unwrap();
+    assert_eq!([0, 5, 12, 15, 400].map(|offset| cursor.records_from(offset)), [10, 10, 3, 0, 0]);
 }

@@ -8,7 +8,7 @@ use common::ids::{ClusterName, Revision, RouteName, RoutePartition, TopicId, Top
 use common::offsets::{NextOffset, StartPosition};
 
 use crate::state::rows::{Route, State, Topic};
-use crate::state::types::handover::{HandedTopic, Handover};
+use crate::state::types::handover::{Cursor, HandedTopic, Handover};
 
 impl Route {
     pub fn handover(&self, id: Revision) -> Option<&Handover> {
@@ -65,6 +65,25 @@ impl State {
         self.routes.iter().find(|(_, other)| !other.leaving && recovers(other))
     }
 
+    /// The account from which a recovery copies a topic. `None` for other routes.
+    pub fn recovered_topic(&self, recovery: &RouteName, topic: &TopicName) -> Option<&HandedTopic> {
+        let recovers = self.routes.get(recovery)?.recovers.as_ref()?;
+        self.routes.get(&recovers.route)?.handover(recovers.handover)?.topics.get(topic)
+    }
+
+    /// The same for a partition. `None` also if it has no stranded records.
+    pub fn recovered_cursor(&self, id: &RoutePartition) -> Option<&Cursor> {
+        let cursors = &self.recovered_topic(&id.route, &id.topic)?.cursors;
+        cursors.get(id.partition.0 as usize).filter(|cursor| cursor.records > 0)
+    }
+
+    /// The records that a recovery must copy from those partitions of a topic that the table does not contain yet.
+    pub fn recovery_records_beyond(&self, recovery: &RouteName, name: &TopicName, topic: &Topic) -> Option<u64> {
+        let known = topic.facts.map_or(0, |facts| facts.partitions);
+        let cursors = self.recovered_topic(recovery, name)?.cursors.iter().skip(known as usize);
+        Some(cursors.map(|cursor| cursor.records).sum())
+    }
+
     /// What a reverse route leaves out of a partition, because the switched route may have written it after the switch.
     fn late_copies(&self, id: &RoutePartition, topic: &Topic) -> Option<&BatchFilter> {
         let switched = self.routes.get(self.routes.get(&id.route)?.settings.way_back_of.as_ref()?)?;
@@ -86,29 +105,26 @@ impl State {
         slots.filter_map(|(id, _, topic)| Some((id.source(), self.late_copies(id, topic)?.clone()))).collect()
     }
 
-    /// Restricts a grant to the records that its route may copy. `None` if a recovery no longer knows them.
+    /// Restricts a grant to the records that its route may copy. `None` if a recovery has none in the partition.
     pub fn filtered(&self, grant: Grant, topic: &Topic) -> Option<Grant> {
         let id = &grant.partition;
         let route = self.routes.get(&id.route)?;
-        let Some(recovers) = &route.recovers else {
+        if route.recovers.is_none() {
             let start = route.start_after_return(&grant).filter(|_| grant.start == StartPosition::Earliest);
             return Some(Grant {
                 start: start.unwrap_or(grant.start),
                 filter: self.late_copies(id, topic).cloned().map(Box::new),
                 ..grant
             });
-        };
-        let stranded = self.routes.get(&recovers.route)?.handover(recovers.handover)?.topics.get(&id.topic)?;
+        }
+        let stranded = self.recovered_topic(&id.route, &id.topic)?;
         if topic.leaving || stranded.source_topic_id.contradicts(grant.source_topic_id) {
             return None;
         }
-        let cursor = stranded.cursors.get(id.partition.0 as usize).filter(|cursor| cursor.records > 0);
-        let filter = BatchFilter {
-            producers: cursor.map(|cursor| cursor.reverse_producers.clone()).unwrap_or_default(),
-            from_offset: 0,
-            end_offset: Some(cursor.map_or(0, |cursor| cursor.until)),
-        };
-        let start = cursor.map_or(StartPosition::Latest, |cursor| StartPosition::Offset(NextOffset(cursor.from)));
+        let cursor = self.recovered_cursor(id)?;
+        let filter =
+            BatchFilter { producers: cursor.reverse_producers.clone(), from_offset: 0, end_offset: Some(cursor.until) };
+        let start = StartPosition::Offset(NextOffset(cursor.from));
         Some(Grant { start, filter: Some(Box::new(filter)), ..grant })
     }
 }

@@ -193,6 +193,11 @@ impl Cursor {
         Self { unconfirmed: Some(Box::default()), ..Self::default() }
     }
 
+    /// At most so many of the counted records are at this offset or later.
+    pub fn records_from(&self, offset: i64) -> u64 {
+        self.records.min(u64::try_from(self.until - offset).unwrap_or(0))
+    }
+
     fn is_at_end(&self) -> bool {
         self.end.is_some_and(|end| self.scanned >= end)
     }
