@@ -361,7 +361,13 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
             lookup::route(&state, only)?;
         }
         let mut offsets = identical::Findings::default();
-        let sums = observed.sums(&state, |row| offsets.note(&row));
+        let mut sums = BTreeMap::new();
+        for route in state.routes().keys().filter(|route| only.as_ref().is_none_or(|only| only == *route)) {
+            for (name, topic) in state.topics_of(route) {
+                let sum = observed.sum_of(&state, (route, name), topic, |row| offsets.note(&row));
+                sums.insert((route.clone(), name.clone()), sum);
+            }
+        }
         let mut routes = all(&state, &observed, &sums, &troubles);
         add_outlook(&mut routes, &standing::all(leading, &state));
         add_outlook(&mut routes, &offsets.conditions());

@@ -303,8 +303,8 @@ impl State {
         if is_leaving && self.slots_of(route, name).next().is_none() {
             self.note_former_writer(route, name);
             self.leave_out_foreign_copy(route, name);
+            self.routes.remove_writer(route, &self.topics[&key].target, name);
             self.topics.remove(route, name);
-            self.routes.remove_writer(route, name);
             self.routes.synced_mut(route).forget_baseline(name);
             self.drop_if_empty(route);
         }

@@ -210,9 +210,12 @@ impl Rows<RouteName, Route> {
         self.row(route).sources.entry(target.clone()).or_insert_with(|| topic.clone());
     }
 
-    /// Frees the target topics that a deleted topic wrote.
-    pub fn remove_writer(&mut self, route: &RouteName, topic: &TopicName) {
-        self.row(route).sources.retain(|_, source| source != topic);
+    /// Frees the target of a deleted topic, unless another topic writes it.
+    pub fn remove_writer(&mut self, route: &RouteName, target: &TopicName, topic: &TopicName) {
+        let sources = &mut self.row(route).sources;
+        if sources.get(target) == Some(topic) {
+            sources.remove(target);
+        }
     }
 
     /// Records that an operator removed a topic.
