@@ -127,3 +127,16 @@ fn batches_that_exceed_the_request_and_the_memory_are_read() {
     };
     assert_eq!(reader.run(&budget, (0..20).map(|index| search(19 - index))), vec![Ok(RECORDS); 20]);
 }
+
+#[test]
+fn large_first_batches_of_many_partitions_keep_to_the_rate() {
+    let (cluster, reader) = open(20);
+    for index in 0..20 {
+        cluster.append_text("t", index, "key", &"v".repeat(500_000), 1);
+    }
+    let budget = Budget { rate: Some(1_000_000), run_timeout: Some(Duration::from_secs(2)), ..Budget::default() };
+    let search = async |index: u32| reader.read(Side::Target, &partition(index), RECORDS..RECORDS + 1).await.is_ok();
+    let completed = reader.run(&budget, (0..20).map(|index| search(19 - index)));
+    assert!(completed[0]);
+    assert!(reader.fetched_bytes() < 3_000_000, "{}", reader.fetched_bytes());
+}

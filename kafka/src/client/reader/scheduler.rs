@@ -32,6 +32,8 @@ const LOOKUP_LINGER: Duration = Duration::from_millis(200);
 const RESPONSES_PER_SEARCH: usize = 3;
 /// How many reads the oldest search may send without free memory: one for each side.
 const GUARANTEED_READS: usize = 2;
+/// The largest batch that a broker accepts by default.
+const UNKNOWN_BATCH_BYTES: u64 = 1 << 20;
 
 /// Sorts by the age of the search, and then by that of the read.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -263,6 +265,7 @@ impl Scheduler {
         let guaranteed = self.guaranteed_reads();
         let share = self.share();
         let allowed_bytes = self.allowed_bytes();
+        let mut reserved_bytes: u64 = self.in_flight.values().map(|id| self.rate_reserve(*id)).sum();
         let queued = self.reads.iter().filter(|(_, read)| read.is_due(self.run.clock));
         for id in Vec::from_iter(queued.map(|(id, _)| *id)) {
             let ReadRequest { side, partition, offsets, .. } = &self.reads[&id].request;
@@ -271,11 +274,22 @@ impl Scheduler {
             let is_new = self.run.new_searches.contains(&id.search);
             let memory = if is_new { self.memory_for_new_searches() } else { self.run.budget.memory };
             let has_memory = self.used_memory().saturating_add(bytes) <= memory || guaranteed.contains(&id);
-            if !has_memory || self.run.fetched_bytes + self.requested_bytes as u64 >= allowed_bytes {
+            if !has_memory || self.run.fetched_bytes + self.requested_bytes as u64 + reserved_bytes >= allowed_bytes {
                 break;
             }
             self.send(id, bytes);
+            reserved_bytes += self.rate_reserve(id);
         }
+    }
+
+    /// What a read in flight takes from the rate besides its size. Even the smallest read gets a whole batch, and the
+    /// first read of a partition does not know how large that is.
+    fn rate_reserve(&self, id: ReadId) -> u64 {
+        if self.run.budget.rate.is_none() {
+            return 0;
+        }
+        let ReadRequest { side, partition, .. } = &self.reads[&id].request;
+        if self.run.sides[*side as usize].sizes.contains_key(partition) { 0 } else { UNKNOWN_BATCH_BYTES }
     }
 
     /// How many bytes the run may have requested by now.
