@@ -193,7 +193,7 @@ impl LeaderHandle {
         (topics, if basis == Basis::LastKnown && !is_surveyed { Basis::Partial } else { basis })
     }
 
-    /// For how long this leader has seen lag in partitions of a route that no worker reports.
+    /// For how long leaders have seen lag in partitions of a route that no worker reports.
     pub fn unreported_lag_time(&self, route: &RouteName) -> Duration {
         self.lags.behind_since(route).map(|since| since.elapsed()).unwrap_or_default()
     }

@@ -64,6 +64,7 @@ pub(crate) async fn run(
         observations: observations.clone(),
         route,
         unreported_since: None,
+        inherited_lag_time: None,
     })
     .await
 }
@@ -77,6 +78,8 @@ struct LagTask {
     observations: Arc<Observations>,
     route: Incarnation,
     unreported_since: Option<Instant>,
+    /// What the previous leader has noted. `None` before the first scan, and zero once this leader knows the lag.
+    inherited_lag_time: Option<Duration>,
 }
 
 impl RouteTask for LagTask {
@@ -95,7 +98,9 @@ impl RouteTask for LagTask {
             return Err(Stop::Done);
         };
         let rest = self.work.took * SCAN_REST;
+        let inherited_lag_time = *self.inherited_lag_time.get_or_insert(query.noted_lag_time);
         if query.is_empty() {
+            self.inherited_lag_time = Some(Duration::ZERO);
             self.lags.clear(route);
             self.pools.release();
             self.unreported_since = None;
@@ -123,7 +128,8 @@ impl RouteTask for LagTask {
                         .positions
                         .note_read(RoutePartition { route: route.clone(), topic, partition }, reached);
                 }
-                self.lags.set(route, found.lags);
+                self.lags.set(route, found.lags, inherited_lag_time);
+                self.inherited_lag_time = Some(Duration::ZERO);
                 RoundOutcome::Complete(())
             }
             Err(error) => {

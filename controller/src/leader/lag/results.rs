@@ -1,6 +1,7 @@
 //! The lag that the leader has read from the sources.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
@@ -57,10 +58,12 @@ impl Lags {
         self.routes.lock().get(route)?.behind_since
     }
 
-    pub(super) fn set(&self, route: &RouteName, mut lags: RouteLags) {
+    /// A lag that is new to this leader has already lasted for `inherited_lag_time`.
+    pub(super) fn set(&self, route: &RouteName, mut lags: RouteLags, inherited_lag_time: Duration) {
         let beyond = lags.beyond.iter().flat_map(BTreeMap::values);
         let is_behind = lags.partitions.values().chain(beyond).any(|lag| lag.records() > 0);
-        lags.behind_since = is_behind.then(|| self.behind_since(route).unwrap_or_else(Instant::now));
+        let since = self.behind_since(route).or_else(|| Instant::now().checked_sub(inherited_lag_time));
+        lags.behind_since = is_behind.then(|| since.unwrap_or_else(Instant::now));
         self.routes.lock().insert(route.clone(), lags);
     }
 
@@ -77,5 +80,27 @@ impl Lags {
 
     pub(super) fn clear(&self, route: &RouteName) {
         self.routes.lock().remove(route);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_leader_continues_the_lag_time_while_records_wait() {
+        let lags = Lags::default();
+        let route: RouteName = "r".parse().unwrap();
+        let hours_behind = |records: u64, inherited_hours: u64| {
+            let topics = BTreeMap::from([(TopicName::new("t").unwrap(), Lag::new(records, Basis::Current))]);
+            let found = RouteLags { beyond: Some(topics), ..RouteLags::default() };
+            lags.set(&route, found, Duration::from_secs(inherited_hours * 3_600));
+            lags.behind_since(&route).map(|since| since.elapsed().as_secs() / 3_600)
+        };
+        assert_eq!(hours_behind(0, 2), None);
+        assert_eq!(hours_behind(5, 2), Some(2));
+        assert_eq!(hours_behind(9, 0), Some(2));
+        assert_eq!(hours_behind(0, 0), None);
+        assert_eq!(hours_behind(1, 0), Some(0));
     }
 }

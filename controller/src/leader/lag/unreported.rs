@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::config::{ClusterConfig, NameFilter};
 use common::identity::{Identity, Owner};
@@ -27,6 +28,8 @@ pub(super) struct LagQuery {
     pub partitions: Vec<Unreported>,
     /// Set if the source may have partitions that the table does not contain.
     pub listing: Option<Listing>,
+    /// How far the route is behind according to the table.
+    pub noted_lag_time: Duration,
 }
 
 /// A partition that no worker reports.
@@ -127,6 +130,7 @@ impl LagQuery {
             accept_foreign: route.settings.accept_foreign_offsets,
             partitions,
             listing,
+            noted_lag_time: route.source_seen.map_or(Duration::ZERO, |seen| seen.lag_time),
         })
     }
 
