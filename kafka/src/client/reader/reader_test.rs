@@ -29,13 +29,14 @@ fn partition(index: u32) -> TopicPartition {
     TopicPartition::new(TopicName::new("t").unwrap(), Partition(index))
 }
 
-/// Reads a whole partition, and returns where it ends.
+/// Reads the first records of a partition, and returns how far it got.
 async fn scan(reader: &Reader, index: u32) -> Result<i64, ErrorKind> {
     let partition = partition(index);
     let mut cursor = BatchCursor::new(0..RECORDS);
     let fetch = |offsets: Range<i64>| reader.read(Side::Target, &partition, offsets);
     while cursor.next_batch(fetch).await.map_err(|error| error.kind)?.is_some() {}
-    Ok(cursor.position())
+    // The last batch can have later records.
+    Ok(cursor.position().min(RECORDS))
 }
 
 #[test]
