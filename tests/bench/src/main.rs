@@ -25,6 +25,7 @@ mod traffic;
 mod usage;
 
 use std::path::PathBuf;
+use std::process::ExitCode;
 use std::{env, fs};
 
 use clap::Parser;
@@ -85,10 +86,11 @@ impl Args {
     }
 }
 
-fn main() {
+fn main() -> ExitCode {
     let args = Args::parse();
     if let Some(job) = &args.relay {
-        return relay::run(job);
+        relay::run(job);
+        return ExitCode::SUCCESS;
     }
     let cases: Vec<&Case> = CASES.iter().filter(|case| args.chooses(case.name)).collect();
     let streams = STREAMS.iter().map(|stream| stream.name);
@@ -105,11 +107,15 @@ fn main() {
     if let Some(folder) = &args.output {
         fs::create_dir_all(folder).unwrap_or_else(|error| panic!("--output {}: {error}", folder.display()));
     }
+    let mut exit_code = ExitCode::SUCCESS;
     if args.chooses("lifecycle") {
         let results = lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir));
+        if lifecycle::has_failed_step(&results) {
+            exit_code = ExitCode::FAILURE;
+        }
         if names.iter().filter(|name| args.chooses(name)).count() == 1 {
             println!("{results}");
-            return;
+            return exit_code;
         }
     }
     let report = measure(&args, &cases, &Brokers::start(has_far_links));
@@ -124,6 +130,7 @@ fn main() {
             fs::write(folder.join(name), text + "\n").unwrap_or_else(|error| panic!("write {name}: {error}"));
         }
     }
+    exit_code
 }
 
 fn measure(args: &Args, cases: &[&Case], brokers: &Brokers) -> Report {

@@ -74,6 +74,10 @@ pub fn measure(options: Options, folder: &Path) -> Value {
     results
 }
 
+pub fn has_failed_step(results: &Value) -> bool {
+    results["steps"].as_array().into_iter().flatten().any(|step| !step["error"].is_null())
+}
+
 impl Run<'_> {
     fn add_route(&mut self) -> bool {
         self.operator.step("add route", |operator| {
