@@ -40,15 +40,21 @@ quick() {
   section "the demo, and the main jobs on real Kafka" run --test quick
 }
 
-# Its links leave no room for a busy machine, so it runs only among the timed tests of the long tier.
-catch_up=distant_controllers_catch_up
+# These need an idle machine, so they run only among the timed tests of the long tier.
+only_timed=(distant_controllers_catch_up a_million_records_are_read)
+# These are slow, and the broker outages and the crash points prove the same, so they run only in the long tier.
+slow_variants=(
+  a_broker_survives_signals_kill_and_restart
+  a_mirror_killed_at_random_times_repeats_only_what_its_engine_allows::records
+)
 
 faults() {
+  local skipped=(broker_outages:: three_brokers:: "${only_timed[@]}" "${slow_variants[@]}")
   use_optimised_binary tools/optimized-copy-path.toml
   build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
   build_section "build chaos" tools/cargo.sh build --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
-  section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers:: --skip "$catch_up"
+  section "faults on real Kafka" run --test faults -- "${skipped[@]/#/--skip=}"
   section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
   section "three brokers" run --test faults -- three_brokers:: --test-threads "$threads_with_many_brokers"
   section "generated migrations" "$target/debug/replisome-chaos" migrations --rounds 20
@@ -68,6 +74,7 @@ long() {
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
   section "a lost majority, and a site that is cut off" tools/chaos.sh lost-majority cut-off-site
   section "generated migrations" tools/chaos.sh migrations
+  section "slow variants of the faults" run --test faults -- "${slow_variants[@]}"
   section "old brokers and MirrorMakers" run --test long -- --skip _timed --skip three_brokers::
   section "three brokers" run --test long -- three_brokers:: --test-threads "$threads_with_many_brokers"
   section "planted bugs" tools/bugs.sh
