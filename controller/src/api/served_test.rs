@@ -369,24 +369,30 @@ fn a_busy_leader_stays_and_one_that_hangs_is_replaced() {
     let runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let runtimes = [(); 3].map(|()| runtime());
     let addresses = [(); 3].map(|()| free_address());
-    let mut all = [1_usize, 2, 3].map(|node| {
+    let all = [1_usize, 2, 3].map(|node| {
         let _entered = runtimes[node - 1].enter();
         Served::start_in(node, &addresses, tempfile::tempdir().unwrap(), clusters())
     });
     runtime().block_on(async {
-        for served in &mut all {
-            served.ready().await;
-        }
-        let before = all[0].status().await;
-        let leader = before.controllers.iter().find(|controller| controller.role == "leader").unwrap();
+        // A controller can be ready before the first election, and the epoch of a follower can be outdated.
+        let (leader, before) = until(|| async {
+            for (index, served) in all.iter().enumerate() {
+                let status = served.status().await;
+                if status.led && status.controllers.iter().filter(|one| one.role == "follower").count() == 2 {
+                    return Some((index, status));
+                }
+            }
+            None
+        })
+        .await;
         // Longer than the lease and an election.
         let busy = async { std::thread::sleep(Duration::from_millis(2_500)) };
-        runtimes[leader.id as usize - 1].spawn(busy).await.unwrap();
-        assert_eq!(all[0].status().await.controller_epoch, before.controller_epoch);
+        runtimes[leader].spawn(busy).await.unwrap();
+        assert_eq!(all[leader].status().await.controller_epoch, before.controller_epoch);
 
         let (resume, resumed) = std::sync::mpsc::sync_channel::<()>(1);
-        runtimes[leader.id as usize - 1].spawn(async move { resumed.recv() });
-        let follower = &all[leader.id as usize % all.len()];
+        runtimes[leader].spawn(async move { resumed.recv() });
+        let follower = &all[(leader + 1) % all.len()];
         until(|| async {
             let mut admin = follower.admin().await;
             let response = timeout(Duration::from_secs(4), admin.get_status(v1::GetStatusRequest {})).await;

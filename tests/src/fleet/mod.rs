@@ -28,6 +28,7 @@ pub use cli::{Output, run as run_cli};
 pub use link::Link;
 pub use node::Node;
 pub use table::{Change, Owner, Place, Row, Table};
+pub use waits::problems_of;
 
 use crate::child::Signal;
 use crate::kafka_cluster::KafkaCluster;
@@ -61,8 +62,8 @@ impl Fleet {
     /// Starts all nodes and waits until a controller leads and every worker is live.
     #[track_caller]
     pub fn start_all(&mut self) {
-        self.controllers.iter_mut().for_each(Node::start);
-        self.workers.iter_mut().for_each(Node::start);
+        self.controllers.iter_mut().chain(&mut self.workers).for_each(Node::spawn);
+        self.controllers.iter_mut().for_each(Node::wait_until_serving);
         self.leader();
         for number in 1..=self.workers.len() {
             self.wait_for_worker(&format!("w{number}"), "live");
@@ -187,13 +188,16 @@ impl Fleet {
         }
     }
 
-    /// Starts every controller that does not run.
+    /// Starts every controller that does not run, and waits until all serve requests and one leads.
+    #[track_caller]
     pub fn start_controllers(&mut self) {
         for node in &mut self.controllers {
             if !node.is_running() {
-                node.start();
+                node.spawn();
             }
         }
+        self.controllers.iter_mut().for_each(Node::wait_until_serving);
+        self.leader();
     }
 
     /// The last output of every node, for failure messages.

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use super::TIMEOUT;
 use crate::child::{Exit, Signal};
-use crate::ports;
 use crate::probe::Probe;
 use crate::process::{Replisome, binary};
 use crate::scratch::Scratch;
+use crate::{ports, wait};
 
 /// A controller or worker, running or not; killed when dropped.
 #[derive(Debug)]
@@ -98,11 +99,28 @@ impl Node {
         &self.probe
     }
 
-    /// Starts the node. It may have run before.
+    /// Starts the node. It may have run before. Waits until a controller serves requests, or has ended.
     ///
     /// # Panics
     /// If the node is running.
     pub fn start(&mut self) {
+        self.spawn();
+        if self.noun == "controller" {
+            self.wait_until_serving();
+        }
+    }
+
+    /// An open port is not enough: a controller opens it before its data directory, and completes no handshake meanwhile.
+    pub(super) fn wait_until_serving(&mut self) {
+        let started = wait::until_or_none(TIMEOUT, || {
+            let is_serving = self.probe.get("/readyz").is_some_and(|(_, body)| body != "starting\n");
+            (is_serving || !self.is_running()).then_some(())
+        });
+        assert!(started.is_some(), "{} is still starting after {TIMEOUT:?}\n{}", self.name, self.tail());
+    }
+
+    /// Like [`Self::start`], without waiting.
+    pub fn spawn(&mut self) {
         assert!(!self.is_running(), "{} already runs", self.name);
         let config = self.config();
         let environment: Vec<(&str, &str)> =

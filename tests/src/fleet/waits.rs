@@ -104,7 +104,7 @@ impl Fleet {
     pub fn wait_for_codes(&self, codes: &[&str]) -> Vec<Value> {
         let mut last = Vec::new();
         let found = wait::until_or_none(TIMEOUT, || {
-            last = self.json_or_none(&["status"])?["problems"].as_array()?.clone();
+            last = problems_of(&self.json_or_none(&["status"])?);
             let has = |code: &&str| last.iter().any(|problem| problem["code"] == *code);
             (last.len() == codes.len() && codes.iter().all(has)).then(|| last.clone())
         });
@@ -134,4 +134,11 @@ impl Fleet {
             })
         });
     }
+}
+
+/// The problems in the JSON of `status`, without the warning of a slow disk, which depends on the other work of the machine.
+#[track_caller]
+pub fn problems_of(status: &Value) -> Vec<Value> {
+    let problems = status["problems"].as_array().expect("a list of problems");
+    problems.iter().filter(|problem| problem["code"] != "controller-disk").cloned().collect()
 }

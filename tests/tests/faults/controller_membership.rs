@@ -279,9 +279,8 @@ fn workers_ignore_a_new_fleet_at_the_same_addresses_until_their_own_is_restored(
     scene.fleet.kill_controllers();
     for node in &mut scene.fleet.controllers {
         node.wipe();
-        node.start();
     }
-    scene.fleet.leader();
+    scene.fleet.start_controllers();
     let told = format!("worker w1 and 1 more belong to fleet {lost}");
     wait::until_true("the new fleet reports the workers of the old one", TIMEOUT, || {
         let status = scene.fleet.json_or_none(&["status"]).unwrap_or_default();

@@ -159,7 +159,7 @@ fn lay(node: &mut Node, all: &BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -
 fn topics_or_refusal(fleet: &mut Fleet) -> Result<BTreeSet<String>, String> {
     let mut operator = Operator::new(fleet.addresses());
     let node = &mut fleet.controllers[0];
-    node.start();
+    node.spawn();
     let started = wait::until("the controller answers or ends", TIMEOUT, || match node.process().try_wait() {
         Some(exit) => Some(Err((exit, node.process().stderr()))),
         None => operator.topics(ROUTE).ok().map(Ok),

@@ -78,7 +78,6 @@ impl Operator {
         let replacement = &mut self.fleet.controllers[0];
         replacement.wipe();
         replacement.start();
-        replacement.process().wait_for_output("opened the data directory", TIMEOUT);
         self.manual.run("controller add");
     }
 

@@ -106,7 +106,6 @@ fn start_empty(fleet: &mut Fleet, index: usize) {
     let node = &mut fleet.controllers[index];
     node.wipe();
     node.start();
-    wait::until_true("it listens", TIMEOUT, || std::net::TcpStream::connect(node.address()).is_ok());
 }
 
 fn make_distant(fleet: &Fleet) {

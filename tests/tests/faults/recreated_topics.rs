@@ -57,7 +57,7 @@ fn deleted_and_recreated_source_topics_leave_the_lag_known_and_give_groups_no_ol
     fleet.ok(&["route", "wait", "reborn"]);
     let offsets = Vec::from_iter(target.committed(local, narrow).values().map(|committed| committed.offset));
     assert_eq!(offsets, [60], "a group that reads only the target must skip nothing");
-    let is_noted = || fleet.cli(&["status", "-o", "json"]).stdout.contains("groups-read-deleted");
+    let is_noted = || fleet.ok(&["status", "-o", "json"]).stdout.contains("groups-read-deleted");
     wait::until_true("status names that group", TIMEOUT, is_noted);
     let checks = fleet.cli(&["route", "switch", "reborn", "--dry-run"]).to_string();
     assert!(checks.contains(local) && checks.contains("--to-offset 100"), "{checks}");
@@ -107,9 +107,11 @@ fn recreated_target_topics_have_each_record_once_after_from_start(engine: Engine
         let refused = fleet.cli(&["topic", "resume", "--route", route, quiet, "--from-start"]);
         assert!(refused.code != 0 && refused.stderr.contains("cannot be deleted"), "{refused}");
     }
+    let reason = || fleet.wait_for_topic(route, quiet, "waiting", Some("topic-recreated"))["reason"].take();
+    let earlier = reason();
     target.delete_topic(quiet);
     target.create_topic(quiet, 1, &[]);
-    fleet.wait_for_topic(route, quiet, "waiting", Some("topic-recreated"));
+    wait::until_true("the leader has seen the newest id", TIMEOUT, || reason() != earlier);
     fleet.follow_remedy(&format!("topic resume --route {route} --cause target-recreated --from-start"));
     fleet.wait_until_copying(2);
     fleet.wait_until_caught_up(west.bootstrap(), &topics);

@@ -111,8 +111,9 @@ fn a_failed_share_coordinator_sets_no_group_back_even_for_a_new_leader() {
     fleet.kill_controllers();
     target_fails.store(true, Ordering::SeqCst);
     fleet.start_controllers();
-    let group = group_when(&fleet, "failing");
-    assert!(group.to_string().contains("could set the group back"), "{group:#}");
+    wait::until_true("the new leader refuses to commit", TIMEOUT, || {
+        group_when(&fleet, "failing").to_string().contains("could set the group back")
+    });
     target_fails.store(false, Ordering::SeqCst);
     assert_eq!(group_when(&fleet, "ahead")["offsets"][0]["stored_offset"], 77);
     source_fails.store(false, Ordering::SeqCst);

@@ -2,7 +2,7 @@
 
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
-use replisome_tests::fleet::{Fleet, TIMEOUT};
+use replisome_tests::fleet::{Fleet, TIMEOUT, problems_of};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
@@ -29,7 +29,8 @@ fn a_route_and_its_reverse_leave_the_state_of_both_clusters_alone_until_it_is_na
     fleet.ok(&["route", "wait", "tools"]);
     let plan = fleet.ok(&["route", "plan", "tools"]).stdout;
     assert!(plan.contains(&format!("topic {registry} is left out")), "{plan}");
-    assert_eq!(fleet.json(&["status"])["problems"], serde_json::json!([]));
+    let problems = problems_of(&fleet.json(&["status"]));
+    assert!(problems.is_empty(), "{problems:#?}");
 
     let switch = fleet.ok(&["route", "switch", "tools"]).to_string();
     assert!(switch.contains("state-topics"), "{switch}");

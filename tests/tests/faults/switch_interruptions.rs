@@ -96,7 +96,6 @@ fn an_interrupted_switch_is_finished_or_cancelled_under_the_next_leader() {
     wait::until_true("each switch is a problem", TIMEOUT, || are_all_listed(&fleet));
     fleet.kill_controllers();
     fleet.start_controllers();
-    fleet.leader();
     wait::until_true("the next leader knows them too", TIMEOUT, || are_all_listed(&fleet));
     each(&cases, |case| case.end(&fleet));
     assert!(!problems(&fleet).contains("interrupted in"));
@@ -124,7 +123,6 @@ fn the_routes_of_a_site_switch_only_together_and_a_detached_switch_outlasts_its_
     fleet.ok(&[&site[..], &["--detach"]].concat());
     fleet.kill_controllers();
     fleet.start_controllers();
-    fleet.leader();
     wait::until_true("the obstacle is a problem", TIMEOUT, || {
         problems(&fleet).contains("together-b: its switch cannot continue")
     });

@@ -151,7 +151,6 @@ fn a_failover_warns_of_wrong_state_and_a_new_application_id_repairs_it() {
     }
     west.kill();
     fleet.start_controllers();
-    fleet.leader();
     let failover = fleet.ok(&["route", "switch", NAME, "--now"]).to_string();
     assert!(failover.contains("application.id"), "{failover}");
     let count = application.count(east, NAME, "third");

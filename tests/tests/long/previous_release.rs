@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, TIMEOUT};
+use replisome_tests::fleet::{Fleet, TIMEOUT, problems_of};
 use replisome_tests::groups::wait_for_offsets;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
@@ -140,7 +140,7 @@ fn restart(rolling: &mut Rolling, service: &mut Service, members: &[&str], binar
 #[track_caller]
 fn notes_of_healthy(fleet: &Fleet) -> Value {
     let healthy =
-        wait::until_or_none(TIMEOUT, || Some(fleet.json(&["status"])).filter(|status| status["problems"] == json!([])));
+        wait::until_or_none(TIMEOUT, || Some(fleet.json(&["status"])).filter(|status| problems_of(status).is_empty()));
     healthy.unwrap_or_else(|| panic!("problems remain: {}", fleet.ok(&["status"])))["notes"].take()
 }
 

@@ -68,7 +68,6 @@ fn an_upgrade_changes_no_topic_setting_and_shows_a_target_that_keeps_less() {
     // The next leader compares all topics with the new format.
     fleet.kill_controllers();
     fleet.start_controllers();
-    fleet.leader();
     let problem =
         wait::until("status shows the target", TIMEOUT, || keeps_less(&fleet).filter(|it| it["state"] == "failed"));
     println!("{}", fleet.ok(&["status"]));

@@ -66,7 +66,6 @@ fn copying_continues_without_controllers_and_nothing_moves_when_they_return_time
     eprintln!("all controllers killed, for {LEADERLESS:?}: {alone_silences}");
     let returned = Instant::now();
     scene.fleet.start_controllers();
-    scene.fleet.leader();
     let led = returned.elapsed();
     let after = scene.fleet.wait_until_copying(before.rows.len());
     scene.wait_until_caught_up();
