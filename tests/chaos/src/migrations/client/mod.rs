@@ -6,15 +6,12 @@ mod fetch;
 mod produce;
 
 use std::any::type_name;
-use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{RequestHeader, ResponseHeader};
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
-use replisome_tests::wait;
+use kafka_protocol::protocol::{Request, StrBytes};
+use replisome_tests::{bulk_client, wait};
 
 pub use produce::{Producer, Transaction};
 
@@ -46,19 +43,7 @@ impl Client {
     }
 
     fn send<R: Request>(&self, version: i16, request: &R) -> R::Response {
-        let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
-        let mut message = Vec::new();
-        header.encode(&mut message, R::header_version(version)).expect("encode a header");
-        request.encode(&mut message, version).expect("encode a request");
-        let mut socket = &self.0;
-        socket.write_all(&[&(message.len() as u32).to_be_bytes(), &message[..]].concat()).expect("send a request");
-        let mut length = [0; 4];
-        socket.read_exact(&mut length).expect("read the length of a response");
-        let mut response = vec![0; u32::from_be_bytes(length) as usize];
-        socket.read_exact(&mut response).expect("read a response");
-        let mut response = Bytes::from(response);
-        ResponseHeader::decode(&mut response, R::Response::header_version(version)).expect("decode a header");
-        R::Response::decode(&mut response, version).expect("decode a response")
+        bulk_client::send(&self.0, version, request)
     }
 }
 
