@@ -15,6 +15,7 @@
 
 mod finding;
 mod read;
+mod route;
 mod scan;
 mod task;
 mod topic;
@@ -31,7 +32,7 @@ use crate::leader::clusters::Pools;
 use task::TombstonesTask;
 
 pub use finding::{Finding, Findings, RouteFindings, describe_stale_keys, describe_waiting};
-pub(super) use task::Inputs;
+pub(super) use route::Inputs;
 
 /// How many routes may compare large partitions at once.
 const LARGE_STEPS_MAX: usize = 2;

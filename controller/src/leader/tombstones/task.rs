@@ -1,11 +1,11 @@
-//! The rounds of one route: observes positions, reads settings and records where they are needed, and publishes.
+//! The rounds of one route: reads settings and records where they are needed, and publishes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::config::{ClusterConfig, Engine};
-use common::ids::{Partition, Revision, RouteName, RoutePartition, TopicName};
+use common::config::ClusterConfig;
+use common::ids::{Revision, RouteName, RoutePartition, TopicName};
 use kafka::client::reader::Cancellation;
 use kafka::error::Error;
 use tokio::sync::Semaphore;
@@ -14,19 +14,17 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::finding::{Finding, RouteFindings, describe_stale_keys, describe_waiting};
-use super::read::{Job, Limits, Reads};
+use super::read::{Limits, Reads};
+use super::route::{Inputs, Route, Topics};
 use super::topic::WatchedTopic;
-use super::window::{Gaps, Position, Progress, Read};
-use crate::compare::RouteCopies;
-use crate::leader::base::context::{Context, now_ms};
+use super::window::Progress;
+use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{Next, RoundOutcome, RoundResult, RouteTask, Stop};
 use crate::leader::base::latest::Round;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools};
-use crate::leader::lag::Lags;
-use crate::leader::observed::Observations;
 use crate::state::{Command, EventKind, NewEvent};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
@@ -36,15 +34,6 @@ const SCAN_PAUSE: u32 = 60;
 const READ_PAUSE: u32 = 20;
 /// How long a round waits for reads. A switch waits a little longer for the round.
 const READ_WAIT: Duration = Duration::from_secs(3);
-
-/// What the task shares with others.
-#[derive(Clone)]
-pub(crate) struct Inputs {
-    pub observations: Arc<Observations>,
-    pub lags: Arc<Lags>,
-}
-
-type Topics = BTreeMap<TopicName, WatchedTopic>;
 
 pub(super) struct TombstonesTask {
     route: Arc<Route>,
@@ -64,14 +53,6 @@ struct Step {
     took: Duration,
     /// Knows whether the call was slow.
     pools: Pools<2>,
-}
-
-/// The route in the table and in the observations.
-struct Route {
-    name: RouteName,
-    added: Revision,
-    context: Context,
-    inputs: Inputs,
 }
 
 impl RouteTask for TombstonesTask {
@@ -294,76 +275,5 @@ impl TombstonesTask {
         round.publish(findings.clone());
         self.findings = findings;
         Ok(())
-    }
-}
-
-impl Route {
-    /// The source and the target; `None` if the route is gone.
-    fn clusters(&self) -> Option<[ClusterConfig; 2]> {
-        let config = self.context.log.read().route_config(&self.name)?;
-        (config.offsets_since == self.added).then_some([config.source, config.target])
-    }
-
-    /// Gives each window its position. Forgets the topics that are switched, removed or created again.
-    fn observe(&self, mut before: Topics, now: Instant) -> Topics {
-        let now_ms = now_ms();
-        let missing = self.context.missing();
-        let Observations { positions, first_offsets, .. } = &*self.inputs.observations;
-        let state = self.context.log.read();
-        let mut topics = Topics::new();
-        if state
-            .routes()
-            .get(&self.name)
-            .is_none_or(|route| route.switched || route.leaving || route.recovers.is_some())
-        {
-            return topics;
-        }
-        for (name, row) in state.topics_of(&self.name).filter(|(_, row)| !row.leaving && !row.switched) {
-            let Some(facts) = row.facts else { continue };
-            let found_at = first_offsets.take(&self.name, name, facts.partitions).unwrap_or_default();
-            let is_new = found_at.contains_key(&Partition(0));
-            let known = before.remove(name).filter(|topic| topic.facts.ids() == facts.ids() && !is_new);
-            let mut topic = known.unwrap_or_else(|| WatchedTopic::new(facts, row.tombstones.clone()));
-            topic.facts = facts;
-            topic.noted.clone_from(&row.tombstones);
-            for (id, slot) in state.slots_of(&self.name, name) {
-                let from = || {
-                    let noted = slot.checkpoint.as_deref().map(|it| it.next_offset).or(slot.noted_offset.get());
-                    found_at.get(&id.partition).copied().unwrap_or(noted).map(|offset| offset.0)
-                };
-                let window = topic.window(id.partition, now, now_ms, from);
-                let Some(reached) = positions.of(id, slot) else { continue };
-                let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
-                let is_current = owner.is_some_and(|owner| self.context.registry.reports_lag(owner, id))
-                    || self.inputs.lags.of(id).is_some_and(|lag| lag.current().is_some());
-                let next = reached.next_offset.0;
-                let end = reached.source_end.get().filter(|_| is_current).map(|end| end.0);
-                window.observe(
-                    Position { next, end, gaps: reached.offset_syncs.map(|offset_syncs| Gaps::of(offset_syncs, next)) },
-                    now,
-                );
-            }
-            topics.insert(name.clone(), topic);
-        }
-        topics
-    }
-
-    /// Those of the partitions that are still in the table.
-    fn jobs(&self, reads: &[(RoutePartition, Read)]) -> (Vec<RoutePartition>, Vec<Job>) {
-        let state = self.context.log.read();
-        let copies = RouteCopies::of(&state, &self.name);
-        let job = |(id, read): &(RoutePartition, Read)| {
-            let reached = self.inputs.observations.positions.of(id, state.slots().get(id)?)?;
-            let partition = copies.partition(id, reached.next_offset, reached.offset_syncs)?;
-            let other_writers = copies.other_writers(&partition.target.topic);
-            let settings = &state.routes().get(&self.name)?.settings;
-            let copies_batches = settings.engine == Engine::Batches;
-            let switched = settings.way_back_of.as_ref().and_then(|name| state.routes().get(name));
-            let handed_over = switched.and_then(|route| route.handed_over(&partition.target.topic));
-            let cursor = handed_over.and_then(|topic| topic.cursors.get(id.partition.0 as usize));
-            let stranded_until = cursor.map_or(0, |cursor| cursor.end.unwrap_or(i64::MAX));
-            Some((id.clone(), Job { read: *read, partition, other_writers, copies_batches, stranded_until }))
-        };
-        reads.iter().filter_map(job).unzip()
     }
 }
