@@ -109,6 +109,10 @@ impl fmt::Display for FailoverLoss {
             Some(seconds) => write!(f, " (RPO {seconds:.1}s, {}", self.groups)?,
             None => write!(f, " (RPO unknown, {}", self.groups)?,
         }
+        if self.is_lower_bound() && self.groups.count().is_some() {
+            // Without the source, the count stands still while the age grows.
+            write!(f, " at the last sync")?;
+        }
         match (self.group_age_seconds, self.groups) {
             (Some(seconds), _) => write!(f, ", group age {seconds:.1}s)"),
             (None, GroupLoss::NotCurrent(_)) => write!(f, ", group age unknown)"),
@@ -162,11 +166,20 @@ mod tests {
     fn a_loss_and_a_sum_of_losses_say_how_certain_they_are() {
         for (loss, text) in [
             (CURRENT, "1 record (RPO 0.5s, no groups kept)"),
+            (
+                FailoverLoss { groups: GroupLoss::NotCurrent(0), group_age_seconds: Some(1.0), ..CURRENT },
+                "1 record (RPO 0.5s, all groups current, group age 1.0s)",
+            ),
+            (
+                FailoverLoss { groups: GroupLoss::NotCurrent(0), source_seen_ms: None, ..LAST_KNOWN },
+                "about 250 records, plus any number of later or uncounted ones \
+                 (RPO 4.2s, all groups current at the last sync, group age 30.0s)",
+            ),
             (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
             (
                 CURRENT + LAST_KNOWN,
                 "about 251 records, as of 2023-11-14T22:13:20Z, plus any number of later or uncounted ones \
-                 (RPO 4.2s, 2 groups not current, group age 30.0s)",
+                 (RPO 4.2s, 2 groups not current at the last sync, group age 30.0s)",
             ),
             (
                 LAST_KNOWN + UNKNOWN,
