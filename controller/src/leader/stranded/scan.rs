@@ -1,7 +1,7 @@
 //! The second step of a scan: brings each cursor up to the end that was observed. Blocks.
 //!
 //! All partitions are read at once. A count that the budget interrupts continues in the next scan. The search for the
-//! copied position would start again, so the interrupted ones are repeated in chunks that run to their end.
+//! copied position would start again, so the interrupted ones are repeated in chunks, with a larger budget.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,7 @@ use kafka::client::admin::OffsetQuery;
 use kafka::client::reader::{Budget, IsolationLevel, Lookup, Reader};
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::Transform;
+use tokio::time::Instant;
 
 use super::count;
 use super::locate::{Located, Locator};
@@ -35,8 +36,9 @@ const BYTES_MAX: u64 = 1 << 30;
 const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many interrupted searches for the copied position are repeated together.
 const CHUNK_PARTITIONS: usize = 256;
-/// No further chunk starts after this multiple of the budget. So the interrupted run is a small part of a scan.
-const BUDGETS_MAX: u64 = 4;
+/// The chunks end at this multiple of the budget's time, and none starts after this multiple of its bytes. So the
+/// interrupted run is a small part of a scan.
+const BUDGETS_MAX: u32 = 4;
 
 #[derive(Default)]
 pub(super) struct Scanned {
@@ -115,17 +117,29 @@ pub(super) fn scan(
 }
 
 fn read(reader: &Reader, budget: &Budget, mut partitions: Vec<&mut PartitionScan<'_>>) {
+    let started_at = Instant::now();
     // Long counts must not use up the budget of each scan before the short ones start.
     partitions.sort_by_cached_key(|partition| partition.unread_offsets());
     reader.run(budget, partitions.iter_mut().map(|partition| partition.run()));
-    partitions.retain(|partition| partition.is_interrupted() && partition.cursor.unconfirmed.is_some());
+    partitions.retain(|partition| partition.must_start_again());
     // `locate` and `count` limit the bytes of each partition.
     let to_end = Budget { bytes: u64::MAX, run_timeout: None, ..budget.clone() };
     for chunk in partitions.chunks_mut(CHUNK_PARTITIONS) {
-        reader.run(&to_end, chunk.iter_mut().map(|partition| partition.run()));
-        if reader.fetched_bytes() / BUDGETS_MAX >= budget.bytes {
+        let run_timeout =
+            budget.run_timeout.map(|timeout| (timeout * BUDGETS_MAX).saturating_sub(started_at.elapsed()));
+        if run_timeout == Some(Duration::ZERO) {
             break;
         }
+        reader.run(&Budget { run_timeout, ..to_end.clone() }, chunk.iter_mut().map(|partition| partition.run()));
+        if reader.fetched_bytes() / u64::from(BUDGETS_MAX) >= budget.bytes {
+            break;
+        }
+    }
+    // Otherwise each scan over a very slow link would repeat the same reads.
+    if partitions.iter().all(|partition| partition.must_start_again())
+        && let Some(first) = partitions.first_mut()
+    {
+        reader.run_one(&to_end, first.run());
     }
 }
 
@@ -248,6 +262,11 @@ impl<'a> PartitionScan<'a> {
 
     fn is_interrupted(&self) -> bool {
         matches!(&self.result, Err(Obstacle::Failed(error)) if error.kind == ErrorKind::BudgetExhausted)
+    }
+
+    /// Whether the budget has interrupted the search for the copied position, which keeps no progress.
+    fn must_start_again(&self) -> bool {
+        self.is_interrupted() && self.cursor.unconfirmed.is_some()
     }
 
     fn unread_offsets(&self) -> i64 {

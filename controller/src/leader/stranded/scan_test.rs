@@ -1,6 +1,7 @@
 //! Tests whole scans with clusters in memory.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::config::RouteSettings;
 use common::ids::{TopicId, TopicName};
@@ -79,4 +80,12 @@ async fn an_exhausted_budget_completes_a_chunk_and_leaves_the_rest_pending() {
     assert_eq!(records(&scanned), 256 * RECORDS);
     let pending = scanned.findings.obstacles.values().filter(|obstacle| matches!(obstacle, Obstacle::Pending(_)));
     assert_eq!(pending.count(), 300 - 256);
+}
+
+#[tokio::test]
+async fn a_scan_without_time_left_completes_only_one_partition() {
+    let (scanned, _) = scan_topics(10, Budget { run_timeout: Some(Duration::ZERO), ..scan::budget() }).await;
+    assert_eq!(records(&scanned), RECORDS);
+    let pending = scanned.findings.obstacles.values().filter(|obstacle| matches!(obstacle, Obstacle::Pending(_)));
+    assert_eq!(pending.count(), 9);
 }
