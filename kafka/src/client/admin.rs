@@ -119,6 +119,11 @@ pub trait ClusterAdmin: Send + Sync {
     /// Deletes a topic with its records.
     fn delete_topic(&self, topic: &TopicName) -> Result<(), Error>;
 
+    /// Like `delete_topic`, for distinct topics in one request.
+    fn delete_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<(), Error>>, Error> {
+        Ok(topics.iter().map(|topic| self.delete_topic(topic)).collect())
+    }
+
     /// The ACLs of all topics, groups and transactional ids. `None` if the cluster has no authorizer, and allows
     /// everything.
     fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {

@@ -15,6 +15,7 @@ use common::route_options::OnDelete;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use tokio::time::Instant;
 
+use super::create::{TOPICS_MAX, each};
 use super::outcome::Inspection;
 use super::selection::{Described, describe};
 use super::view::RouteView;
@@ -35,6 +36,13 @@ struct Missing {
     target_ends: Vec<i64>,
     /// The last warning.
     warning: String,
+}
+
+/// A target topic that is deleted after its grace period.
+struct Candidate<'a> {
+    topic: &'a TopicName,
+    target: &'a TopicName,
+    description: &'a TopicDescription,
 }
 
 /// What becomes of a topic that the source has deleted.
@@ -87,85 +95,137 @@ impl Deletions {
     pub fn inspect(
         &mut self,
         view: &RouteView,
-        [source, target]: &[Cluster; 2],
+        clusters: &[Cluster; 2],
         sides: Sides<'_>,
         inspection: &mut Inspection,
     ) {
-        let (actions, route) = (actions(view, sides), &view.route);
+        let actions = actions(view, sides);
         self.0.retain(|topic, _| actions.contains_key(topic));
-        let admin = target.admin();
-        let grace = view.settings.options.on_delete_after;
+        let mut candidates = Vec::new();
         for (topic, action) in actions {
             let target = &view.topics[topic].target;
-            let new = || Missing { since: Instant::now(), target_ends: Vec::new(), warning: String::new() };
-            let missing = self.0.entry(topic.clone()).or_insert_with(new);
-            let outcome = match action {
+            let missing = self.missing(topic);
+            match action {
                 Action::Wait(why) => {
                     missing.since = Instant::now();
-                    Err(format!("target topic {target} is not deleted: {why}"))
+                    missing.warn(view, topic, format!("target topic {target} is not deleted: {why}"), inspection);
                 }
-                Action::Forget if missing.since.elapsed() < grace => continue,
-                Action::Forget => Ok(format!("route {route} copies it no longer")),
-                Action::Delete(found) => {
-                    let Some(ends) = ends(admin, target, found.partitions) else { continue };
-                    if ends != missing.target_ends {
-                        (missing.since, missing.target_ends) = (Instant::now(), ends);
-                    }
-                    if missing.since.elapsed() < grace {
-                        Err(format!(
-                            "target topic {target} will be deleted after {grace:?} without new records; to keep it: `replisome \
-                             topic remove --route {route} {topic}`"
-                        ))
-                    } else if inspection.may_change()
-                        && is_unchanged((source.admin(), topic), (admin, target), found.id)
-                    {
-                        let deleted = admin.delete_topic(target).map_err(|error| error.text);
-                        deleted.map(|()| format!("target topic {target} was deleted"))
-                    } else {
-                        continue;
-                    }
-                }
-            };
-            let event = |text: &str| {
-                let text = format!("topic {topic} was deleted at the source; {text}");
-                NewEvent::new(EventKind::Topic, text).on_topic(route, topic)
-            };
-            match outcome {
-                Ok(text) => {
-                    inspection.events.push(event(&text));
-                    if view.topics[topic].by_name {
-                        inspection
-                            .warnings
-                            .push(event("it was added by name, so a new topic with this name must be added again"));
-                    }
-                    inspection.forget.push(topic.clone());
-                }
-                Err(text) if text == missing.warning => {}
-                Err(text) => {
-                    inspection.warnings.push(event(&text));
-                    missing.warning = text;
-                }
+                Action::Forget if missing.since.elapsed() < view.settings.options.on_delete_after => {}
+                Action::Forget => forget(view, topic, &format!("route {} copies it no longer", view.route), inspection),
+                Action::Delete(description) => candidates.push(Candidate { topic, target, description }),
             }
+        }
+        // Each request follows its own checks, so that they are recent.
+        for chunk in candidates.chunks(TOPICS_MAX) {
+            let due = self.due(view, clusters[1].admin(), chunk, inspection);
+            if !due.is_empty() && inspection.may_change() {
+                self.delete(view, clusters, due, inspection);
+            }
+        }
+    }
+
+    /// The candidates that have had no new records for the grace period.
+    fn due<'a>(
+        &mut self,
+        view: &RouteView,
+        admin: &dyn ClusterAdmin,
+        candidates: &'a [Candidate<'a>],
+        inspection: &mut Inspection,
+    ) -> Vec<&'a Candidate<'a>> {
+        let grace = view.settings.options.on_delete_after;
+        let mut due = Vec::new();
+        for (candidate, ends) in candidates.iter().zip(ends(admin, candidates)) {
+            let Some(ends) = ends else { continue };
+            let Candidate { topic, target, .. } = *candidate;
+            let missing = self.missing(topic);
+            if ends != missing.target_ends {
+                missing.since = Instant::now();
+                missing.target_ends = ends;
+            }
+            if missing.since.elapsed() < grace {
+                let text = format!(
+                    "target topic {target} will be deleted after {grace:?} without new records; to keep it: `replisome \
+                     topic remove --route {} {topic}`",
+                    view.route
+                );
+                missing.warn(view, topic, text, inspection);
+            } else {
+                due.push(candidate);
+            }
+        }
+        due
+    }
+
+    /// Deletes the target topics that are still the copies of missing topics. That must not rely on a shared response.
+    fn delete(
+        &mut self,
+        view: &RouteView,
+        [source, target]: &[Cluster; 2],
+        mut due: Vec<&Candidate<'_>>,
+        inspection: &mut Inspection,
+    ) {
+        let Ok((at_source, _)) = describe(source.admin(), due.iter().map(|one| one.topic)) else { return };
+        let Ok((at_target, _)) = describe(target.admin(), due.iter().map(|one| one.target)) else { return };
+        due.retain(|one| {
+            matches!(at_source.get(one.topic), Some(Ok(None)))
+                && matches!(at_target.get(one.target), Some(Ok(Some(found))) if found.id == one.description.id)
+        });
+        if due.is_empty() {
+            return;
+        }
+        let names = Vec::from_iter(due.iter().map(|one| one.target.clone()));
+        for (one, result) in due.into_iter().zip(each(target.admin().delete_topics(&names), names.len())) {
+            match result {
+                Ok(()) => forget(view, one.topic, &format!("target topic {} was deleted", one.target), inspection),
+                Err(error) => self.missing(one.topic).warn(view, one.topic, error.text, inspection),
+            }
+        }
+    }
+
+    /// Starts the grace period of a topic that has none.
+    fn missing(&mut self, topic: &TopicName) -> &mut Missing {
+        let new = || Missing { since: Instant::now(), target_ends: Vec::new(), warning: String::new() };
+        self.0.entry(topic.clone()).or_insert_with(new)
+    }
+}
+
+impl Missing {
+    /// Does not repeat the last warning.
+    fn warn(&mut self, view: &RouteView, topic: &TopicName, text: String, inspection: &mut Inspection) {
+        if text != self.warning {
+            inspection.warnings.push(event(view, topic, &text));
+            self.warning = text;
         }
     }
 }
 
-/// Whether the source topic is still missing, and the target topic is still the copy. A deletion must not rely on a shared answer.
-fn is_unchanged(
-    source: (&dyn ClusterAdmin, &TopicName),
-    target: (&dyn ClusterAdmin, &TopicName),
-    copy: TopicId,
-) -> bool {
-    let id = |(admin, topic): (&dyn ClusterAdmin, &TopicName)| {
-        let described = describe(admin, [topic].into_iter()).ok()?.0.remove(topic)?.ok()?;
-        Some(described.map(|described| described.id))
-    };
-    id(source) == Some(None) && id(target) == Some(Some(copy))
+fn forget(view: &RouteView, topic: &TopicName, text: &str, inspection: &mut Inspection) {
+    inspection.events.push(event(view, topic, text));
+    if view.topics[topic].by_name {
+        let text = "it was added by name, so a new topic with this name must be added again";
+        inspection.warnings.push(event(view, topic, text));
+    }
+    inspection.forget.push(topic.clone());
 }
 
-/// The end offsets of a topic, if all are known.
-fn ends(admin: &dyn ClusterAdmin, topic: &TopicName, partitions: u32) -> Option<Vec<i64>> {
-    let query = |number| (TopicPartition::new(topic.clone(), Partition(number)), OffsetQuery::HighWatermark);
-    let ends = admin.offsets(&(0..partitions).map(query).collect::<Vec<_>>()).ok()?;
-    ends.into_iter().map(|end| Some(end.ok()?.0)).collect()
+fn event(view: &RouteView, topic: &TopicName, text: &str) -> NewEvent {
+    let text = format!("topic {topic} was deleted at the source; {text}");
+    NewEvent::new(EventKind::Topic, text).on_topic(&view.route, topic)
+}
+
+/// The end offsets of each target topic, if all of them are known.
+fn ends(admin: &dyn ClusterAdmin, candidates: &[Candidate<'_>]) -> Vec<Option<Vec<i64>>> {
+    let mut partitions = Vec::new();
+    for one in candidates {
+        let numbers = 0..one.description.partitions;
+        partitions.extend(numbers.map(|number| TopicPartition::new(one.target.clone(), Partition(number))));
+    }
+    let mut results = admin.partition_offsets(&partitions, OffsetQuery::HighWatermark).unwrap_or_default().into_iter();
+    let mut ends = Vec::new();
+    for one in candidates {
+        let count = one.description.partitions as usize;
+        let known = Vec::from_iter(results.by_ref().take(count).flatten().map(|end| end.0));
+        ends.push((known.len() == count).then_some(known));
+    }
+    ends
 }

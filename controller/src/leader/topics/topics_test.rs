@@ -6,6 +6,7 @@ use common::identity::CommittedOffset;
 use common::ids::{ClusterName, Epoch, RouteName, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
+use common::route_options::OnDelete;
 use kafka::client::offsets::GroupOffset;
 use kafka::fake::FakeClients;
 use tokio::time::{Instant, sleep, timeout};
@@ -348,4 +349,24 @@ async fn a_mirror_announces_a_topic_where_it_starts_before_a_worker_gets_it() {
     fleet.until(|state| state.slots().len() == 1).await;
     let announced = fleet.source.group_offset(GROUP, "a", 0).unwrap().next_offset;
     assert_eq!(announced, NextOffset(2), "a mirror that has claimed nothing starts at the latest record again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn topics_that_are_deleted_together_have_their_own_grace_periods() {
+    let mut deleting = settings();
+    deleting.options.on_delete = OnDelete::Delete;
+    deleting.options.on_delete_after = Duration::from_secs(60);
+    let fleet = lead(clusters(&[("a", 3), ("b", 2), ("c", 1), ("d", 1)]), deleting).await;
+    fleet.until(|state| state.slots().len() == 7).await;
+    for name in ["a", "b", "c"] {
+        fleet.source.delete_topic(name);
+    }
+    let existing = || ["a", "b", "c", "d"].map(|name| fleet.target.topic_id(name).is_some());
+    sleep(Duration::from_secs(40)).await;
+    assert_eq!(existing(), [true; 4]);
+    fleet.target.append_text("b", 1, "k", "v", 0);
+    sleep(Duration::from_secs(40)).await;
+    assert_eq!(existing(), [false, true, false, true]);
+    sleep(Duration::from_secs(40)).await;
+    assert_eq!(existing(), [false, false, false, true]);
 }

@@ -147,7 +147,11 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {
-        topics::delete(&self.0, topic)
+        topics::delete(&self.0, slice::from_ref(topic))?.remove(0)
+    }
+
+    fn delete_topics(&self, names: &[TopicName]) -> Result<Vec<Result<(), Error>>, Error> {
+        topics::delete(&self.0, names)
     }
 
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {

@@ -301,14 +301,15 @@ pub(super) fn configure(
     Ok(in_order(changes.iter().map(|(topic, _)| topic.as_str()), found))
 }
 
-pub(super) fn delete(pool: &Pool, topic: &TopicName) -> Result<(), Error> {
-    let request = DeleteTopicsRequest::default().with_topic_names(vec![wire_name(topic)]);
-    let result = send_to_controller(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?
-        .responses
-        .pop()
-        .ok_or_else(omitted_error)?;
-    check_code(result.error_code)
-        .map_err(|error| error.context(format_args!("deleting topic {topic}")).with_acl_hint("Delete"))
+pub(super) fn delete(pool: &Pool, topics: &[TopicName]) -> Result<Vec<Result<(), Error>>, Error> {
+    let request = DeleteTopicsRequest::default().with_topic_names(topics.iter().map(wire_name).collect());
+    let response = send_to_controller(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?;
+    let found = response.responses.iter().filter_map(|topic| {
+        let name = topic.name.as_ref()?.as_str();
+        let explain = |error: Error| error.context(format_args!("deleting topic {name}")).with_acl_hint("Delete");
+        Some((name, check_code(topic.error_code).map_err(explain)))
+    });
+    Ok(in_order(topics.iter().map(TopicName::as_str), found))
 }
 
 /// Sends a request to the controller.
