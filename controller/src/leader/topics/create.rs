@@ -153,7 +153,11 @@ impl TopicCreator {
                         self.unseen.insert(one.name.clone(), Instant::now());
                         inspection.again = true;
                     }
-                    Err(error) if error.kind == ErrorKind::TopicExists => inspection.again = true,
+                    Err(error) if error.kind == ErrorKind::TopicExists => {
+                        // The brokers are behind their controller. More requests would slow them down further.
+                        self.unseen.insert(one.name.clone(), Instant::now());
+                        inspection.again = true;
+                    }
                     Err(error) if error.kind == ErrorKind::Unreachable => {}
                     Err(error) => {
                         let why = format!("cannot be created: {error}");
@@ -412,7 +416,13 @@ fn rejected(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use kafka::fake::{FakeClients, FakeCluster};
+
     use super::*;
+    use crate::leader::clusters::KafkaThreads;
+    use crate::state::state_test::{cluster, route};
 
     /// What a cluster with this policy rejects of `a`, `b`, `c` and `needed`.
     fn rejected_by(policy: impl Fn(&[&str]) -> bool) -> Result<Vec<String>, Error> {
@@ -467,6 +477,35 @@ mod tests {
             let found = selection.settings.get(MIN_IN_SYNC).map(|setting| (setting.value.as_str(), setting.is_needed));
             assert_eq!(found, expected, "{replication} with {defaults:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_topic_that_exists_but_is_not_shown_is_awaited_without_further_requests() {
+        let fake = FakeCluster::new("a");
+        fake.create_topic("t", 1);
+        let configs = ["a", "b"].map(cluster);
+        let clients = FakeClients::new(configs.each_ref().map(|config| (config.name.clone(), fake.clone())));
+        let mut pools = KafkaThreads::new(Arc::new(clients)).pools::<2>();
+        let create_twice = |clusters: &[Cluster; 2]| {
+            let mut creator = TopicCreator::default();
+            let mut only_waits = Vec::new();
+            for _ in 0..2 {
+                let missing = Missing {
+                    topic: TopicName::new("t").unwrap(),
+                    name: TopicName::new("t").unwrap(),
+                    partitions: 1,
+                    keeps_all: false,
+                    may_keep_less: false,
+                    replication: ReplicationFactor::Target,
+                    source_replicas: None,
+                };
+                let mut inspection = Inspection::default();
+                creator.create(&route(0), clusters, vec![missing], &mut Findings::new(), &mut inspection);
+                only_waits.push(inspection.only_waits());
+            }
+            Ok::<_, Error>(only_waits)
+        };
+        assert_eq!(pools.run(configs.each_ref(), |_| (), create_twice).await.unwrap(), [false, true]);
     }
 
     #[test]
