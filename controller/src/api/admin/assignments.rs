@@ -65,7 +65,8 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
         for ((its_route, name), its_topic) in state.topics() {
             let is_its_route = route.as_ref().is_none_or(|route| route == its_route);
             if is_its_route && topic.as_ref().is_none_or(|topic| topic == name) {
-                let slots = state.slots_of(its_route, name).filter(|(_, slot)| is_of_worker(slot) && page.takes_next());
+                let listed = state.slots_of(its_route, name).filter(|(id, slot)| state.is_listed(id, slot));
+                let slots = listed.filter(|(_, slot)| is_of_worker(slot) && page.takes_next());
                 let rows = slots.map(|(id, slot)| observed.row(&state, its_topic, id, slot));
                 assignments.extend(rows.map(|row| describe(&state, &observed, &pauses, row)));
             }

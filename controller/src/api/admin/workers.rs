@@ -50,7 +50,8 @@ pub async fn list(api: &Api, asked: v1::ListWorkersRequest) -> Result<v1::ListWo
 /// All workers by id, except those that shut down cleanly.
 pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
     let mut partitions = BTreeMap::<SessionId, u32>::new();
-    for (session, _) in state.slots().values().filter_map(|slot| slot.life.owner()) {
+    let listed = state.slots().iter().filter(|(id, slot)| state.is_listed(id, slot));
+    for (session, _) in listed.filter_map(|(_, slot)| slot.life.owner()) {
         *partitions.entry(session).or_default() += 1;
     }
     let rates = observed.rates_of_sessions(state);

@@ -89,7 +89,7 @@ pub struct Row<'a> {
 /// Lag and size of a topic or of a route.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Sum {
-    /// The number of its partitions in the table.
+    /// The number of its listed partitions.
     pub partitions: u32,
     /// Source records not yet at the target, including partitions that the table does not contain.
     pub lag: Lag,
@@ -173,7 +173,7 @@ impl Observed {
             None => unless_switched(state, route, self.handle.lag_beyond(route, name, topic)),
         };
         let mut sum = Sum { lag: beyond, ..Sum::default() };
-        for (id, slot) in state.slots_of(route, name) {
+        for (id, slot) in state.slots_of(route, name).filter(|(id, slot)| state.is_listed(id, slot)) {
             let (row, owner) = (self.row(state, topic, id, slot), slot.life.owner());
             sum.add(Sum {
                 partitions: 1,

@@ -106,6 +106,8 @@ fn a_recovery_has_only_its_stranded_records_left() {
     let report = ready(&state, recovery.clone(), topic(0), 1, 2, 0);
     done(&mut state, report);
     assert_eq!(beyond(&state), Some(0));
+    let listed = state.slots_of(&key.0, &key.1).map(|(id, slot)| state.is_listed(id, slot));
+    assert_eq!(Vec::from_iter(listed), [true, false]);
     let cursor = state.recovered_cursor(&RoutePartition { route: recovery, ..id(0) }).unwrap();
     assert_eq!([0, 5, 12, 15, 400].map(|offset| cursor.records_from(offset)), [10, 10, 3, 0, 0]);
 }

@@ -7,7 +7,7 @@ use common::batch_filter::BatchFilter;
 use common::ids::{ClusterName, Revision, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 
-use crate::state::rows::{Route, State, Topic};
+use crate::state::rows::{AssignmentState, PartitionRow, Route, State, Topic};
 use crate::state::types::handover::{Cursor, HandedTopic, Handover};
 
 impl Route {
@@ -75,6 +75,13 @@ impl State {
     pub fn recovered_cursor(&self, id: &RoutePartition) -> Option<&Cursor> {
         let cursors = &self.recovered_topic(&id.route, &id.topic)?.cursors;
         cursors.get(id.partition.0 as usize).filter(|cursor| cursor.records > 0)
+    }
+
+    /// Whether operators see a partition. No worker gets one that has nothing to recover, but its release can stall.
+    pub fn is_listed(&self, id: &RoutePartition, slot: &PartitionRow) -> bool {
+        self.routes.get(&id.route).is_none_or(|route| route.recovers.is_none())
+            || self.recovered_cursor(id).is_some()
+            || matches!(slot.life, AssignmentState::Releasing { .. })
     }
 
     /// The records that a recovery must copy from those partitions of a topic that the table does not contain yet.
