@@ -116,6 +116,21 @@ fn an_unresponsive_broker_fails_its_own_partitions_only_timed() {
     let (cluster, admin) = two_leaders();
     cluster.broker_round_trip_time(2, Duration::from_secs(60)).unwrap();
     assert_second_fails_alone(&admin);
+
+    let results = || admin.offsets(&all_queries()).unwrap();
+    let begin = Instant::now();
+    for _ in 0..3 {
+        assert_eq!(results().iter().filter(|result| result.is_ok()).count(), 8);
+    }
+    time_limit::check("three more lookups beside a silent broker", begin.elapsed(), Duration::from_secs(2));
+
+    cluster.broker_round_trip_time(2, Duration::ZERO).unwrap();
+    // This closes the connection on which the probe waits.
+    cluster.broker_down(2).unwrap();
+    cluster.broker_up(2).unwrap();
+    while results().iter().any(Result::is_err) {
+        assert!(begin.elapsed() < Duration::from_secs(60), "the broker still counts as silent");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The admin client and the offset store that use the Kafka protocol directly. They have no thread: each call blocks
+//! The admin client and the offset store that use the Kafka protocol directly. Each call blocks
 //! and runs its own I/O.
 //!
 //! ```text
@@ -25,6 +25,7 @@ mod progress;
 mod quotas;
 mod responses;
 mod share_groups;
+mod silent_brokers;
 mod started_partitions;
 mod topic_defaults;
 mod topics;

@@ -2,10 +2,10 @@
 //! requests to one broker.
 //!
 //! A call takes idle connections or opens new ones, and returns them after the last response. It runs its own I/O, so
-//! the pool has no thread, and calls from several threads do not wait for each other. Locks are never held during I/O.
+//! calls from several threads do not wait for each other. Locks are never held during I/O.
 //!
 //! After a failed connection attempt, calls to that broker fail at once with the same error until a backoff has passed.
-//! Then one call tries again.
+//! Then one call tries again. `silent_brokers.rs` handles a broker that times out while others respond.
 //!
 //! A connection must be set up within the call's timeout. If that was too short, as with slow DNS, later connections
 //! get the time of `socket.connection.setup.timeout.ms`. Responses that are arriving may exceed the timeout.
@@ -25,6 +25,7 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
 use super::progress::Progress;
+use super::silent_brokers::{SILENCE_MIN, SilentBrokers};
 use super::started_partitions::StartedPartitions;
 use crate::error::{Error, ErrorKind, Suspect};
 use crate::wire::link::{self, Link, unreachable};
@@ -44,7 +45,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(1_500);
 const CHECKED_BROKERS_MAX: usize = 200;
 
 pub(super) struct Pool {
-    settings: Settings,
+    settings: Arc<Settings>,
+    silent_brokers: SilentBrokers,
     /// The connections without a request. The most recently used one is last.
     idle: Mutex<Vec<IdleLink>>,
     /// The last connection failure of each address. The key `None` stands for the whole cluster.
@@ -98,7 +100,8 @@ type CallResult<R> = Result<Reply<<R as Request>::Response>, Error>;
 impl Pool {
     pub fn new(settings: Settings) -> Result<Self, Error> {
         Ok(Self {
-            settings,
+            settings: Arc::new(settings),
+            silent_brokers: SilentBrokers::default(),
             idle: Mutex::default(),
             failures: Cache::default(),
             connects_slowly: AtomicBool::new(false),
@@ -120,8 +123,25 @@ impl Pool {
         calls: impl IntoIterator<Item = (Option<&'a Broker>, impl Fn(i16) -> Vec<R>)>,
         deadline: Instant,
     ) -> Vec<CallResult<R>> {
-        let call = |(broker, requests)| async move { self.call(broker, &requests, deadline).await };
-        self.block_on(join_all(calls.into_iter().map(call)))
+        let started_at = Instant::now();
+        let call = |(broker, requests)| async move {
+            let outcome = self.call(broker, &requests, deadline).await;
+            (broker, started_at.elapsed(), outcome)
+        };
+        let outcomes: Vec<(Option<&'a Broker>, Duration, CallResult<R>)> =
+            self.block_on(join_all(calls.into_iter().map(call)));
+        let has_response = outcomes.iter().any(|(_, _, outcome)| outcome.is_ok());
+        for (broker, duration, outcome) in &outcomes {
+            let Some(broker) = broker else { continue };
+            match outcome {
+                Ok(_) => self.silent_brokers.on_response(&broker.address),
+                Err(error) if has_response && error.is_outage() && *duration >= SILENCE_MIN => {
+                    self.silent_brokers.on_timeout(&broker.address, error, &self.settings);
+                }
+                Err(_) => {}
+            }
+        }
+        outcomes.into_iter().map(|(_, _, outcome)| outcome).collect()
     }
 
     /// Like `request_each`, for a single request.
@@ -223,6 +243,9 @@ impl Pool {
     ) -> CallResult<R> {
         if Instant::now() >= deadline {
             return Err(unreachable("no response in time"));
+        }
+        if let Some(broker) = broker {
+            self.silent_brokers.check(&broker.address)?;
         }
         let Some(link) = self.take_idle(broker) else { return self.connect_and_send(broker, requests, deadline).await };
         let progress = Progress::default();
