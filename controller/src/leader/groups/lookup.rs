@@ -188,7 +188,7 @@ impl Lookup {
             }
         }
         let reader = access.reader(TASK, ReadClusters::Target(&self.target, IsolationLevel::ReadUncommitted))?;
-        let last_copies = last_copy::find(&reader, &mut searches, SEARCH_TIME_MAX);
+        let last_copies = last_copy::find(&reader, &mut searches, SEARCH_TIME_MAX, &self.cancellation);
         let confirmed_progress = |request: &TranslationRequest| {
             let checkpoint = last_copies.get(&request.target)?.as_ref().ok()?.checkpoint;
             let sync = checkpoint.offset_syncs?.newest;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::client::reader::{Budget, Reader};
+use kafka::client::reader::{Budget, Cancellation, Reader};
 use kafka::error::{Error, ErrorKind};
 
 pub use search::{LastCopy, Search};
@@ -22,19 +22,26 @@ const BYTES_MAX: u64 = 1 << 30;
 /// Searches by target partition.
 pub type Searches = BTreeMap<TopicPartition, Search>;
 
-/// Runs searches until the timeout. Returns the results of those that have ended; the others stay in `searches`, and can
-/// be continued. The reader must read the target with `read_uncommitted`.
+/// Runs searches until the timeout or the cancellation. Returns the results of those that have ended; the others stay
+/// in `searches`, and can be continued. The reader must read the target with `read_uncommitted`.
 pub fn find(
     reader: &Reader,
     searches: &mut Searches,
     timeout: Duration,
+    cancellation: &Cancellation,
 ) -> BTreeMap<TopicPartition, Result<LastCopy, Error>> {
     // A stalled read does not fail, so its search keeps its progress.
-    let budget =
-        Budget { bytes: BYTES_MAX, read_timeout: Duration::MAX, run_timeout: Some(timeout), ..Budget::default() };
+    let budget = Budget {
+        bytes: BYTES_MAX,
+        read_timeout: Duration::MAX,
+        run_timeout: Some(timeout),
+        cancellation: cancellation.clone(),
+        ..Budget::default()
+    };
     let results = reader.run(&budget, searches.iter_mut().map(|(partition, search)| run(reader, partition, search)));
     let mut results = BTreeMap::from_iter(searches.keys().cloned().zip(results));
-    results.retain(|_, result| !result.as_ref().is_err_and(|error| error.kind == ErrorKind::BudgetExhausted));
+    let is_interrupted = |error: &Error| matches!(error.kind, ErrorKind::BudgetExhausted | ErrorKind::Cancelled);
+    results.retain(|_, result| !result.as_ref().is_err_and(is_interrupted));
     searches.retain(|partition, _| !results.contains_key(partition));
     results
 }

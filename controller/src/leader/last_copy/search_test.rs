@@ -1,9 +1,15 @@
+use std::time::Duration;
+
+use common::ids::{Partition, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::{NextOffset, OptionalOffset};
 use kafka::batch::{Builder, Codec, ProducerSequence, RawRecord};
 use kafka::client::batches::Fetched;
+use kafka::client::reader::{Cancellation, IsolationLevel};
+use kafka::fake::FakeCluster;
 
-use super::Search;
+use super::{Search, Searches, find};
+use crate::leader::clusters::Cluster;
 use crate::state::{Checkpoint, ShortOffsetSyncs};
 
 const OURS: i64 = 1 << 62;
@@ -114,4 +120,27 @@ fn at_a_target_without_producer_ids_the_copies_end_at_the_sync() {
     let offset_syncs = ShortOffsetSyncs { hides_sequences: true, ..offset_syncs(100, newest) };
     assert_eq!(search(offset_syncs, &[(-1, 10); 5]), (Found { sync: newest, beyond: 0, end: 30 }, 0));
     assert_eq!(search(offset_syncs, &[(-1, 10); 2]), (Found { sync: offset_syncs.first, beyond: 0, end: 20 }, 0));
+}
+
+#[test]
+fn a_cancelled_search_has_no_result_and_can_continue() {
+    let target = FakeCluster::new("west");
+    target.create_topic("t", 1);
+    target.append_text("t", 0, "key", "value", 1);
+    let cluster = Cluster::from(&target);
+    let reader = cluster.reader("test", &cluster, IsolationLevel::ReadUncommitted).unwrap();
+    let checkpoint = Checkpoint {
+        next_offset: NextOffset::ZERO,
+        source_end: OptionalOffset::NONE,
+        offset_syncs: Some(offset_syncs(0, sync(0, 0, 0))),
+        records_beyond: 0,
+    };
+    let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
+    let mut searches = Searches::from([(partition.clone(), Search::new(checkpoint, 0..1).unwrap())]);
+    let timeout = Duration::from_secs(60);
+    let cancellation = Cancellation::default();
+    cancellation.cancel();
+    assert!(find(&reader, &mut searches, timeout, &cancellation).is_empty());
+    assert_eq!(reader.fetched_bytes(), 0);
+    assert!(find(&reader, &mut searches, timeout, &Cancellation::default())[&partition].is_ok());
 }

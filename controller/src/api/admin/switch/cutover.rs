@@ -16,7 +16,7 @@ use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName, Topi
 use common::offsets::NextOffset;
 use common::plural::{counted, listed};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{IsolationLevel, ReadClusters};
+use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::Error;
 use parking_lot::Mutex;
 
@@ -57,7 +57,9 @@ pub async fn find(
     let target = query.target.clone();
     let access = api.probes.access();
     let mut open = std::mem::take(searches);
-    let request = move |admin: &dyn ClusterAdmin| Ok((query.run(&*access, admin, &mut open)?, open));
+    let cancellation = Cancellation::default();
+    let _cancel_on_drop = cancellation.on_drop();
+    let request = move |admin: &dyn ClusterAdmin| Ok((query.run(&*access, admin, &mut open, &cancellation)?, open));
     let failed = |error: &Error| format!("reading the last copies from cluster {}: {error}", target.name);
     match api.probes.ask(target.clone(), TIMEOUT + SEARCH_TIMEOUT, request).await {
         Ok((found, open)) => {
@@ -158,6 +160,7 @@ impl Query {
         access: &dyn ClusterAccess,
         admin: &dyn ClusterAdmin,
         unfinished: &mut OpenSearches,
+        cancellation: &Cancellation,
     ) -> Result<Found, Error> {
         let searches = &mut unfinished.searches;
         let mut cutovers = self.cutovers_at_ends(admin, searches)?;
@@ -169,7 +172,7 @@ impl Query {
                 Some((target, reader)) if target == self.target => reader.into_inner(),
                 _ => access.reader("switch", ReadClusters::Target(&self.target, IsolationLevel::ReadUncommitted))?,
             };
-            let results = last_copy::find(&reader, searches, SEARCH_TIMEOUT);
+            let results = last_copy::find(&reader, searches, SEARCH_TIMEOUT, cancellation);
             if !searches.is_empty() {
                 unfinished.reader = Some((self.target.clone(), Mutex::new(reader)));
             }
