@@ -8,13 +8,16 @@ use kafka::client::Clients;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
-use kafka::client::reader::{ReadClusters, Reader};
+use kafka::client::reader::{ReadClusters, Reader, SharedMemory};
 use kafka::client::schemas::no_registry;
 use kafka::client::source::SourceBounds;
 use kafka::error::Error;
 use kafka::registry::Registry;
 
 use crate::metrics::FETCHED_BYTES_TOTAL;
+
+/// For all readers of the process: a quarter of the chart's 512 MiB, because a response exists twice while it is copied.
+static READER_MEMORY: SharedMemory = SharedMemory::new(128 << 20);
 
 /// Creates Kafka clients for the leader. Implemented for all `Clients`. Calls to these clients block.
 pub trait ClusterAccess: Blocking + 'static {
@@ -36,7 +39,8 @@ pub trait ClusterAccess: Blocking + 'static {
     /// A new reader. `task` labels the metric of its fetched bytes.
     fn reader(&self, task: &'static str, clusters: ReadClusters<'_>) -> Result<Reader, Error> {
         let counter = metrics::counter!(FETCHED_BYTES_TOTAL, "task" => task);
-        Ok(Reader::new(self.fetch_client(clusters)?, clusters).with_counter(move |bytes| counter.increment(bytes)))
+        let reader = Reader::new(self.fetch_client(clusters)?, clusters).with_shared_memory(&READER_MEMORY);
+        Ok(reader.with_counter(move |bytes| counter.increment(bytes)))
     }
 }
 

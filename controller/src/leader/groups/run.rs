@@ -16,7 +16,7 @@ use kafka::error::{Error, ErrorKind};
 
 use crate::leader::topics::configs::is_compacted;
 
-/// Half of it is for cached responses. The eight threads of a pool then use half of the chart's 512 MiB at most.
+/// Half of it is for cached responses.
 pub(super) const MEMORY_MAX: usize = 32 << 20;
 /// After this many bytes, a run is overdue.
 const DUE_BYTES: u64 = 256 << 20;
@@ -86,7 +86,7 @@ impl<'a> Run<'a> {
 
     /// How much a search may cache of each side.
     pub fn cache_bytes(&self) -> usize {
-        MEMORY_MAX / 4 / self.active.borrow().len().max(1)
+        self.reader.memory_limit() / 4 / self.active.borrow().len().max(1)
     }
 
     fn fetched_bytes(&self) -> u64 {

@@ -21,7 +21,7 @@ pub struct Budget {
 }
 
 impl Default for Budget {
-    /// Suits a task of the leader: sixteen runs at once hold half of the 512 MiB that the chart gives a controller.
+    /// Suits a task of the leader.
     fn default() -> Self {
         Self {
             bytes: 256 << 20,

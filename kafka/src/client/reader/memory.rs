@@ -1,9 +1,40 @@
-//! Counts the bytes that the searches of a reader hold.
+//! Counts the bytes that the searches of a reader hold, and divides memory among readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+
+/// Memory that the runs of several readers divide equally. No run waits for another one, so a lost cluster blocks
+/// nobody. A run that holds more than its part continues only its oldest search.
+pub struct SharedMemory {
+    bytes: usize,
+    runs: AtomicUsize,
+}
+
+impl SharedMemory {
+    pub const fn new(bytes: usize) -> Self {
+        Self { bytes, runs: AtomicUsize::new(0) }
+    }
+
+    pub(super) fn start_run(&self) -> RunGuard<'_> {
+        self.runs.fetch_add(1, Ordering::Relaxed);
+        RunGuard(self)
+    }
+
+    pub(super) fn bytes_per_run(&self) -> usize {
+        self.bytes / self.runs.load(Ordering::Relaxed).max(1)
+    }
+}
+
+/// A run has a part of the memory until this is dropped.
+pub(super) struct RunGuard<'a>(&'a SharedMemory);
+
+impl Drop for RunGuard<'_> {
+    fn drop(&mut self) {
+        self.0.runs.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 #[derive(Default)]
 pub(super) struct HeldMemory(Arc<AtomicUsize>);

@@ -6,7 +6,7 @@
 //! - `limits.rs` has the budget of a run, and its cancellation.
 //! - `scheduler.rs` decides when a read is sent, retried or failed.
 //! - `sizes.rs` decides how many bytes a read requests.
-//! - `memory.rs` counts the bytes that searches hold.
+//! - `memory.rs` counts the bytes that searches hold, and divides memory among readers.
 //! - `lookup.rs` combines the admin requests of searches.
 
 mod clusters;
@@ -34,7 +34,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 pub use self::clusters::ReadClusters;
 pub use self::limits::{Budget, CancelOnDrop, Cancellation};
 pub use self::lookup::Lookup;
-pub use self::memory::MemoryGuard;
+pub use self::memory::{MemoryGuard, SharedMemory};
 use self::scheduler::{ReadId, ReadRequest, Scheduler};
 use crate::client::Clients;
 pub use crate::client::batches::IsolationLevel;
@@ -72,6 +72,18 @@ impl Reader {
         self
     }
 
+    /// Limits each run to its part of this memory, if that is less than its budget.
+    #[must_use]
+    pub fn with_shared_memory(mut self, memory: &'static SharedMemory) -> Self {
+        self.scheduler.get_mut().shared_memory = Some(memory);
+        self
+    }
+
+    /// How much the current run may hold. It changes as the runs of other readers start and end.
+    pub fn memory_limit(&self) -> usize {
+        self.scheduler.borrow().memory_limit()
+    }
+
     /// The total size of the batches that all runs have fetched.
     pub fn fetched_bytes(&self) -> u64 {
         self.scheduler.borrow().fetched_bytes
@@ -90,6 +102,7 @@ impl Reader {
     pub fn run<F: Future>(&self, budget: &Budget, searches: impl IntoIterator<Item = F>) -> Vec<F::Output> {
         assert!(self.current_search.get().is_none(), "a search cannot start a run of its own reader");
         self.scheduler.borrow_mut().start_run(budget.clone());
+        let _run_guard = self.scheduler.borrow().shared_memory.map(SharedMemory::start_run);
         let woken = Arc::new(Woken::default());
         let waker = Waker::from(woken.clone());
         let mut context = Context::from_waker(&waker);

@@ -141,3 +141,20 @@ fn large_first_batches_of_many_partitions_keep_to_the_rate() {
     assert!(completed[0]);
     assert!(reader.fetched_bytes() < 3_000_000, "{}", reader.fetched_bytes());
 }
+
+#[test]
+fn a_run_keeps_to_its_part_of_the_shared_memory_and_waits_for_no_other() {
+    static MEMORY: SharedMemory = SharedMemory::new(64 << 10);
+    let reader = open(200).1.with_shared_memory(&MEMORY);
+    let search = async |index: u32| {
+        let _first = reader.read(Side::Target, &partition(index), 0..1).await.unwrap();
+        scan(&reader, index).await.unwrap();
+        assert_eq!(reader.memory_limit(), 16 << 10);
+        reader.scheduler.borrow().memory.bytes()
+    };
+    let other_runs = [(); 3].map(|()| MEMORY.start_run());
+    let peak = reader.run(&Budget::default(), (0..200).map(|index| search(199 - index))).into_iter().max().unwrap();
+    assert!(peak <= 16 << 10, "{peak}");
+    drop(other_runs);
+    assert_eq!(reader.run_one(&Budget::default(), async { reader.memory_limit() }), 64 << 10);
+}

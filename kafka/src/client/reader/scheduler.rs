@@ -16,7 +16,7 @@ use common::reason::Side;
 use tokio::time::Instant;
 
 use super::limits::Budget;
-use super::memory::HeldMemory;
+use super::memory::{HeldMemory, SharedMemory};
 use super::sizes::BatchSizes;
 use crate::batch::Batch;
 use crate::budget::{RATE_INTERVAL, fetch_bytes_at_rate};
@@ -94,6 +94,7 @@ struct RunState {
 pub(super) struct Scheduler {
     client: Box<dyn BatchClient>,
     pub memory: HeldMemory,
+    pub shared_memory: Option<&'static SharedMemory>,
     pub count: Box<dyn Fn(u64) + Send>,
     pub fetched_bytes: u64,
     /// How often the waiting lookups were released.
@@ -113,6 +114,7 @@ impl Scheduler {
         Self {
             client,
             memory: HeldMemory::default(),
+            shared_memory: None,
             count: Box::new(|_| {}),
             fetched_bytes: 0,
             lookup_round: 0,
@@ -129,6 +131,10 @@ impl Scheduler {
     pub fn start_run(&mut self, budget: Budget) {
         self.started_at = Instant::now();
         self.run = RunState { budget, ..RunState::default() };
+    }
+
+    pub fn memory_limit(&self) -> usize {
+        self.run.budget.memory.min(self.shared_memory.map_or(usize::MAX, SharedMemory::bytes_per_run))
     }
 
     pub fn has_room_for_search(&self) -> bool {
@@ -215,7 +221,7 @@ impl Scheduler {
 
     /// The rest is kept for the searches that already hold memory, so that many of them can go on.
     fn memory_for_new_searches(&self) -> usize {
-        self.run.budget.memory / 4 * 3
+        self.memory_limit() / 4 * 3
     }
 
     fn used_memory(&self) -> usize {
@@ -249,12 +255,12 @@ impl Scheduler {
     }
 
     fn requeue_over_memory(&mut self) {
-        if self.used_memory() <= self.run.budget.memory {
+        if self.used_memory() <= self.memory_limit() {
             return;
         }
         let guaranteed = self.guaranteed_reads();
         let mut sent = BTreeSet::from_iter(self.in_flight.values().copied().filter(|id| !guaranteed.contains(id)));
-        while self.used_memory() > self.run.budget.memory
+        while self.used_memory() > self.memory_limit()
             && let Some(youngest) = sent.pop_last()
         {
             self.cancel_fetch(youngest);
@@ -272,7 +278,7 @@ impl Scheduler {
             let sizes = self.run.sides[*side as usize].sizes.get(partition).copied().unwrap_or_default();
             let bytes = sizes.fetch_bytes(offsets, share);
             let is_new = self.run.new_searches.contains(&id.search);
-            let memory = if is_new { self.memory_for_new_searches() } else { self.run.budget.memory };
+            let memory = if is_new { self.memory_for_new_searches() } else { self.memory_limit() };
             let has_memory = self.used_memory().saturating_add(bytes) <= memory || guaranteed.contains(&id);
             if !has_memory || self.run.fetched_bytes + self.requested_bytes as u64 + reserved_bytes >= allowed_bytes {
                 break;
@@ -301,7 +307,8 @@ impl Scheduler {
 
     /// The size of a read with which all searches can read at once.
     fn share(&self) -> usize {
-        let Budget { bytes, memory, rate, .. } = self.run.budget;
+        let Budget { bytes, rate, .. } = self.run.budget;
+        let memory = self.memory_limit();
         let remaining = usize::try_from(bytes.saturating_sub(self.run.fetched_bytes)).unwrap_or(usize::MAX);
         let total = (memory / RESPONSES_PER_SEARCH).min(remaining).min(rate.map_or(usize::MAX, fetch_bytes_at_rate));
         total / self.run.searches.len().max(self.reads.len().div_ceil(2)).max(1)
