@@ -21,7 +21,6 @@
 
 mod age;
 mod commits;
-mod failures;
 mod group_types;
 mod limits;
 pub(crate) mod lookup;

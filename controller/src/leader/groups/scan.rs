@@ -18,7 +18,6 @@ use kafka::error::{Error, ErrorKind};
 use kafka::transform::{IdComparison, Transform};
 use tokio_util::bytes::BytesMut;
 
-use super::failures::StalledFetch;
 use super::response_cache::ResponseCache;
 use super::run::Run;
 
@@ -46,7 +45,6 @@ pub(super) struct Scanner<'a> {
     caches: [ResponseCache; 2],
     /// What the current count or comparison has read. Cached batches count, because each pass decodes them again.
     bytes: u64,
-    pub stalled_fetch: Option<StalledFetch>,
     /// The last timestamp that was looked up at the target, and its offset.
     last_time_lookup: Option<(i64, i64)>,
     /// The source offsets to translate, in ascending order.
@@ -90,7 +88,6 @@ impl<'a> Scanner<'a> {
             target,
             caches: Default::default(),
             bytes: 0,
-            stalled_fetch: None,
             last_time_lookup: None,
             requested: Vec::new(),
             filter: None,
@@ -392,11 +389,7 @@ impl<'a> Scanner<'a> {
             Side::Source => self.source,
             Side::Target => self.target,
         };
-        let result = self.run.reader.read(side, partition, offsets).await;
-        if result.as_ref().is_err_and(|error| error.kind == ErrorKind::Unreachable) {
-            self.stalled_fetch = Some(StalledFetch { side, partition: partition.clone(), offset });
-        }
-        let fetched = result?;
+        let fetched = self.run.reader.read(side, partition, offsets).await?;
         self.caches[side as usize].insert(offset, &fetched, self.run.cache_bytes());
         Ok(fetched)
     }

@@ -9,7 +9,6 @@ use common::offset_syncs::OffsetSync;
 use kafka::batch::ProducerSequence;
 use kafka::error::{Error, ErrorKind};
 
-use super::failures::StalledFetch;
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::Run;
 use super::scan::{Filters, Match, RecordCount, Scanner};
@@ -40,7 +39,6 @@ pub(super) struct Outcome {
     pub results: Vec<(i64, Option<SearchResult>)>,
     /// Why the other offsets have no entry.
     pub error: Option<Error>,
-    pub stalled_fetch: Option<StalledFetch>,
 }
 
 pub(super) struct SearchResult {
@@ -68,7 +66,7 @@ impl PartitionSearch<'_> {
         run.start_search(index);
         let error = self.translate_all(&mut search, method, &mut results).await.err();
         run.end_search(index);
-        Outcome { partition: first.source.clone(), results, error, stalled_fetch: search.scanner.stalled_fetch }
+        Outcome { partition: first.source.clone(), results, error }
     }
 
     async fn translate_all(

@@ -35,7 +35,7 @@ use crate::leader::topics::NameMatcher;
 /// How often unchanged offsets are committed again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
 const RECOMMIT_INTERVAL: Duration = Duration::from_secs(3_600);
-/// The timeout of one fetch, if a translation must read records. All groups of the route wait meanwhile.
+/// The timeout of one fetch, if a translation must read records.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could

@@ -20,7 +20,6 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::client::reader::{Budget, Cancellation, Reader};
 use kafka::error::{Error, ErrorKind};
 
-use super::failures::Failures;
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::{MEMORY_MAX, RUN_BYTES_MAX, Run};
 use super::scan::Filters;
@@ -34,12 +33,22 @@ const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
 const REFRESHES_MAX: usize = 64;
 /// How long the connections stay open without a search. Consumers commit every 5 s, and Kafka Streams every 30 s.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
+/// How long a round waits for partitions that stall. The reader then waits for them in the background.
+const DEFER_AFTER: Duration = Duration::from_secs(2);
+/// The time from a failed search of a partition to the next one.
+const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// An offset of a source partition.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct SourceOffset {
     partition: TopicPartition,
     offset: i64,
+}
+
+/// Why the last search of a partition has failed.
+struct Failure {
+    error: Error,
+    retry_at: Instant,
 }
 
 /// How far a route has copied a partition.
@@ -89,7 +98,7 @@ pub(crate) struct Translator {
     reader: Option<(Reader, Instant)>,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
     results: BTreeMap<SourceOffset, SearchResult>,
-    failures: Failures,
+    failures: BTreeMap<TopicPartition, Failure>,
     /// The next round begins with this partition, which the last one has not finished.
     interrupted_at: Option<TopicPartition>,
 }
@@ -158,7 +167,7 @@ impl Translator {
         match (self.locate(request), self.results.get(&request.key())) {
             (Mapping::At(offset), _) => Ok(Some(Translation::at(offset))),
             (_, Some(result)) => Ok(Some(result.translation)),
-            (_, None) => self.failures.error(&request.source).map_or(Ok(None), |error| Err(error.clone())),
+            (_, None) => self.failures.get(&request.source).map_or(Ok(None), |failure| Err(failure.error.clone())),
         }
     }
 
@@ -176,14 +185,14 @@ impl Translator {
             .collect();
         self.results.retain(|key, _| unresolved.contains_key(key));
         let partitions = BTreeSet::from_iter(unresolved.values().copied().map(|request| &request.source));
-        self.failures.retain(&partitions);
+        self.failures.retain(|partition, _| partitions.contains(partition));
         self.reader.take_if(|(_, used_at)| used_at.elapsed() >= IDLE_TIME_MAX);
         let now = Instant::now();
-        self.failures.probe(context.connect, context.read_timeout, now)?;
+        self.probe_stalls(context)?;
         let mut new_requests = Vec::new();
         let mut refreshes = Vec::new();
         for (key, request) in unresolved {
-            if !self.failures.may_search(&request.source, now) {
+            if self.failures.get(&request.source).is_some_and(|failure| now < failure.retry_at) {
                 continue;
             }
             let Some(result) = self.results.get(&key) else {
@@ -202,7 +211,7 @@ impl Translator {
         refreshes.sort();
         let oldest = refreshes.into_iter().take(REFRESHES_MAX).map(|(_, request)| request).collect();
         self.run(oldest, Method::Cheapest, Instant::now() + REFRESH_TIME_MAX, context)?;
-        Ok(())
+        self.probe_stalls(context)
     }
 
     /// Translates the offsets that `search` has not finished, by comparing records instead of counting them.
@@ -241,6 +250,7 @@ impl Translator {
             bytes: RUN_BYTES_MAX,
             memory: MEMORY_MAX,
             read_timeout: context.read_timeout,
+            defer_after: DEFER_AFTER,
             cancellation: context.cancellation.clone(),
             ..Budget::default()
         };
@@ -270,11 +280,15 @@ impl Translator {
                         // The next reader loads the secrets again.
                         self.reader = None;
                     }
-                    self.failures.insert(partition, error, outcome.stalled_fetch);
+                    self.failures.insert(partition, Failure { error, retry_at: Instant::now() + RETRY_BACKOFF });
                 }
             }
         }
         Ok(unfinished)
+    }
+
+    fn probe_stalls(&self, context: &SearchContext<'_>) -> Result<(), Error> {
+        self.reader.as_ref().map_or(Ok(()), |(reader, _)| reader.probe_stalls(context.connect, context.read_timeout))
     }
 
     fn locate(&self, request: &TranslationRequest) -> Mapping {

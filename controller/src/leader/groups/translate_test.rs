@@ -113,8 +113,6 @@ fn a_stalled_partition_fails_alone() {
     let requests = [0, 1].map(|index| request(&target, index, 10));
     let offset_syncs = OffsetSyncs::between(1, OffsetSync::default(), END, None);
     let translator = search(&source, &target, &requests.clone().into(), offset_syncs);
-    let later = Instant::now() + Duration::from_secs(60);
-    assert!(!translator.failures.may_search(&requests[0].source, later), "only a probe repeats the fetch");
     let results = requests.map(|request| translator.get(&request).map_err(|error| error.kind));
     assert_eq!(results, [Err(ErrorKind::Unreachable), Ok(Some(Translation::at(5)))]);
 }

@@ -13,6 +13,9 @@ pub struct Budget {
     pub memory: usize,
     /// How long a read may stall. Waiting for its turn does not count.
     pub read_timeout: Duration,
+    /// After waiting so long without any progress, the run leaves its stalled reads to `Reader::probe_stalls`. They fail
+    /// with `BudgetExhausted`. This is real time, and has no effect unless it is shorter than `read_timeout`.
+    pub defer_after: Duration,
     /// How long the run may take.
     pub run_timeout: Option<Duration>,
     /// In bytes per second.
@@ -27,6 +30,7 @@ impl Default for Budget {
             bytes: 256 << 20,
             memory: 16 << 20,
             read_timeout: Duration::from_secs(5),
+            defer_after: Duration::MAX,
             run_timeout: None,
             rate: None,
             cancellation: Cancellation::default(),

@@ -7,6 +7,7 @@
 //! - `scheduler.rs` decides when a read is sent, retried or failed.
 //! - `sizes.rs` decides how many bytes a read requests.
 //! - `memory.rs` counts the bytes that searches hold, and divides memory among readers.
+//! - `stalls.rs` waits for stalled partitions in the background.
 //! - `lookup.rs` combines the admin requests of searches.
 
 mod clusters;
@@ -17,6 +18,7 @@ mod memory;
 mod reader_test;
 mod scheduler;
 mod sizes;
+mod stalls;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -26,6 +28,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::reason::Side;
@@ -131,6 +134,12 @@ impl Reader {
         self.run(budget, [search]).pop().expect("each search has a result")
     }
 
+    /// Repeats deferred reads with a new reader in the background, and takes the results so far. Never waits. Call it
+    /// between runs with `Budget::defer_after`. Until such a partition responds, its reads fail at once.
+    pub fn probe_stalls(&self, connect: &dyn Fn() -> Result<Self, Error>, read_timeout: Duration) -> Result<(), Error> {
+        self.scheduler.borrow_mut().stalls.probe(connect, read_timeout)
+    }
+
     /// The batches from `offsets.start` on, which the caller knows to be before the end of the log. The response has a
     /// batch that ends after that offset, unless the partition now starts after it. So each call makes progress.
     ///
@@ -161,11 +170,16 @@ impl Reader {
         let Some(name) = name else {
             return Err(Error::new(ErrorKind::Config, format!("the reader is not open for the {}", request.side)));
         };
+        if let Some(error) = self.scheduler.borrow().stalls.error(request.side, &request.partition) {
+            return Err(error);
+        }
         let search = self.current_search.get().expect("only the searches of a reader await its reads");
-        let id = self.scheduler.borrow_mut().add_read(search, request);
+        let id = self.scheduler.borrow_mut().add_read(search, request.clone());
         let _guard = ReadGuard { reader: self, id };
         let result = poll_fn(|context| self.scheduler.borrow_mut().poll_read(id, context.waker())).await;
-        result.map_err(|error| error.context(format_args!("cluster {name}")))
+        let result = result.map_err(|error| error.context(format_args!("cluster {name}")));
+        self.scheduler.borrow_mut().stalls.on_result(request, result.as_ref().err());
+        result
     }
 
     /// Runs a search so that its reads are attributed to it.

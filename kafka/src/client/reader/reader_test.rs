@@ -1,6 +1,6 @@
 //! Tests the reader with a cluster in memory.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, TopicName};
@@ -20,9 +20,14 @@ fn open(partitions: u32) -> (FakeCluster, Reader) {
             cluster.append_text("t", index, "key", "value", 1);
         }
     }
+    let reader = connect(&cluster).unwrap();
+    (cluster, reader)
+}
+
+fn connect(cluster: &FakeCluster) -> Result<Reader, Error> {
     let config = ClusterConfig { name: "east".parse().unwrap(), properties: ClientProperties::default() };
     let clients = FakeClients::new([(config.name.clone(), cluster.clone())]);
-    (cluster, Reader::open(&clients, ReadClusters::Target(&config, IsolationLevel::ReadCommitted)).unwrap())
+    Reader::open(&clients, ReadClusters::Target(&config, IsolationLevel::ReadCommitted))
 }
 
 fn partition(index: u32) -> TopicPartition {
@@ -157,4 +162,28 @@ fn a_run_keeps_to_its_part_of_the_shared_memory_and_waits_for_no_other() {
     assert!(peak <= 16 << 10, "{peak}");
     drop(other_runs);
     assert_eq!(reader.run_one(&Budget::default(), async { reader.memory_limit() }), 64 << 10);
+}
+
+#[test]
+fn a_probe_waits_for_a_stalled_partition_instead_of_the_runs() {
+    let (cluster, reader) = open(2);
+    cluster.stall_partition("t", 0);
+    let budget = Budget { defer_after: Duration::ZERO, ..Budget::default() };
+    let ends = reader.run(&budget, (0..2).map(|index| scan(&reader, index)));
+    assert_eq!(ends, [Err(ErrorKind::BudgetExhausted), Ok(RECORDS)]);
+    let probe_until = |expected: Result<i64, ErrorKind>| {
+        let started_at = Instant::now();
+        while reader.run_one(&budget, scan(&reader, 0)) != expected {
+            assert!(started_at.elapsed() < Duration::from_secs(60), "never {expected:?}");
+            reader.probe_stalls(&|| connect(&cluster), budget.read_timeout).unwrap();
+            std::thread::yield_now();
+        }
+    };
+    probe_until(Err(ErrorKind::Unreachable));
+    let at_once = reader.run_one(&budget, async { scan(&reader, 0).now_or_never() });
+    assert_eq!(at_once, Some(Err(ErrorKind::Unreachable)));
+    cluster.unstall_partition("t", 0);
+    probe_until(Ok(RECORDS));
+    cluster.stall_partition("t", 0);
+    assert_eq!(reader.run_one(&budget, scan(&reader, 0)), Err(ErrorKind::Unreachable), "it is deferred only once");
 }

@@ -4,7 +4,8 @@
 //! frees its memory. Batches can be larger than requested; then the youngest reads return to the queue.
 //!
 //! The clock of reads runs only while the client is polled. A poll without an event counts as its whole timeout, so a
-//! client in memory need not wait. Other times come from Tokio's clock, which a simulation controls.
+//! client in memory need not wait. Other times come from Tokio's clock, which a simulation controls. Only deferring
+//! takes real time, so that a simulation starts no probe threads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 use super::limits::Budget;
 use super::memory::{HeldMemory, SharedMemory};
 use super::sizes::BatchSizes;
+use super::stalls::Stalls;
 use crate::batch::Batch;
 use crate::budget::{RATE_INTERVAL, fetch_bytes_at_rate};
 use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, empty_responses_message};
@@ -42,6 +44,7 @@ pub(super) struct ReadId {
     number: u64,
 }
 
+#[derive(Clone)]
 pub(super) struct ReadRequest {
     pub side: Side,
     pub partition: TopicPartition,
@@ -97,6 +100,9 @@ pub(super) struct Scheduler {
     pub shared_memory: Option<&'static SharedMemory>,
     pub count: Box<dyn Fn(u64) + Send>,
     pub fetched_bytes: u64,
+    pub stalls: Stalls,
+    /// The real time in polls since a read has ended. `None` before the first one, which waits for new connections.
+    idle_time: Option<Duration>,
     /// How often the waiting lookups were released.
     pub lookup_round: u64,
     last_id: u64,
@@ -117,6 +123,8 @@ impl Scheduler {
             shared_memory: None,
             count: Box::new(|_| {}),
             fetched_bytes: 0,
+            stalls: Stalls::default(),
+            idle_time: None,
             lookup_round: 0,
             last_id: 0,
             reads: BTreeMap::new(),
@@ -212,6 +220,20 @@ impl Scheduler {
         let timed_out = self.in_flight.values().filter_map(|id| Some((*id, self.timeout_error(&self.reads[id])?)));
         for (id, error) in Vec::from_iter(timed_out) {
             self.finish(id, Err(error));
+        }
+        self.defer_stalled_reads();
+    }
+
+    fn defer_stalled_reads(&mut self) {
+        let Budget { defer_after, read_timeout, .. } = self.run.budget;
+        if defer_after >= read_timeout || self.idle_time.is_none_or(|idle_time| idle_time <= defer_after) {
+            return;
+        }
+        let sent = self.reads.iter().filter(|(_, read)| read.fetch.is_some() || read.retry.is_some());
+        for id in Vec::from_iter(sent.map(|(id, _)| *id)) {
+            if let Some(error) = self.stalls.defer(&self.reads[&id].request) {
+                self.finish(id, Err(error));
+            }
         }
     }
 
@@ -341,6 +363,7 @@ impl Scheduler {
     fn finish(&mut self, id: ReadId, result: Result<Fetched, Error>) {
         self.cancel_fetch(id);
         if let Some(read) = self.reads.remove(&id) {
+            self.idle_time = Some(Duration::ZERO);
             self.results.insert(id, result);
             read.waker.wake();
         }
@@ -348,7 +371,11 @@ impl Scheduler {
 
     fn poll_client(&mut self) {
         let polled_at = Instant::now();
+        let real_polled_at = std::time::Instant::now();
         let mut next = self.client.poll(POLL_INTERVAL);
+        if let Some(idle_time) = &mut self.idle_time {
+            *idle_time += real_polled_at.elapsed();
+        }
         self.run.clock += if next.is_some() { polled_at.elapsed() } else { POLL_INTERVAL };
         while let Some(event) = next {
             if let Event::Fetched { request_id, outcome } = event {
@@ -438,7 +465,7 @@ impl ReadRequest {
                 .any(|batch| batch.ok().is_none_or(|batch| batch.header.next_offset() > offset))
     }
 
-    fn error(&self, kind: ErrorKind, reason: &str) -> Error {
+    pub fn error(&self, kind: ErrorKind, reason: &str) -> Error {
         Error::new(kind, format_args!("reading {} at offset {}: {reason}", self.partition, self.offsets.start))
     }
 }
