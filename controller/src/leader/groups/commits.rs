@@ -113,6 +113,13 @@ pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPl
     CommitPlan { offsets: commits, state, recommits_unchanged: target.recommits_unchanged }
 }
 
+/// Whether a translated offset is beyond this controller's last commit, so that another commit is likely.
+pub(super) fn has_advanced(positions: &[Position], last_committed: &Offsets) -> bool {
+    positions.iter().any(|position| {
+        last_committed.get(&position.target).is_some_and(|last| position.next_at_target > Some(last.next_offset.0))
+    })
+}
+
 fn unknown_offset_error(partition: &TopicPartition) -> Error {
     let text = format!(
         "the target returns no start offset in {partition}, as it also does while a share coordinator is unavailable, \
@@ -143,6 +150,26 @@ mod tests {
         TopicPartition::new(TopicName::new("t").unwrap(), Partition(1))
     }
 
+    fn translated_position(partition: &TopicPartition) -> Position {
+        Position {
+            source: partition.clone(),
+            target: partition.clone(),
+            next_at_source: 70,
+            is_assumed: false,
+            metadata: "new".to_owned(),
+            next_at_target: Some(50),
+            is_copied: true,
+            is_exact: true,
+            translated_until: Some(70),
+            committed_at_target: None,
+            missing: 0,
+            target_start: 0,
+            purged_from: None,
+            waits_for: None,
+            reread_reason: None,
+        }
+    }
+
     /// The plan for a group whose translated offset is 50, with the metadata `new`.
     fn planned(
         is_exact: bool,
@@ -168,23 +195,7 @@ mod tests {
             };
             Offsets::from_iter(commit.map(|commit| (partition.clone(), offset(commit))))
         };
-        let mut position = Position {
-            source: partition.clone(),
-            target: partition.clone(),
-            next_at_source: 70,
-            is_assumed: false,
-            metadata: "new".to_owned(),
-            next_at_target: Some(50),
-            is_copied: true,
-            is_exact: true,
-            translated_until: Some(70),
-            committed_at_target: None,
-            missing: 0,
-            target_start: 0,
-            purged_from: None,
-            waits_for: None,
-            reread_reason: None,
-        };
+        let mut position = translated_position(&partition);
         change(&mut position);
         let target = TargetState {
             current: &TargetOffsets {
@@ -197,6 +208,17 @@ mod tests {
         };
         let CommitPlan { offsets: mut commits, state, .. } = plan(&[position], &target);
         (commits.pop().map(|(_, offset)| (offset.next_offset.0, offset.metadata)), state)
+    }
+
+    #[test]
+    fn an_idle_group_has_not_advanced_even_for_a_new_leader() {
+        let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
+        let positions = [translated_position(&partition)];
+        assert!(!has_advanced(&positions, &Offsets::new()));
+        for (last, expected) in [(49, true), (50, false)] {
+            let offset = GroupOffset { next_offset: NextOffset(last), leader_epoch: None, metadata: String::new() };
+            assert_eq!(has_advanced(&positions, &Offsets::from([(partition.clone(), offset)])), expected);
+        }
     }
 
     #[test]

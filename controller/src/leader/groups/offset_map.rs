@@ -58,8 +58,10 @@ impl OffsetMap {
             existing.sequence <= newest.sequence
                 && offset_syncs.entries().iter().all(|sync| are_consistent(*existing, *sync))
         };
-        let all_were_valid = self.syncs.iter().all(is_valid);
-        self.syncs.retain(|existing| existing.sequence < newest.sequence && is_valid(existing));
+        let count_before = self.syncs.len();
+        self.syncs.retain(is_valid);
+        let all_were_valid = self.syncs.len() == count_before;
+        self.syncs.retain(|existing| existing.sequence < newest.sequence);
         for sync in offset_syncs.entries() {
             self.add(*sync);
         }
@@ -74,22 +76,20 @@ impl OffsetMap {
             return;
         }
         self.syncs.insert(index, sync);
-        let mut kept: Vec<OffsetSync> = Vec::with_capacity(self.syncs.len());
-        for sync in self.syncs.drain(..) {
-            if let [.., before, between] = kept[..]
+        // Only the new offset sync and its neighbours can have become redundant.
+        for middle in (index.max(2) - 1..=index + 1).rev() {
+            if let Some(&[before, between, after]) = self.syncs.get(middle - 1..middle + 2)
                 && before.is_gapless_to(between)
-                && between.is_gapless_to(sync)
+                && between.is_gapless_to(after)
             {
-                kept.pop();
+                self.syncs.remove(middle);
             }
-            kept.push(sync);
         }
-        if kept.len() > SYNCS_MAX {
+        if self.syncs.len() > SYNCS_MAX {
             // Every second offset sync is dropped. The first and the newest one stay.
-            let newest = kept.pop();
-            kept = kept.into_iter().step_by(2).chain(newest).collect();
+            let newest = self.syncs.pop();
+            self.syncs = self.syncs.iter().copied().step_by(2).chain(newest).collect();
         }
-        self.syncs = kept;
     }
 
     /// Locates the copy of the first record at or after this source offset.
@@ -196,6 +196,17 @@ mod tests {
         }
         assert_eq!(offset_map.locate(9), Mapping::Before(sync(10, 0, 100)));
         assert_eq!(OffsetMap::default().locate(0), Mapping::Unknown);
+    }
+
+    #[test]
+    fn a_redundant_sync_is_dropped_in_any_order() {
+        let [first, middle, last] = [sync(0, 0, 0), sync(5, 5, 5), sync(9, 9, 9)];
+        let after_gap = sync(20, 10, 10);
+        for order in
+            [[after_gap, first, middle, last], [after_gap, first, last, middle], [after_gap, last, middle, first]]
+        {
+            assert_eq!(offset_map(&order).syncs, [first, last, after_gap], "{order:?}");
+        }
     }
 
     #[test]

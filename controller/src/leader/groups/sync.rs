@@ -270,7 +270,7 @@ impl Syncer {
         readable: &TranslationRequest,
     ) -> Result<(), Error> {
         let translation = self.translator.get(committed)?;
-        let first_unread = self.translator.get(readable)?;
+        let first_unread = if readable == committed { translation } else { self.translator.get(readable)? };
         let Some((translation, first_unread)) = translation.zip(first_unread) else { return Ok(()) };
         // Either cluster may have deleted more than the other.
         let first_kept = translation.offset.max(committed.target_start);
@@ -324,11 +324,16 @@ impl Syncer {
     ) -> Result<Vec<Result<TargetOffsets, Error>>, Error> {
         let read = |target: &Cluster, groups: Vec<&GroupStatus>| {
             let names: Vec<_> = groups.iter().map(|group| (&group.name, &group.group_type)).collect();
-            let responses = groups.iter().zip(group_types::read(target, Side::Target, &names)?);
+            let responses = group_types::read(target, Side::Target, &names)?;
+            // One request caches the end offsets for all share groups.
+            target.ends(&Vec::from_iter(unknown_partitions(&groups, &responses)))?;
+            let responses = groups.iter().zip(responses);
             Ok::<Vec<_>, Error>(responses.map(|(group, all)| offsets_of_positions(target, group, &all?)).collect())
         };
-        if !view.shared.is_empty() {
-            // Another route may have committed during this round.
+        let has_advanced =
+            |group: &GroupStatus| commits::has_advanced(&group.positions, &self.tracked_groups[&group.name].offsets);
+        // Cached responses save nothing if a commit is likely, or if another route may have committed during this round.
+        if !view.shared.is_empty() || groups.iter().any(has_advanced) {
             return read(&target.fresh(), groups.iter().collect());
         }
         let mut current = read(target, groups.iter().collect())?;
@@ -462,6 +467,20 @@ fn detect_groups_active_at_target(target: &Cluster, groups: &mut [GroupStatus]) 
             group.state = GroupState::InUse;
         }
     }
+}
+
+/// The target partitions of those positions for which the target may have withheld an offset.
+fn unknown_partitions(
+    groups: &[&GroupStatus],
+    responses: &[Result<CommittedOffsets, Error>],
+) -> BTreeSet<TopicPartition> {
+    let mut partitions = BTreeSet::new();
+    for (group, response) in groups.iter().zip(responses) {
+        let Ok(committed) = response else { continue };
+        let targets = group.positions.iter().map(|position| &position.target);
+        partitions.extend(targets.filter(|target| committed.unknown.contains(*target)).cloned());
+    }
+    partitions
 }
 
 /// The offsets at the target that belong to the positions of a group.
