@@ -102,6 +102,21 @@ fn the_same_keys_differ_with_any_limit_of_memory() {
 }
 
 #[test]
+fn differing_keys_share_a_request_however_many_offsets_compaction_has_removed_between_them() {
+    let source: Vec<Row> = (0..100_u8).map(|key| (i64::from(key) * 1_000_000, key, Some(1))).collect();
+    let fetches = Cell::new(0);
+    let counted = Log::with_fetch(0..end(&source), |offsets: Range<i64>| {
+        fetches.set(fetches.get() + 1);
+        let requested = source.iter().filter(|row| offsets.contains(&row.0));
+        let batches: Vec<u8> = requested.flat_map(|row| fetch(&source, row.0).unwrap().batches).collect();
+        let fetched = Fetched { batches: batches.into(), last_stable_offset: end(&source), ..Fetched::default() };
+        std::future::ready(Ok::<_, Error>(fetched))
+    });
+    assert_eq!(compare(counted, &rows(0, 0..100), &log(&[]), end(&source), 1_000).differing, 100);
+    assert_eq!(fetches.get(), 3, "the log, the keys that differ, and the end");
+}
+
+#[test]
 fn other_sources_are_not_read_without_a_difference() {
     let both = rows(0, 0..5);
     let other = Log::from_fn(0..1, |_| unreachable!("no key differs"));

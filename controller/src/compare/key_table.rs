@@ -24,6 +24,8 @@ pub struct KeyTable {
     spill: Option<Spill>,
     /// The next offset of each `Side`.
     pub(super) read_until: [i64; 2],
+    /// The size of the batches before it.
+    pub(super) read_bytes: [usize; 2],
     /// Only a key that differs needs the sources of other routes.
     pub(super) may_differ: bool,
 }
@@ -88,6 +90,7 @@ impl KeyTable {
             rows_max: (bytes_max / ROW_BYTES).max(1),
             spill: None,
             read_until: [0; 2],
+            read_bytes: [0; 2],
             may_differ: true,
         }
     }

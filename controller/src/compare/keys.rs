@@ -25,8 +25,10 @@ use super::key_table::{Entry, KeyTable, Last, Origin};
 use super::log::damaged;
 use super::{CopiedPartition, Log, readable_offsets};
 
-/// Records that are read again share a request if fewer offsets lie between them.
+/// Records that are read again share a request if fewer offsets lie between them, or about so many bytes. A request
+/// names a partition only once, so it must then fetch all that lies between.
 const NEARBY_OFFSETS: i64 = 4_096;
+const NEARBY_BYTES: usize = 1 << 20;
 /// How many differences are described, and how much of each key.
 const DIFFERENCES_MAX: usize = 1_000;
 const KEY_BYTES_MAX: usize = 4_096;
@@ -102,6 +104,7 @@ impl<'a> KeyComparison<'a> {
     pub fn add(&self, side: Side, batch: &Batch, table: &mut KeyTable) -> Result<(), Error> {
         self.each_record(side, batch, |key, last| table.push(key_hash(key), side.into(), last))?;
         table.read_until[side as usize] = batch.header.next_offset();
+        table.read_bytes[side as usize] += batch.size();
         table.make_room()
     }
 
@@ -146,9 +149,10 @@ impl<'a> KeyComparison<'a> {
             outcome => compared.count(outcome, &entry),
         })?;
         let read_until = table.read_until;
+        let read_bytes = table.read_bytes;
         drop(table);
         if !suspects.is_empty() {
-            self.confirm(suspects, read_until, &mut compared).await?;
+            self.confirm(suspects, read_until, read_bytes, &mut compared).await?;
         }
         if compared.differing + compared.unconfirmed > 0 && compared.differences.is_empty() {
             return Err(Error::new(ErrorKind::Other, "too many keys have changed while they were compared"));
@@ -162,6 +166,7 @@ impl<'a> KeyComparison<'a> {
         &mut self,
         mut suspects: Entries,
         read_until: [i64; 2],
+        read_bytes: [usize; 2],
         compared: &mut ComparedKeys,
     ) -> Result<(), Error> {
         let mut names = BTreeMap::new();
@@ -178,7 +183,9 @@ impl<'a> KeyComparison<'a> {
                     }
                 })
             };
-            each_batch_at(self.log(side), &offsets, &mut visit).await?;
+            let read_offsets = read_until[side as usize] - self.log(side).offsets.start;
+            let nearby = nearby_offsets(read_offsets, read_bytes[side as usize]);
+            each_batch_at(self.log(side), &offsets, nearby, &mut visit).await?;
             let start = self.log(side).follow(read_until[side as usize], visit).await?.start;
             self.on_log_start(side, start);
         }
@@ -335,17 +342,23 @@ pub(super) async fn add_other_source(log: &Log<'_>, table: &mut KeyTable) -> Res
     Ok(())
 }
 
+/// For a log of this size. After compaction, a few bytes can span millions of offsets.
+fn nearby_offsets(offsets: i64, bytes: usize) -> i64 {
+    (offsets / (bytes / NEARBY_BYTES + 1) as i64).max(NEARBY_OFFSETS)
+}
+
 /// Visits the batches that still have any of these offsets.
 async fn each_batch_at(
     log: &Log<'_>,
     offsets: &BTreeSet<i64>,
+    nearby: i64,
     mut visit: impl FnMut(&Batch) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let mut position = 0;
-    let mut last_nearby = 0;
+    let mut last_nearby = 0_i64;
     while let Some(&first) = offsets.range(position..).next() {
         last_nearby = first.max(last_nearby);
-        while let Some(&next) = offsets.range(last_nearby + 1..last_nearby + NEARBY_OFFSETS).next_back() {
+        while let Some(&next) = offsets.range(last_nearby + 1..last_nearby.saturating_add(nearby)).next_back() {
             last_nearby = next;
         }
         let mut cursor = BatchCursor::new(first..i64::MAX);

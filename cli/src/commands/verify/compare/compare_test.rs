@@ -1,3 +1,5 @@
+use std::cell::Cell;
+
 use futures_util::FutureExt;
 use kafka::batch::{Builder, Codec, RawRecord};
 
@@ -18,6 +20,7 @@ struct Logs {
     target: VecDeque<Batch>,
     has_gap: bool,
     read_of_target: Vec<Batch>,
+    rereads: Cell<usize>,
 }
 
 impl Feed for Logs {
@@ -30,6 +33,7 @@ impl Feed for Logs {
     }
 
     async fn reread(&self, _: Range<i64>, visit: impl FnMut(&Batch) -> Result<(), Error>) -> Result<(), Error> {
+        self.rereads.set(self.rereads.get() + 1);
         self.read_of_target.iter().try_for_each(visit)
     }
 
@@ -99,6 +103,20 @@ fn each_kind_of_difference_is_found_at_its_offsets() {
             }
             assert_eq!(found.kind, expected.kind);
         }
+    }
+}
+
+#[test]
+fn many_differences_need_no_more_reads_than_one() {
+    for size in [10, 7] {
+        // Each block ends with ten of its records a second time. It is longer than what a difference reads ahead.
+        let block = |first: u32| (first..first + 2_000).chain(first + 1_500..first + 1_510);
+        let copy = (0..20).flat_map(|index| block(index * 2_000));
+        let mut logs = Logs { source: log(0, 10, 0..40_000), target: log(0, size, copy), ..Logs::default() };
+        let compared = compare(&mut logs, ALL).now_or_never().unwrap().unwrap();
+        let expected = (0..20_i64).map(|index| difference(Kind::Duplicate, None, index * 2_010 + 2_000, 10));
+        assert_eq!(compared.differences, Vec::from_iter(expected));
+        assert_eq!(logs.rereads.get(), 1);
     }
 }
 

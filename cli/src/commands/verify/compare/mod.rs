@@ -198,7 +198,7 @@ impl<F: Feed> Comparer<'_, F> {
             (None, None) => Ok(false),
             (None, Some(_)) if self.is_source_hidden => Ok(false),
             (Some(here), Some(there)) if here.matches(there) => {
-                self.past.push(there.offset..there.offset + 1, size_of::<Item>());
+                self.past.push(*there);
                 self.count((here.offset, there.offset), 1);
                 self.source.items.pop_front();
                 self.target.items.pop_front();
@@ -237,7 +237,7 @@ impl<F: Feed> Comparer<'_, F> {
             && are_same(here, there)
         {
             self.count((here.header.base_offset, there.header.base_offset), here.header.records.unsigned_abs().into());
-            self.past.push_batch(there);
+            self.past.push_batch(there)?;
             return Ok(true);
         }
         self.queue(Side::Source, batches.0)?;

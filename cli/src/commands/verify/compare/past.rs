@@ -1,6 +1,7 @@
 //! The records that were compared last. They show which records arrived twice.
 //!
-//! Only their offsets are kept. A difference reads them again, once.
+//! At first a part has only their offsets. A difference reads it again, and from then on it keeps its records, also
+//! later ones. So each part is read at most once, however many differences there are.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
@@ -19,26 +20,56 @@ pub(super) struct Past {
     parts: VecDeque<Part>,
     bytes: usize,
     loaded_items: usize,
-    /// Whether the next record continues the last part.
+    /// Whether the next record continues the last range.
     is_continued: bool,
 }
 
-/// Successive records of the target that the source has too.
+/// Records of the target that the source has too.
+#[derive(Default)]
 struct Part {
-    offsets: Range<i64>,
+    /// In ascending order. Records that only the target has lie between them.
+    ranges: Vec<Range<i64>>,
     bytes: usize,
     items: Option<Vec<Item>>,
 }
 
 impl Past {
-    pub fn push(&mut self, offsets: Range<i64>, bytes: usize) {
-        match self.parts.back_mut() {
-            Some(part) if self.is_continued && part.items.is_none() && part.bytes < PART_BYTES_MAX => {
-                part.offsets.end = offsets.end;
-                part.bytes += bytes;
-            }
-            _ => self.parts.push_back(Part { offsets, bytes, items: None }),
+    pub fn push(&mut self, item: Item) {
+        if let Some(kept) = &mut self.open_part().items {
+            kept.push(item);
+            self.loaded_items += 1;
         }
+        self.extend(item.offset..item.offset + 1, size_of::<Item>());
+    }
+
+    pub fn push_batch(&mut self, batch: &Batch) -> Result<(), Error> {
+        if let Some(kept) = &mut self.open_part().items {
+            let new = items(batch)?;
+            kept.extend_from_slice(&new);
+            self.loaded_items += new.len();
+        }
+        // Its items may need more.
+        let bytes = batch.size().max(batch.header.records.unsigned_abs() as usize * size_of::<Item>());
+        self.extend(batch.header.base_offset..batch.header.next_offset(), bytes);
+        Ok(())
+    }
+
+    /// The part that takes the next record.
+    fn open_part(&mut self) -> &mut Part {
+        if self.parts.back().is_none_or(|part| part.bytes >= PART_BYTES_MAX) {
+            self.parts.push_back(Part::default());
+        }
+        self.parts.back_mut().expect("added above")
+    }
+
+    fn extend(&mut self, offsets: Range<i64>, bytes: usize) {
+        let is_continued = self.is_continued;
+        let part = self.open_part();
+        match part.ranges.last_mut() {
+            Some(last) if is_continued => last.end = offsets.end,
+            _ => part.ranges.push(offsets),
+        }
+        part.bytes += bytes;
         self.is_continued = true;
         self.bytes += bytes;
         while self.bytes > BYTES_MAX + PART_BYTES_MAX
@@ -47,12 +78,6 @@ impl Past {
             self.bytes -= part.bytes;
             self.loaded_items -= part.items.map_or(0, |items| items.len());
         }
-    }
-
-    pub fn push_batch(&mut self, batch: &Batch) {
-        // Its items may need more.
-        let bytes = batch.size().max(batch.header.records.unsigned_abs() as usize * size_of::<Item>());
-        self.push(batch.header.base_offset..batch.header.next_offset(), bytes);
     }
 
     /// Call it for records that only the target has.
@@ -76,10 +101,10 @@ impl Past {
             if part.items.is_none() {
                 let mut loaded = Vec::new();
                 let load = |batch: &Batch| -> Result<(), Error> {
-                    loaded.extend(items(batch)?.into_iter().filter(|item| part.offsets.contains(&item.offset)));
+                    loaded.extend(items(batch)?.into_iter().filter(|item| part.contains(item.offset)));
                     Ok(())
                 };
-                feed.reread(part.offsets.clone(), load).await?;
+                feed.reread(part.offsets(), load).await?;
                 self.loaded_items += loaded.len();
                 feed.hold((self.loaded_items + wanted.len()) * size_of::<Item>());
                 part.items = Some(loaded);
@@ -90,5 +115,16 @@ impl Past {
             }
         }
         Ok(found)
+    }
+}
+
+impl Part {
+    fn offsets(&self) -> Range<i64> {
+        self.ranges.first().zip(self.ranges.last()).map(|(first, last)| first.start..last.end).unwrap_or_default()
+    }
+
+    fn contains(&self, offset: i64) -> bool {
+        let index = self.ranges.partition_point(|range| range.end <= offset);
+        self.ranges.get(index).is_some_and(|range| range.start <= offset)
     }
 }
