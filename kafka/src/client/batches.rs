@@ -122,6 +122,9 @@ pub enum IsolationLevel {
     ReadCommitted = 1,
 }
 
+/// An offset behind each log. A fetch from it that returns at the end yields only the end offset.
+pub const BEHIND_END: i64 = i64::MAX;
+
 /// Where to read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FetchPosition {

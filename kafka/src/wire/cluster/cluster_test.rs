@@ -20,7 +20,7 @@ use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 
 use super::Cluster;
 use super::write_results::produce_outcome;
-use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use crate::client::batches::{BEHIND_END, BatchClient, Event, FetchPosition, RequestId};
 use crate::error::{Error, ErrorKind};
 use crate::wire::WireBatchClient;
 use crate::wire::connection::ConnectionEvent;
@@ -128,9 +128,11 @@ fn lookups_share_a_request_that_names_each_partition_once_and_survive_a_lost_con
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(index));
         client.fetch(RequestId(id), Side::Source, &partition, position);
     }
+    let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(3));
+    client.fetch(RequestId(5), Side::Source, &partition, FetchPosition { offset: BEHIND_END, ..position });
     let mut metadata = metadata(1, 5);
     let first = metadata.topics[0].partitions[0].clone();
-    metadata.topics[0].partitions.extend([1, 2].map(|index| first.clone().with_partition_index(index)));
+    metadata.topics[0].partitions.extend([1, 2, 3].map(|index| first.clone().with_partition_index(index)));
     let now = Instant::now();
     let main = ChannelId::main(1);
     let mut events = VecDeque::new();
@@ -143,7 +145,7 @@ fn lookups_share_a_request_that_names_each_partition_once_and_survive_a_lost_con
     assert_eq!(cluster.channels[&main].in_flight.len(), 2);
 
     // In another order than the request, and with TOPIC_AUTHORIZATION_FAILED for one partition.
-    let partitions = [(2, 29, -1), (1, 0, 11), (0, 0, 10)].map(|(index, code, offset)| {
+    let partitions = [(2, 29, -1), (1, 0, 11), (0, 0, 10), (3, 0, 13)].map(|(index, code, offset)| {
         ListOffsetsPartitionResponse::default().with_partition_index(index).with_error_code(code).with_offset(offset)
     });
     let topic = ListOffsetsTopicResponse::default().with_name(WireTopic(StrBytes::from_static_str("t")));
@@ -154,6 +156,10 @@ fn lookups_share_a_request_that_names_each_partition_once_and_survive_a_lost_con
     cluster.on_event(cluster.last_connection_id, event, now, &mut events);
     let lags = Vec::from_iter(cluster.channels[&main].reads.iter().map(|(id, read)| (id.0, read.lag())));
     assert_eq!(lags, [(1, 10), (2, 11)]);
+    let Some(Event::Fetched { request_id: RequestId(5), outcome: Ok(fetched) }) = events.pop_back() else {
+        panic!("a read behind the end needs no Fetch request");
+    };
+    assert_eq!(fetched.last_stable_offset, 13);
 
     cluster.close_channel(main, Error::new(ErrorKind::Unreachable, "closed"), now, &mut events);
     assert_eq!(Vec::from_iter(cluster.unrouted_reads.keys().map(|id| id.0)), [1, 2, 4]);

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
 
 use super::{Cluster, EpochEnd, Leader};
-use crate::client::batches::{Event, FetchPosition, Fetched, RequestId};
+use crate::client::batches::{BEHIND_END, Event, FetchPosition, Fetched, RequestId};
 use crate::code::Code;
 use crate::wire::broker::{Lookup, LookupKind, RequestIds};
 use crate::wire::connection::Connection;
@@ -113,6 +113,14 @@ impl Cluster {
             // Either the log has grown to the offset in the meantime, or the broker returned OFFSET_OUT_OF_RANGE
             // because it does not know the last fetched epoch.
             read.position.leader_epoch = None;
+        } else if read.position.offset == BEHIND_END {
+            // The next read needs its lag for its place in the request.
+            if let Some(leader) = self.unchanged_leader(&read) {
+                leader.partition_state = read.partition_state;
+            }
+            let fetched = Fetched { last_stable_offset: end_offset, ..Fetched::default() };
+            events.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
+            return;
         }
         self.route_read(request_id, read);
     }
