@@ -18,7 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A partition that had an open transaction when it was compared.
 pub struct Blocked {
-    /// How many offsets were behind it.
+    /// The last stable offset, and how many offsets were behind it.
+    pub from: i64,
     pub offsets: u64,
     /// Whether the other side can have these records. Otherwise they are only not copied yet.
     pub hides_copies: bool,
@@ -31,28 +32,29 @@ pub fn stable_offsets(
     partitions: &[TopicPartition],
     should_wait: impl Fn(usize, i64) -> bool,
 ) -> Result<Vec<(Range<i64>, u64)>, Error> {
-    // Requested first, so that new records do not look like a transaction.
-    let high_watermarks = list_offsets(admin, partitions, OffsetQuery::HighWatermark)?;
-    let starts = list_offsets(admin, partitions, OffsetQuery::Earliest)?;
-    let mut ends = list_offsets(admin, partitions, OffsetQuery::LastStable)?;
+    // The high watermarks come first, so that new records do not look like a transaction.
+    let queries = [OffsetQuery::HighWatermark, OffsetQuery::Earliest, OffsetQuery::LastStable];
+    let [high_watermarks, starts, mut ends] = list_offsets(admin, partitions, queries)?;
     let deadline = Instant::now() + WATCH_TIME;
     let is_awaited = |index: usize, end: i64| end < high_watermarks[index] && should_wait(index, end);
     while ends.iter().enumerate().any(|(index, end)| is_awaited(index, *end)) && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
-        ends = list_offsets(admin, partitions, OffsetQuery::LastStable)?;
+        [ends] = list_offsets(admin, partitions, [OffsetQuery::LastStable])?;
     }
     let unstable = |index: usize| u64::try_from(high_watermarks[index] - ends[index]).unwrap_or(0);
     Ok((0..partitions.len()).map(|index| (starts[index]..ends[index], unstable(index))).collect())
 }
 
-/// Fails with the first partition that has an error.
-pub fn list_offsets(
+/// The offsets for each query. The queries share a round trip. Fails with the first error.
+pub fn list_offsets<const N: usize>(
     admin: &dyn ClusterAdmin,
     partitions: &[TopicPartition],
-    query: OffsetQuery,
-) -> Result<Vec<i64>, Error> {
-    let results = admin.partition_offsets(partitions, query)?.into_iter().zip(partitions);
-    results.map(|(result, partition)| result.map(|offset| offset.0).map_err(|error| error.context(partition))).collect()
+    queries: [OffsetQuery; N],
+) -> Result<[Vec<i64>; N], Error> {
+    let keys = queries.into_iter().flat_map(|query| partitions.iter().map(move |partition| (partition.clone(), query)));
+    let offsets = admin.chunked_offsets(&Vec::from_iter(keys))?.into_iter().collect::<Result<Vec<_>, Error>>()?;
+    let mut offsets = offsets.into_iter().map(|offset| offset.0);
+    Ok(std::array::from_fn(|_| offsets.by_ref().take(partitions.len()).collect()))
 }
 
 /// Whether committed copies can be at this target offset or behind it.
@@ -76,7 +78,7 @@ pub fn report_blocked(
 ) -> Result<(), Failure> {
     let failed = |error: Error| Failure::failed(format!("cluster {cluster}: {error}"));
     report.unreadable += blocked.values().map(|blocked| blocked.offsets).sum::<u64>();
-    let mut open = transactions::find(admin, &Vec::from_iter(blocked.keys().cloned())).map_err(failed)?;
+    let mut open = transactions::find(admin, &still_blocked(admin, blocked).map_err(failed)?).map_err(failed)?;
     let deadline = Instant::now() + WATCH_TIME;
     while !open.is_empty() && Instant::now() < deadline {
         thread::sleep(POLL_INTERVAL);
@@ -87,4 +89,20 @@ pub fn report_blocked(
         report.add_transaction(cluster, &open, hides_copies);
     }
     Ok(())
+}
+
+/// Leaves out the partitions whose hidden offsets have all become stable. Their later transactions have hidden nothing.
+fn still_blocked(
+    admin: &dyn ClusterAdmin,
+    blocked: &BTreeMap<TopicPartition, Blocked>,
+) -> Result<Vec<TopicPartition>, Error> {
+    let ends = admin.partition_offsets(&Vec::from_iter(blocked.keys().cloned()), OffsetQuery::LastStable)?;
+    let mut partitions = Vec::new();
+    for ((partition, Blocked { from, offsets, .. }), end) in blocked.iter().zip(ends) {
+        let is_stable = end.is_ok_and(|end| end.0 >= from.saturating_add_unsigned(*offsets));
+        if !is_stable {
+            partitions.push(partition.clone());
+        }
+    }
+    Ok(partitions)
 }

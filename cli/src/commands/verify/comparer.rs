@@ -288,9 +288,11 @@ fn skip_to_first_copy(partition: &CopiedPartition, deleted: Deleted, extent: &mu
 /// Finds the offset of a timestamp in a partition.
 type TimeLookup<'a> = Lookup<'a, (TopicPartition, i64), i64>;
 
-pub fn time_lookup<'a>(reader: &'a Reader, admin: &'a dyn ClusterAdmin) -> TimeLookup<'a> {
+pub fn time_lookup<'a>(reader: &'a Reader, cluster: &'a ClusterName, admin: &'a dyn ClusterAdmin) -> TimeLookup<'a> {
     Lookup::new(reader, move |keys: &[(TopicPartition, i64)]| {
         let queries = Vec::from_iter(keys.iter().map(|(partition, ms)| (partition.clone(), OffsetQuery::Time(*ms))));
-        Ok(admin.chunked_offsets(&queries)?.into_iter().map(|result| result.map(|offset| offset.0)).collect())
+        let named = |error: Error| error.context(format_args!("cluster {cluster}"));
+        let results = admin.chunked_offsets(&queries).map_err(named)?;
+        Ok(results.into_iter().map(|result| result.map(|offset| offset.0).map_err(named)).collect())
     })
 }

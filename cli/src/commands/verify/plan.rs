@@ -146,6 +146,13 @@ impl Plan {
         })
     }
 
+    /// The partitions of the topics that are not left out.
+    pub fn compared(&self) -> impl Iterator<Item = &Assignment> {
+        self.partitions
+            .iter()
+            .filter(|row| row.partition.as_ref().is_none_or(|id| !self.left_out.contains_key(&id.topic)))
+    }
+
     pub fn stranded(&self, source: &TopicPartition) -> Stranded<'_> {
         Stranded(self.settled.get(&(source.topic.to_string(), source.partition.0)).map_or(&[], Vec::as_slice))
     }

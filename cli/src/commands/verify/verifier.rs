@@ -4,19 +4,22 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::thread;
+use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
 use common::config::ClusterConfig;
 use common::identity::CommittedOffset;
 use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
+use common::reason::Side;
 use common::record_rules::RuleHistory;
 use controller::compare::CopiedPartition;
 use controller::compare::keys::read_other_sources;
 use controller::leader::topics::configs::is_compacted;
+use futures_util::future::join_all;
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
+use kafka::client::batches::BEHIND_END;
 use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
 use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
@@ -39,6 +42,8 @@ use crate::output::failure::Failure;
 const READ_MEMORY_BYTES: usize = 128 << 20;
 /// A quota can hold a read back for many seconds.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Connecting in advance only saves time, so it does not wait long for a broker.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Verifier<'a> {
     plan: &'a Plan,
@@ -49,11 +54,15 @@ pub struct Verifier<'a> {
     target: Arc<dyn ClusterAdmin>,
     /// Empty if the route's group cannot be read.
     committed: BTreeMap<TopicPartition, CommittedOffset>,
+    source_configs: Configs,
+    target_configs: Configs,
     reader: Reader,
     expected_ids: ExpectedIds,
     /// The sources of other routes into compacted topics, as far as they can be read.
     other_clusters: BTreeMap<ClusterName, OtherCluster>,
 }
+
+type Configs = BTreeMap<TopicName, Result<TopicConfigs, Error>>;
 
 struct OtherCluster {
     admin: Arc<dyn ClusterAdmin>,
@@ -67,7 +76,16 @@ impl<'a> Verifier<'a> {
         let target = admin(&plan.target)?;
         let clusters = ReadClusters::Both(&plan.source, &plan.target, IsolationLevel::ReadCommitted);
         let reader = Reader::open(&KafkaClients, clusters).map_err(Failure::failed)?;
-        let offsets = match source.group_offsets(&plan.group) {
+        let pairs = plan.compared().map(source_and_target).collect::<Result<Vec<_>, _>>()?;
+        let (sources, targets): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
+        let (offsets, source_configs, target_configs) = thread::scope(|scope| {
+            let source_configs = scope.spawn(|| load_topics(&*source, &sources));
+            let target_configs = scope.spawn(|| load_topics(&*target, &targets));
+            let offsets = scope.spawn(|| source.group_offsets(&plan.group));
+            connect_reader(&reader, &sources, &targets);
+            (join(offsets), join(source_configs), join(target_configs))
+        });
+        let offsets = match offsets {
             // Only the committed offsets show which rules the records had.
             Err(error) if plan.options.record_rule_flag().is_some() => return Err(on(&plan.source, error)),
             offsets => offsets.unwrap_or_default().into_iter(),
@@ -82,6 +100,8 @@ impl<'a> Verifier<'a> {
             source,
             target,
             committed: committed.collect(),
+            source_configs: source_configs.map_err(|error| on(&plan.source, error))?,
+            target_configs: target_configs.map_err(|error| on(&plan.target, error))?,
             reader,
             expected_ids: ExpectedIds::default(),
             other_clusters: BTreeMap::new(),
@@ -99,11 +119,19 @@ impl<'a> Verifier<'a> {
             job.report(outcome, plan, &mut report)?;
             let Job { partition, extent, .. } = job;
             if extent.source_unstable > 0 {
-                let blocked = Blocked { offsets: extent.source_unstable, hides_copies: extent.is_source_hidden };
+                let blocked = Blocked {
+                    from: extent.source.end,
+                    offsets: extent.source_unstable,
+                    hides_copies: extent.is_source_hidden,
+                };
                 source_blocked.insert(partition.source, blocked);
             }
             if extent.target_unstable > 0 {
-                let blocked = Blocked { offsets: extent.target_unstable, hides_copies: extent.is_target_hidden };
+                let blocked = Blocked {
+                    from: extent.target.end,
+                    offsets: extent.target_unstable,
+                    hides_copies: extent.is_target_hidden,
+                };
                 target_blocked.insert(partition.target, blocked);
             }
         }
@@ -116,23 +144,18 @@ impl<'a> Verifier<'a> {
     /// Leaves out the topics that the source has deleted.
     fn jobs(&self, left_out: &mut BTreeMap<String, String>) -> Result<Vec<Job>, Failure> {
         let plan = self.plan;
-        let mut partitions = plan.partitions.iter().map(|row| self.describe(row)).collect::<Result<Vec<_>, _>>()?;
-        partitions.retain(|(partition, _)| !left_out.contains_key(partition.source.topic.as_str()));
-        let sources = configs(&*self.source, partitions.iter().map(|(partition, _)| &partition.source.topic))
-            .map_err(|error| on(&plan.source, error))?;
-        let targets = configs(&*self.target, partitions.iter().map(|(partition, _)| &partition.target.topic))
-            .map_err(|error| on(&plan.target, error))?;
+        let partitions = plan.compared().map(|row| self.describe(row)).collect::<Result<Vec<_>, _>>()?;
         let mut jobs = Vec::new();
         for of_topic in partitions.chunk_by(|one, other| one.0.source.topic == other.0.source.topic) {
             let first = &of_topic[0].0;
-            let source = match sources[&first.source.topic].clone() {
+            let source = match self.source_configs[&first.source.topic].clone() {
                 Err(error) if error.kind == ErrorKind::UnknownTopic => {
                     left_out.insert(first.source.topic.to_string(), "the source has deleted it".to_owned());
                     continue;
                 }
                 source => source.map_err(|error| on(&plan.source, error))?,
             };
-            let target = targets[&first.target.topic].clone().map_err(|error| on(&plan.target, error))?;
+            let target = self.target_configs[&first.target.topic].clone().map_err(|error| on(&plan.target, error))?;
             let settings =
                 Rc::new(TopicSettings { is_compacted: is_compacted(&source) || is_compacted(&target), source, target });
             for (partition, is_position_known) in of_topic {
@@ -153,13 +176,7 @@ impl<'a> Verifier<'a> {
     /// Also returns whether it is known how far the partition is copied.
     fn describe(&self, assignment: &Assignment) -> Result<(CopiedPartition, bool), Failure> {
         let id = assignment.partition.clone().unwrap_or_default();
-        let named = |topic: &str| {
-            TopicName::new(topic)
-                .map(|topic| TopicPartition::new(topic, Partition(id.partition)))
-                .map_err(Failure::failed)
-        };
-        let source = named(&id.topic)?;
-        let target = named(&assignment.target_topic)?;
+        let (source, target) = source_and_target(assignment)?;
         let committed = self.committed.get(&source);
         let reported = assignment.next_offset.or(assignment.stored_offset);
         let copied_until = reported.or(committed.map(|committed| committed.position.next_offset.0));
@@ -265,7 +282,7 @@ impl<'a> Verifier<'a> {
             };
         }
         if let Some(time) = self.since_ms {
-            let starts = list_offsets(&*self.source, &sources, OffsetQuery::Time(time))
+            let [starts] = list_offsets(&*self.source, &sources, [OffsetQuery::Time(time)])
                 .map_err(|error| on(&plan.source, error))?;
             for (job, start) in jobs.iter_mut().zip(starts) {
                 job.extent.source.start = start;
@@ -279,8 +296,8 @@ impl<'a> Verifier<'a> {
             plan: self.plan,
             since_ms: self.since_ms,
             reader: &self.reader,
-            source_times: time_lookup(&self.reader, &*self.source),
-            target_times: time_lookup(&self.reader, &*self.target),
+            source_times: time_lookup(&self.reader, &self.plan.source.name, &*self.source),
+            target_times: time_lookup(&self.reader, &self.plan.target.name, &*self.target),
             expected_ids: &self.expected_ids,
             progress,
             other_clusters: self.other_clusters.keys().cloned().collect(),
@@ -309,7 +326,7 @@ impl<'a> Verifier<'a> {
     ) -> Result<Vec<T>, Error> {
         let budget = &self.budget();
         let searches = jobs.iter().zip(searches).map(|(job, search)| async move {
-            let result = search.await.map_err(|error| error.context(&job.partition.source));
+            let result = search.await.map_err(|error| in_partition(&job.partition.source, error));
             let result = self.expected_ids.check().and(result);
             if result.is_err() {
                 budget.cancellation.cancel();
@@ -343,11 +360,64 @@ fn on(cluster: &ClusterConfig, error: Error) -> Failure {
     Failure::failed(format!("cluster {}: {error}", cluster.name))
 }
 
-fn configs<'a>(
-    admin: &dyn ClusterAdmin,
-    topics: impl Iterator<Item = &'a TopicName>,
-) -> Result<BTreeMap<TopicName, Result<TopicConfigs, Error>>, Error> {
-    let topics = Vec::from_iter(BTreeSet::from_iter(topics.cloned()));
+/// Names the partition, unless a request has failed: that error already names its partition or its broker.
+fn in_partition(partition: &TopicPartition, error: Error) -> Error {
+    match error.kind {
+        ErrorKind::Unreachable | ErrorKind::UnknownTopic | ErrorKind::TopicDenied => error,
+        _ => error.context(partition),
+    }
+}
+
+fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+    thread.join().expect("requests do not panic")
+}
+
+fn source_and_target(assignment: &Assignment) -> Result<(TopicPartition, TopicPartition), Failure> {
+    let id = assignment.partition.clone().unwrap_or_default();
+    let named = |topic: &str| {
+        TopicName::new(topic).map(|topic| TopicPartition::new(topic, Partition(id.partition))).map_err(Failure::failed)
+    };
+    Ok((named(&id.topic)?, named(&assignment.target_topic)?))
+}
+
+/// Lets the reader find all leaders and connect to them, and fetches no records. Errors show again when it reads.
+fn connect_reader(reader: &Reader, sources: &[TopicPartition], targets: &[TopicPartition]) {
+    let reads = [(Side::Source, sources), (Side::Target, targets)].into_iter().flat_map(|(side, partitions)| {
+        partitions.iter().map(move |partition| reader.read_or_end(side, partition, BEHIND_END..BEHIND_END))
+    });
+    let budget = Budget { memory: READ_MEMORY_BYTES, run_timeout: Some(CONNECT_TIMEOUT), ..Budget::default() };
+    reader.run_one(&budget, join_all(reads));
+}
+
+/// Returns the settings of the topics, and lets the client cache their leaders for the lookups of offsets.
+fn load_topics(admin: &dyn ClusterAdmin, partitions: &[TopicPartition]) -> Result<Configs, Error> {
+    let topics = Vec::from_iter(BTreeSet::from_iter(partitions.iter().map(|partition| partition.topic.clone())));
     let configs = admin.topic_configs(&topics)?;
+    admin.describe_topics(&topics)?;
     Ok(topics.into_iter().zip(configs).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use common::config::ClientProperties;
+    use kafka::fake::{FakeClients, FakeCluster};
+
+    use super::*;
+
+    #[test]
+    fn an_error_names_its_partition_once() {
+        let cluster = FakeCluster::new("west");
+        cluster.create_topic("orders", 1);
+        cluster.append_text("orders", 0, "key", "value", 1);
+        cluster.stall_partition("orders", 0);
+        let config = ClusterConfig { name: "west".parse().unwrap(), properties: ClientProperties::default() };
+        let clients = FakeClients::new([(config.name.clone(), cluster)]);
+        let reader = Reader::open(&clients, ReadClusters::Source(&config)).unwrap();
+        let partition = TopicPartition::new(TopicName::new("orders").unwrap(), Partition(0));
+        let timeout = reader.run_one(&Budget::default(), reader.read(Side::Source, &partition, 0..1)).unwrap_err();
+        for error in [timeout, Error::new(ErrorKind::Corrupt, "a wrong checksum")] {
+            let text = in_partition(&partition, error).text;
+            assert_eq!(text.matches("orders").count(), 1, "{text}");
+        }
+    }
 }
