@@ -32,10 +32,9 @@ use crate::wire::messages::{self, Versioned, wire_name};
 
 /// The maximum number of topics that are described in one round trip.
 pub(super) const TOPICS_MAX: usize = 4_000;
-/// The maximum number of resources in one DescribeConfigs request. Its response has almost 1 MB.
-const CONFIG_RESOURCES_MAX: usize = 500;
-/// What each further DescribeConfigs request adds to the timeout, because the responses share the bandwidth.
-const EXTRA_TIMEOUT_PER_REQUEST: Duration = Duration::from_secs(1);
+/// The maximum number of resources in one DescribeConfigs request. A busy broker needs milliseconds for each. The
+/// responses to small requests arrive steadily, so a call is neither hedged nor timed out while the broker works on it.
+const CONFIG_RESOURCES_MAX: usize = 50;
 /// The `timeout_ms` of requests to Kafka's controller. It expires before the client's own timeout.
 const CONTROLLER_TIMEOUT_MS: i32 = CHANGE_TIMEOUT.as_millis() as i32 - 1_000;
 /// The first version of Metadata that returns the authorized operations (KIP-430).
@@ -206,14 +205,11 @@ fn describe_configs(
         resource.with_resource_name(str_bytes(name)).with_configuration_keys(None)
     });
     let resources = Vec::from_iter(resources);
-    let calls = resources.chunks(CONFIG_RESOURCES_MAX).map(|chunk| {
-        (broker, move |_version: i16| vec![DescribeConfigsRequest::default().with_resources(chunk.to_vec())])
-    });
-    let further_requests = calls.len().saturating_sub(1) as u32;
-    let mut responses: Vec<DescribeConfigsResponse> = Vec::new();
-    for reply in pool.request_each(calls, deadline_after(timeout + EXTRA_TIMEOUT_PER_REQUEST * further_requests)) {
-        responses.extend(reply?.responses);
-    }
+    let request = |chunk: &[DescribeConfigsResource]| DescribeConfigsRequest::default().with_resources(chunk.to_vec());
+    // A broker handles the requests of one connection in sequence, so they occupy only one of its threads.
+    let requests = |_version: i16| Vec::from_iter(resources.chunks(CONFIG_RESOURCES_MAX).map(request));
+    let reply = pool.request_each([(broker, requests)], deadline_after(timeout)).remove(0)?;
+    let responses: Vec<DescribeConfigsResponse> = reply.responses;
     let found = responses.iter().flat_map(|response| &response.results).map(|result| {
         let configs = result.configs.iter().map(|config| {
             let value = config.value.as_deref().map(str::to_owned);
