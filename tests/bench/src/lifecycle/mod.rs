@@ -53,7 +53,12 @@ struct Run<'a> {
 pub fn measure(options: Options, folder: &Path) -> Value {
     let started = Instant::now();
     let properties = [crate::brokers::PROPERTIES, PROPERTIES].concat();
-    let brokers = kafka_cluster::Options { properties: &properties, java_flags: &["-Xmx2g"], ..Default::default() };
+    let brokers = kafka_cluster::Options {
+        properties: &properties,
+        java_flags: &["-Xmx2g", "-XX:+UseParallelGC"],
+        is_benchmarked: true,
+        ..Default::default()
+    };
     let (west, east) = KafkaCluster::start_pair("lifecycle", brokers);
     let clusters = [west.bootstrap(), east.bootstrap()];
     // A target in use has its coordinators.
