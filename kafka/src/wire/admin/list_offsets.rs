@@ -1,7 +1,7 @@
 //! Sends ListOffsets requests to all partition leaders concurrently, so that the timeouts of unresponsive leaders do
 //! not add up.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use common::ids::TopicPartition;
@@ -30,11 +30,9 @@ type OffsetResult = Result<NextOffset, Error>;
 pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult>, Error> {
     let deadline = deadline_after(READ_TIMEOUT);
     let mut results = attempt(pool, &Vec::from_iter(queries), deadline)?;
-    let stale_metadata_errors = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
-    let may_be_stale =
-        |result: &OffsetResult| result.as_ref().is_err_and(|error| stale_metadata_errors.contains(&error.kind));
+    let stale = stale_partitions(queries, &results);
     let (stale_results, queries): (Vec<_>, Vec<_>) =
-        results.iter_mut().zip(queries).filter(|(result, _)| may_be_stale(result)).unzip();
+        results.iter_mut().zip(queries).filter(|(_, query)| stale.contains(&query.0)).unzip();
     for (partition, _) in &queries {
         pool.leaders.lock().remove(partition.topic.as_str());
     }
@@ -46,6 +44,15 @@ pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult
         }
     }
     Ok(results)
+}
+
+/// The partitions whose queries are all repeated. A high watermark that is newer than the last stable offset would look
+/// like an open transaction.
+fn stale_partitions<'a>(queries: &'a [Query], results: &[OffsetResult]) -> BTreeSet<&'a TopicPartition> {
+    let stale_metadata_errors = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
+    let may_be_stale =
+        |result: &OffsetResult| result.as_ref().is_err_and(|error| stale_metadata_errors.contains(&error.kind));
+    queries.iter().zip(results).filter(|(_, result)| may_be_stale(result)).map(|(query, _)| &query.0).collect()
 }
 
 fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<OffsetResult>, Error> {
@@ -189,6 +196,17 @@ mod tests {
         }
         assert_eq!([0, -1, -1001].map(|offset| results(OffsetQuery::Time(5), &[9, offset])), [Some(0), Some(9), None]);
         assert_eq!(results(OffsetQuery::Time(5), &[-1, -1]), None);
+    }
+
+    #[test]
+    fn one_failed_query_makes_its_whole_partition_stale() {
+        let queries = [
+            (topic_partition(0), OffsetQuery::HighWatermark),
+            (topic_partition(1), OffsetQuery::HighWatermark),
+            (topic_partition(0), OffsetQuery::LastStable),
+        ];
+        let results = [Err(omitted_error()), Ok(NextOffset(5)), Ok(NextOffset(5))];
+        assert_eq!(stale_partitions(&queries, &results), BTreeSet::from([&topic_partition(0)]));
     }
 
     #[test]
