@@ -15,6 +15,7 @@
 mod client;
 mod compatibility;
 mod import;
+mod lag;
 mod locate;
 mod modes;
 mod names;
