@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::schema::{Schema, Version};
+use super::settings::Settings;
 use crate::client::schemas::{RegistryTransport, Response};
 use crate::error::{Error, ErrorKind};
 use crate::percent::percent_encode;
@@ -38,6 +39,18 @@ pub(super) struct SubjectList {
     pub names: BTreeSet<String>,
     /// Apicurio lists only its first 1,000 subjects.
     pub is_complete: bool,
+}
+
+/// Ties the keys or the values of a topic to a subject of any name.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
+pub(super) struct Association {
+    #[serde(rename = "resourceName", default)]
+    pub topic: String,
+    /// `key` or `value`.
+    #[serde(rename = "associationType")]
+    pub field: String,
+    /// It begins with `:.` if it is in another context.
+    pub subject: String,
 }
 
 /// The response to a new version.
@@ -238,6 +251,29 @@ impl Registry {
         // Without `force`, IMPORT erases soft-deleted versions for good.
         let query = if mode.is_some() { "?force=true" } else { "" };
         self.change(&format!("/mode/{}{query}", self.encoded(subject)), mode.map(|mode| json!({ "mode": mode })))
+    }
+
+    /// The subject's own settings. This call does not follow an alias.
+    pub(super) fn settings(&self, subject: &str) -> Result<Option<Settings>, Error> {
+        self.get_if_supported(&format!("/config/{}", self.encoded(subject)))
+    }
+
+    /// The subject that this name stands for. It begins with `:.` if it is in another context.
+    pub(super) fn alias(&self, subject: &str) -> Result<Option<String>, Error> {
+        let settings = self.settings(subject)?.unwrap_or_default();
+        Ok(settings.alias().map(|alias| self.local_name(alias)).filter(|alias| alias != subject))
+    }
+
+    /// Those of a topic with this name in any Kafka cluster.
+    pub(super) fn associations(&self, topic: &str) -> Result<Vec<Association>, Error> {
+        let path = format!("/associations/resources/-/{}?resourceType=topic", percent_encode(topic));
+        let found: Vec<Association> = self.get_if_supported(&path)?.unwrap_or_default();
+        Ok(found.into_iter().map(|it| Association { subject: self.local_name(&it.subject), ..it }).collect())
+    }
+
+    /// A subject of another context keeps its prefix.
+    fn local_name(&self, subject: &str) -> String {
+        self.unqualified(subject).unwrap_or_else(|| subject.to_owned())
     }
 
     pub(super) fn default_level(&self) -> Result<Option<String>, Error> {

@@ -29,6 +29,7 @@ mod report;
 mod resolver;
 mod response;
 mod schema;
+mod settings;
 mod subject_sync;
 mod threads;
 #[cfg(feature = "librdkafka")]
