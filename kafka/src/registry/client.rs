@@ -166,9 +166,13 @@ impl Registry {
         Ok(found.map(|version: Version| (version.number, version.id)))
     }
 
-    pub(super) fn schema(&self, id: SchemaId) -> Result<Option<Schema>, Error> {
+    /// With a subject, it is what a consumer gets. The default context tries that subject, then the same name in each
+    /// other context, and then the bare id. A named context tries only the subject.
+    ///
+    /// Without a subject, it is the schema that has the id in this context.
+    pub(super) fn schema(&self, id: SchemaId, subject: Option<&str>) -> Result<Option<Schema>, Error> {
         let found = match id {
-            SchemaId::Number(id) => self.schema_by_number(id)?,
+            SchemaId::Number(id) => self.schema_by_number(id, subject)?,
             SchemaId::Guid(guid) => self.get_if_supported(&format!("/schemas/guids/{guid}"))?,
             SchemaId::ApicurioHeader => None,
         };
@@ -176,15 +180,20 @@ impl Registry {
     }
 
     /// A context is named in the path, as consumers do. Not every registry with contexts has that path.
-    fn schema_by_number(&self, id: i32) -> Result<Option<Schema>, Error> {
+    fn schema_by_number(&self, id: i32, subject: Option<&str>) -> Result<Option<Schema>, Error> {
         let context = self.context_prefix.trim_matches(':');
         if !context.is_empty() {
-            match self.get(&format!("/contexts/{context}/schemas/ids/{id}")) {
+            let query = subject.map(|name| format!("?subject={}", percent_encode(name))).unwrap_or_default();
+            match self.get(&format!("/contexts/{context}/schemas/ids/{id}{query}")) {
                 Err(error) if error.kind == ErrorKind::Unsupported => {}
                 result => return result,
             }
         }
-        self.get(&format!("/schemas/ids/{id}{}", self.context_parameter('?')))
+        let query = match subject {
+            Some(subject) => format!("?subject={}", self.encoded(subject)),
+            None => self.context_parameter('?'),
+        };
+        self.get(&format!("/schemas/ids/{id}{query}"))
     }
 
     /// Only a hint: not every registry has this call, or permits it.

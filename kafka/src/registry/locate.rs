@@ -54,7 +54,7 @@ pub fn locate(replication: &mut Replication<'_>, topics: &TopicPair, used: Schem
             "{source} has no schema with id {id}; to copy such records unchanged, add {of_id}--schemaless-topics"
         )))
     };
-    let Some(schema) = source.schema(id)? else { return unknown() };
+    let Some(schema) = source.schema(id, None)? else { return unknown() };
     let is_meant = |version: &Rc<Version>| match id {
         SchemaId::Number(id) => version.id == id,
         _ => version.schema == schema,

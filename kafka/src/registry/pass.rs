@@ -230,7 +230,7 @@ impl<'a> Pass<'a> {
                 break;
             }
             let (kind, what) = match target.soft_delete(subject, number) {
-                Ok(()) if target.schema(SchemaId::Number(id))?.is_some() => continue,
+                Ok(()) if target.schema(SchemaId::Number(id), None)?.is_some() => continue,
                 Ok(()) => {
                     let why = format!("{target} forgets the ids of deleted versions; use --schemas translate");
                     (FindingKind::Conflict, format!("is lost: {}", self.registries.import_failure.get_or_init(|| why)))

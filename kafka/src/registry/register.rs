@@ -107,7 +107,7 @@ impl Replication<'_> {
     /// Reads the copy by its id, as a consumer will.
     fn confirm(&mut self, copy: Rc<Version>) -> Result<Outcome, Error> {
         let target = &self.registries.target;
-        let stored = target.schema(SchemaId::Number(copy.id))?.ok_or_else(|| self.unconfirmed(copy.id))?;
+        let stored = target.schema(SchemaId::Number(copy.id), None)?.ok_or_else(|| self.unconfirmed(copy.id))?;
         let meaning = self.target.meaning(&stored)?;
         if meaning != copy.meaning {
             return Err(self.unconfirmed(copy.id));

@@ -144,7 +144,7 @@ impl<'a> Replication<'a> {
 
     /// Only reads.
     pub fn id_state(&mut self, subject: &SubjectPair, version: &Version) -> Result<IdState, Error> {
-        let Some(found) = self.registries.target.schema(SchemaId::Number(version.id))? else {
+        let Some(found) = self.registries.target.schema(SchemaId::Number(version.id), None)? else {
             return Ok(IdState::Free);
         };
         let meaning = self.target.meaning(&found)?;

@@ -120,12 +120,15 @@ impl Resolver {
     /// Whether the source responds with another schema than before, as a registry that was rebuilt can.
     fn is_reassigned(&self, id: SchemaId) -> bool {
         let Some(known) = self.source_hashes.get(&id) else { return false };
-        matches!(self.registries.source.schema(id), Ok(Some(schema)) if schema.text_hash() != *known)
+        matches!(self.registries.source.schema(id, None), Ok(Some(schema)) if schema.text_hash() != *known)
     }
 
     /// Only a response of the target takes an id away.
     fn is_gone(&self, id: SchemaId, text_hash: u64) -> bool {
-        self.registries.target.schema(id).is_ok_and(|found| found.is_none_or(|schema| schema.text_hash() != text_hash))
+        self.registries
+            .target
+            .schema(id, None)
+            .is_ok_and(|found| found.is_none_or(|schema| schema.text_hash() != text_hash))
     }
 
     fn remember(
@@ -212,7 +215,7 @@ fn resolution(
     };
     let target = &replication.registries.target;
     let text_hash = copy.schema.text_hash();
-    match (target.schema(id)?, id) {
+    match (target.schema(id, None)?, id) {
         (Some(schema), _) if schema.text_hash() == text_hash => Ok(Resolution::Present(id, text_hash)),
         (_, SchemaId::Number(id)) => Err(replication.unconfirmed(id)),
         _ => impossible(&format!("lacks the GUID {id} in {target}; use --schemas translate and a registry with GUIDs")),
