@@ -5,4 +5,4 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-REPLISOME_COMMIT=$(tools/commit.sh) exec cargo "$1" --locked --workspace --features replisome/crash-points "${@:2}"
+REPLISOME_COMMIT=$(tools/commit.sh) exec cargo "$1" --locked --workspace --features replisome/crash-points,replisome/bugs "${@:2}"

@@ -7,13 +7,7 @@ cd "$(dirname "$0")/.."
 target=$(tools/target-directory.sh)
 export REPLISOME_CHECK_INVARIANTS=1
 export REPLISOME_BIN=$target/optimized/replisome
-if [[ " $* " == *" bugs "* ]]; then
-  REPLISOME_BIN=$target/optimized/replisome-with-bugs
-  tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome
-  install -D "$target/debug/replisome" "$REPLISOME_BIN"
-else
-  tools/optimized.sh
-fi
+tools/optimized.sh
 if [[ " $* " =~ \ (upgrade|faults|all)\  && " $* " != *" --previous"* && -z ${REPLISOME_PREVIOUS:-} ]]; then
   tools/previous-release.sh "$target/optimized/replisome-previous"
   set -- --previous "$target/optimized/replisome-previous" "$@"

@@ -1,7 +1,7 @@
 //! Planted bugs. Each one disables a safeguard, to check that the simulation and the chaos tests detect it. See
 //! `docs/design/simulation.md`.
 //!
-//! Built only with the feature `bugs`, which only these tests use. `REPLISOME_BUG=no-barrier` then plants
+//! Built only with the feature `bugs`, which `tools/cargo.sh` selects. `REPLISOME_BUG=no-barrier` then plants
 //! one bug in the process. Without the feature, the compiler removes all checks for bugs.
 
 macro_rules! bugs {
@@ -86,6 +86,8 @@ bugs! {
     SwitchUnconfirmed = "switch-unconfirmed",
     /// A consumer group gets the offset after the right one. The simulation has no groups, so only the chaos tests find it.
     GroupAhead = "group-ahead",
+    /// A schema id is looked up without its subject. The simulation has no registries, so a test of `verify` finds it.
+    BareSchemaId = "bare-schema-id",
 }
 
 /// Whether a bug is planted.

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use common::bug::{self, Bug};
 use common::ids::ClusterName;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::contexts::ForeignSubject;
 use super::schema::{Schema, Version};
 use super::settings::Settings;
 use crate::client::schemas::{RegistryTransport, Response};
@@ -37,6 +39,8 @@ pub struct Registry {
 
 pub(super) struct SubjectList {
     pub names: BTreeSet<String>,
+    /// Those of the other contexts.
+    pub foreign: BTreeSet<ForeignSubject>,
     /// Apicurio lists only its first 1,000 subjects.
     pub is_complete: bool,
 }
@@ -145,7 +149,9 @@ impl Registry {
                 break length > PAGE_LENGTH;
             }
         };
-        Ok(SubjectList { names: all.iter().filter_map(|name| self.unqualified(name)).collect(), is_complete })
+        let names = all.iter().filter_map(|name| self.unqualified(name)).collect();
+        let foreign = all.iter().filter(|name| self.unqualified(name).is_none()).map(|name| ForeignSubject::new(name));
+        Ok(SubjectList { names, foreign: foreign.collect(), is_complete })
     }
 
     pub(super) fn version_numbers(&self, subject: &str, with_deleted: bool) -> Result<BTreeSet<i32>, Error> {
@@ -177,6 +183,18 @@ impl Registry {
             SchemaId::ApicurioHeader => None,
         };
         Ok(found.map(|schema| self.with_local_references(schema)))
+    }
+
+    /// What a consumer of the topic with this subject decodes with. Where the id is outside that subject, a consumer in a
+    /// named context needs the producer's strategy, and then gets the schema that has the id there.
+    pub(super) fn schema_for_consumer(&self, id: SchemaId, subject: &str) -> Result<Option<Schema>, Error> {
+        if bug::is(Bug::BareSchemaId) {
+            return self.schema(id, None);
+        }
+        match self.schema(id, Some(subject))? {
+            None if matches!(id, SchemaId::Number(_)) => self.schema(id, None),
+            found => Ok(found),
+        }
     }
 
     /// A context is named in the path, as consumers do. Not every registry with contexts has that path.

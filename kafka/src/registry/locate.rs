@@ -1,131 +1,270 @@
 //! Finds the subject and the version at the source that the id in a record stands for.
 //!
-//! Any bytes can look like an id. So one is translated only if the topic has a subject, or if the operator has named
-//! the topic or the subject.
+//! An id means what a consumer of the topic gets for it. If that is in another context than the route's, nothing is
+//! found.
+//!
+//! Any bytes can look like an id. A field has schemas if it has a subject (by its name, an alias or an association), or
+//! if `--schema-topics` says so. An id in any other field is *ambiguous*: its schema may be copied, but it never changes.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
+use common::bug::{self, Bug};
 use common::record_rules::IdMode;
 
-use super::names::{SubjectPair, is_key_or_value, topic_of};
+use super::client::{Registry, SubjectList, is_outage};
+use super::contexts::{ForeignSubject, foreign_subject, has_subject};
+use super::names::{SubjectPair, is_key_or_value, is_topic_record_name, subject_of, topic_of};
 use super::reader::Reader;
 use super::replication::Replication;
-use super::schema::Version;
+use super::schema::{Schema, Version};
 use crate::client::schemas::TopicPair;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::transform::{Field, SchemaId, SchemaUse};
 
+/// Held partitions retry each second, and the list of subjects can have megabytes.
+const LIST_LIFETIME: Duration = Duration::from_secs(30);
+
 pub enum Location {
-    Found(SubjectPair, Rc<Version>),
-    /// A key that only looks as if it had an id.
+    Found {
+        subject: SubjectPair,
+        version: Rc<Version>,
+        is_ambiguous: bool,
+    },
+    /// A key that keeps its bytes, has no subject, and only looks as if it had an id.
     NoSchema,
-    /// Why it has none, with the remedy.
+    /// Why the record must wait, with the remedy.
     Unknown(String),
+}
+
+/// The subjects of the source, as they were a moment ago.
+#[derive(Default)]
+pub struct RecentSubjects(Option<(SubjectList, Instant)>);
+
+/// The search for one id.
+pub struct Locator<'a, 'r> {
+    pub replication: &'a mut Replication<'r>,
+    pub subjects: &'a mut RecentSubjects,
+    pub topics: &'a TopicPair,
+    pub used: SchemaUse,
 }
 
 /// Why a subject may stand for the records of a topic, the best reason first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Relation {
+    Associated,
     OfTopic,
     Selected,
     RecordName,
     OfOtherTopic,
 }
 
-pub fn locate(replication: &mut Replication<'_>, topics: &TopicPair, used: SchemaUse) -> Result<Location, Error> {
-    let SchemaUse { field, id, mode, .. } = used;
-    if id == SchemaId::ApicurioHeader {
-        let why =
-            "ids in Apicurio's own headers are not supported; to copy such records unchanged, add --schemaless-topics";
-        return Ok(Location::Unknown(why.to_owned()));
-    }
-    let registries = replication.registries;
-    let source = &registries.source;
-    let own_subject = format!("{}-{field}", topics.source);
-    let has_own_subject = || source.version_numbers(&own_subject, true).map(|numbers| !numbers.is_empty());
-    let unknown = || -> Result<Location, Error> {
-        if field == Field::Key && mode == IdMode::Keep && !has_own_subject()? {
-            return Ok(Location::NoSchema);
+impl Locator<'_, '_> {
+    pub fn locate(mut self) -> Result<Location, Error> {
+        let SchemaUse { field, id, .. } = self.used;
+        if id == SchemaId::ApicurioHeader {
+            let why = "ids in Apicurio's own headers are not supported; to copy such records unchanged, add \
+                       --schemaless-topics";
+            return Ok(Location::Unknown(why.to_owned()));
         }
-        let of_id =
-            if matches!(id, SchemaId::Number(_)) { format!("--ignore-schema-id {id} or ") } else { String::new() };
-        Ok(Location::Unknown(format!(
-            "{source} has no schema with id {id}; to copy such records unchanged, add {of_id}--schemaless-topics"
-        )))
-    };
-    let Some(schema) = source.schema(id, None)? else { return unknown() };
-    let is_meant = |version: &Rc<Version>| match id {
-        SchemaId::Number(id) => version.id == id,
-        _ => version.schema == schema,
-    };
-    if let Some(version) = replication.source.history(&own_subject)?.into_iter().rfind(is_meant) {
-        return Ok(Location::Found(SubjectPair::new(&own_subject, Some(topics)), version));
+        let registries = self.replication.registries;
+        let source = &registries.source;
+        let name = subject_of(&self.topics.source, field);
+        let own_subject = match source.alias(&name) {
+            // The registry follows an alias by itself, so a user without access to settings still finds the versions.
+            Err(error) if error.kind == ErrorKind::ClusterDenied => name.clone(),
+            alias => alias?.unwrap_or_else(|| name.clone()),
+        };
+        if let Some(foreign) = ForeignSubject::parse(&own_subject) {
+            return Ok(Location::Unknown(foreign.explain(&self.topics.source)));
+        }
+        let schema = source.schema_for_consumer(id, &name)?;
+        if let Some(schema) = &schema
+            && let Some(version) = version_with(self.replication.source.history(&own_subject)?, id, schema)
+        {
+            return Ok(self.found(&own_subject, version, false));
+        }
+
+        let has_versions = !source.version_numbers(&own_subject, true)?.is_empty();
+        let associated = self.associated_subjects()?;
+        let has_own_subject = has_versions || associated.iter().any(|it| ForeignSubject::parse(it).is_none());
+        if !bug::is(Bug::BareSchemaId) {
+            if schema.is_some() && schema != source.schema(id, None)? {
+                return self.in_other_context().map(Location::Unknown);
+            }
+            if !has_own_subject && let Some(foreign) = self.only_foreign_subject(&associated)? {
+                return Ok(Location::Unknown(foreign.explain(&self.topics.source)));
+            }
+        }
+        let found = match &schema {
+            Some(schema) => self.search(schema, &associated)?,
+            None => None,
+        };
+        Ok(match found {
+            Some((subject, version)) if has_own_subject => self.found(&subject, version, false),
+            Some((subject, version)) => self.without_own_subject(&subject, version),
+            None => self.unknown_id(has_own_subject),
+        })
     }
 
-    let relation = |subject: &str| match subject {
-        _ if topic_of(subject) == Some(topics.source.as_str()) => Relation::OfTopic,
-        _ if registries.patterns.matches(subject) => Relation::Selected,
-        _ if is_key_or_value(subject) => Relation::OfOtherTopic,
-        _ => Relation::RecordName,
-    };
-    let search = |subjects: BTreeSet<String>| -> Result<_, Error> {
-        let mut subjects = Vec::from_iter(subjects);
-        subjects.sort_by_cached_key(|subject| (relation(subject), subject.ends_with("-value")));
-        for subject in subjects {
-            if let Some(version) = Reader::new(source).history(&subject)?.into_iter().rfind(is_meant) {
-                return Ok(Some((subject, version)));
-            }
-        }
-        Ok(None)
-    };
-    let mut found = if let SchemaId::Number(id) = id { search(source.subjects_with(id)?)? } else { None };
-    if found.is_none() {
-        found = search(source.subjects()?.names)?;
+    /// Most registries lack this call, and refuse it in their own ways. Without it, an id can only be more ambiguous.
+    fn associated_subjects(&self) -> Result<BTreeSet<String>, Error> {
+        let associations = match self.replication.registries.source.associations(self.topics.source.as_str()) {
+            Err(error) if is_outage(&error) => return Err(error),
+            result => result.unwrap_or_default(),
+        };
+        let field = self.used.field.to_string();
+        Ok(associations.into_iter().filter(|it| it.field == field).map(|it| it.subject).collect())
     }
-    let Some((subject, version)) = found else { return unknown() };
-    let relation = relation(&subject);
-    match mode {
-        IdMode::Keep => {
-            let is_of_other_values = relation == Relation::OfOtherTopic && subject.ends_with("-value");
-            if field == Field::Key && is_of_other_values && !has_own_subject()? {
-                return Ok(Location::NoSchema);
-            }
+
+    /// Why consumers get another schema than the route's context has under the id.
+    fn in_other_context(&mut self) -> Result<String, Error> {
+        let SchemaUse { field, id, .. } = self.used;
+        let source = &self.replication.registries.source;
+        let topic = &self.topics.source;
+        let mut foreign = foreign_subject(self.subjects.get(source)?, topic, field);
+        if foreign.is_none() {
+            foreign = foreign_subject(self.subjects.refresh(source)?, topic, field);
         }
-        IdMode::Translate => {
-            let is_topic_named = registries.schema_topics.matches(topics.source.as_str());
-            if let Some(confirm) = missing_confirmation(used, &subject, relation, is_topic_named)
-                && !has_own_subject()?
-            {
-                let or_keys = if field == Field::Key { ", or set --translate-keys off" } else { "" };
-                return Ok(Location::Unknown(format!(
-                    "a {field} seems to have schema id {id} of subject {subject}, but there is no subject \
-                     {own_subject}; if the records have that schema, add {confirm}; if they only look so, as numbers \
-                     can, add the topic to --schemaless-topics{or_keys}"
-                )));
+        Ok(match foreign {
+            Some(foreign) => foreign.explain(topic),
+            None => format!(
+                "in {source}, consumers of topic {topic} get schema id {id} from another context; give it to \
+                 --schema-context, with --schemas copy"
+            ),
+        })
+    }
+
+    /// The field's subject in another context, unless there is a reason to look in the route's context.
+    fn only_foreign_subject(&mut self, associated: &BTreeSet<String>) -> Result<Option<ForeignSubject>, Error> {
+        if self.is_topic_named() {
+            return Ok(None);
+        }
+        let list = self.subjects.get(&self.replication.registries.source)?;
+        if has_subject(list, &self.topics.source, self.used.field) {
+            return Ok(None);
+        }
+        let by_association = associated.iter().find_map(|subject| ForeignSubject::parse(subject));
+        Ok(by_association.or_else(|| foreign_subject(list, &self.topics.source, self.used.field)))
+    }
+
+    /// The best subject that has the id.
+    fn search(&self, schema: &Schema, associated: &BTreeSet<String>) -> Result<Option<(String, Rc<Version>)>, Error> {
+        let source = &self.replication.registries.source;
+        let relation =
+            |subject: &str| if associated.contains(subject) { Relation::Associated } else { self.relation(subject) };
+        let search_in = |subjects: BTreeSet<String>| -> Result<_, Error> {
+            let mut subjects = Vec::from_iter(subjects);
+            subjects.sort_by_cached_key(|subject| (relation(subject), subject.ends_with("-value")));
+            for subject in subjects {
+                if let Some(version) = version_with(Reader::new(source).history(&subject)?, self.used.id, schema) {
+                    return Ok(Some((subject, version)));
+                }
             }
+            Ok(None)
+        };
+        if let SchemaId::Number(id) = self.used.id
+            && let Some(found) = search_in(source.subjects_with(id)?)?
+        {
+            return Ok(Some(found));
+        }
+        search_in(source.subjects()?.names)
+    }
+
+    fn relation(&self, subject: &str) -> Relation {
+        match subject {
+            _ if topic_of(subject) == Some(self.topics.source.as_str()) => Relation::OfTopic,
+            _ if self.replication.registries.patterns.matches(subject) => Relation::Selected,
+            _ if is_key_or_value(subject) => Relation::OfOtherTopic,
+            _ => Relation::RecordName,
         }
     }
-    Ok(Location::Found(SubjectPair::new(&subject, Some(topics)), version))
+
+    /// Judges a valid id in a field without a subject of its own.
+    fn without_own_subject(&self, subject: &str, version: Rc<Version>) -> Location {
+        let SchemaUse { field, id, mode } = self.used;
+        let topic = &self.topics.source;
+        // `TOPIC-RECORDNAME` does not say that the keys have schemas too. Only a serializer writes a GUID.
+        let has_schemas = self.is_topic_named()
+            || (field == Field::Value && is_topic_record_name(subject, topic, &version.schema.text))
+            || matches!(id, SchemaId::Guid(_));
+        let is_of_other_topic = self.relation(subject) == Relation::OfOtherTopic;
+        if mode == IdMode::Keep {
+            if field == Field::Key && is_of_other_topic && subject.ends_with("-value") {
+                return Location::NoSchema;
+            }
+            return self.found(subject, version, !has_schemas);
+        }
+        // A route of 0.3.0 names all topics, so the subject of another topic needs a confirmation of its own.
+        let confirmation = match (has_schemas, is_of_other_topic) {
+            (true, false) => return self.found(subject, version, false),
+            (true, true) => "the subject to --subjects",
+            (false, true) => "the subject to --subjects and the topic to --schema-topics",
+            (false, false) => "the topic to --schema-topics",
+        };
+        Location::Unknown(format!(
+            "a {field} seems to have schema id {id} of subject {subject}, but there is no subject {}; if the records \
+             have that schema, add {confirmation}; {}",
+            subject_of(topic, field),
+            remedy_for_binary_data(self.used)
+        ))
+    }
+
+    fn unknown_id(&self, has_own_subject: bool) -> Location {
+        let SchemaUse { field, id, mode } = self.used;
+        let source = &self.replication.registries.source;
+        let remedy = match (field, mode, id) {
+            (Field::Key, IdMode::Keep, _) if !has_own_subject => return Location::NoSchema,
+            (Field::Key, IdMode::Translate, _) if !has_own_subject => remedy_for_binary_data(self.used),
+            (_, _, SchemaId::Number(_)) => {
+                format!("to copy such records unchanged, add --ignore-schema-id {id} or --schemaless-topics")
+            }
+            _ => "to copy such records unchanged, add --schemaless-topics".to_owned(),
+        };
+        Location::Unknown(format!("{source} has no schema with id {id}; {remedy}"))
+    }
+
+    fn is_topic_named(&self) -> bool {
+        self.replication.registries.schema_topics.matches(self.topics.source.as_str())
+    }
+
+    fn found(&self, subject: &str, version: Rc<Version>, is_ambiguous: bool) -> Location {
+        Location::Found { subject: SubjectPair::new(subject, Some(self.topics)), version, is_ambiguous }
+    }
 }
 
-/// What the operator must add before an id is translated in a field that has no subject of its own.
-fn missing_confirmation(
-    used: SchemaUse,
-    subject: &str,
-    relation: Relation,
-    is_topic_named: bool,
-) -> Option<&'static str> {
-    // Only a serializer writes the header with a GUID.
-    let has_schemas = is_topic_named || matches!(used.id, SchemaId::Guid(_));
-    // `TOPIC-value` says nothing about keys, and `TOPIC-RECORDNAME` need not.
-    let fits_field = !is_key_or_value(subject) && (used.field == Field::Value || !used.may_be_integer);
-    match relation {
-        Relation::OfOtherTopic if has_schemas => Some("the subject to --subjects"),
-        Relation::OfOtherTopic => Some("the subject to --subjects and the topic to --schema-topics"),
-        _ if has_schemas => None,
-        Relation::OfTopic if fits_field => None,
-        Relation::Selected if !used.may_be_integer => None,
-        Relation::OfTopic | Relation::Selected | Relation::RecordName => Some("the topic to --schema-topics"),
+/// What releases a field that has no schemas. The values of a topic with such keys may have them.
+pub fn remedy_for_binary_data(SchemaUse { field, id, mode }: SchemaUse) -> String {
+    let for_topic = "add the topic to --schemaless-topics";
+    let for_keys = match mode {
+        IdMode::Keep => format!("add --ignore-schema-id {id}"),
+        IdMode::Translate => "set --translate-keys off".to_owned(),
+    };
+    match field {
+        Field::Key => {
+            format!("if the keys are other data, such as numbers, {for_keys}; if the values are too, {for_topic}")
+        }
+        Field::Value => format!("if the values are other data, such as numbers, {for_topic}"),
+    }
+}
+
+fn version_with(history: Vec<Rc<Version>>, id: SchemaId, schema: &Schema) -> Option<Rc<Version>> {
+    history.into_iter().rfind(|version| match id {
+        SchemaId::Number(id) => version.id == id,
+        _ => version.schema == *schema,
+    })
+}
+
+impl RecentSubjects {
+    fn get(&mut self, source: &Registry) -> Result<&SubjectList, Error> {
+        match self.0.take().filter(|(_, read_at)| read_at.elapsed() < LIST_LIFETIME) {
+            Some(recent) => Ok(&self.0.insert(recent).0),
+            None => self.refresh(source),
+        }
+    }
+
+    fn refresh(&mut self, source: &Registry) -> Result<&SubjectList, Error> {
+        Ok(&self.0.insert((source.subjects()?, Instant::now())).0)
     }
 }

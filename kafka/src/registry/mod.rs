@@ -14,6 +14,7 @@
 
 mod client;
 mod compatibility;
+mod contexts;
 mod import;
 mod lag;
 mod locate;

@@ -1,10 +1,11 @@
 //! Which subjects belong to a topic, and what they are called at the target. Pure.
 
+use common::ids::TopicName;
 use common::route_options::RouteOptions;
 use regex::bytes::Regex;
 
 use crate::client::schemas::TopicPair;
-use crate::transform::whole_match;
+use crate::transform::{Field, whole_match};
 
 /// The limit of Confluent's registry.
 const CONTEXT_BYTES_MAX: usize = 255;
@@ -51,6 +52,21 @@ fn rename_like(topic: &str, example: &TopicPair) -> Option<String> {
 pub fn topic_of(subject: &str) -> Option<&str> {
     let is_file = subject.contains('/') || [".proto", ".json", ".avsc"].iter().any(|end| subject.ends_with(end));
     subject.rsplit_once('-').filter(|_| !is_file).map(|(topic, _)| topic)
+}
+
+/// The subject that a consumer with default settings sends with each id.
+pub fn subject_of(topic: &TopicName, field: Field) -> String {
+    format!("{topic}-{field}")
+}
+
+/// Whether `TopicRecordNameStrategy` can have given this subject to a schema. A name such as `shop-common` only happens
+/// to begin like a topic.
+pub fn is_topic_record_name(subject: &str, topic: &TopicName, schema_text: &str) -> bool {
+    if is_key_or_value(subject) || topic_of(subject) != Some(topic.as_str()) {
+        return false;
+    }
+    let name = &subject[topic.as_str().len() + 1..];
+    name.contains('.') || [format!("\"{name}\""), format!("message {name}")].iter().any(|it| schema_text.contains(it))
 }
 
 pub fn is_key_or_value(subject: &str) -> bool {
@@ -143,6 +159,13 @@ mod tests {
             assert_eq!(renamed(subject, source, target), expected);
             assert_eq!(renamed(expected, target, source), subject);
         }
+    }
+
+    #[test]
+    fn only_the_name_of_a_record_ties_a_subject_to_a_topic() {
+        let is_tied = |subject| is_topic_record_name(subject, &"shop".parse().unwrap(), r#"{"name":"Sale"}"#);
+        assert_eq!(["shop-Sale", "shop-com.shop.Sale"].map(is_tied), [true; 2]);
+        assert_eq!(["shop-common", "shop-key", "shop-eu-Sale", "shop-a.proto", "shop"].map(is_tied), [false; 5]);
     }
 
     #[test]

@@ -1,4 +1,6 @@
 //! Resolves the schema ids of records, and caches the results.
+//!
+//! An id has a meaning only together with its topic and field, so each key of a cache has these.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -9,12 +11,13 @@ use common::ids::TopicName;
 use common::printable;
 use common::record_rules::IdMode;
 
-use super::locate::{Location, locate};
-use super::names::SubjectPair;
+use super::client::Registry;
+use super::locate::{Location, Locator, RecentSubjects, remedy_for_binary_data};
+use super::names::{SubjectPair, subject_of};
 use super::registries::Registries;
 use super::replication::{IdState, Outcome, Replication};
 use super::report::describe;
-use super::schema::Version;
+use super::schema::{Schema, Version};
 use crate::client::schemas::{Resolved, SchemaResolver, TopicPair};
 use crate::error::{Error, ErrorKind};
 use crate::transform::{Field, SchemaId, SchemaUse};
@@ -27,28 +30,23 @@ const FAILURE_LIFETIME: Duration = Duration::from_secs(1);
 const CACHE_ENTRIES_MAX: usize = 50_000;
 /// All workers meet a new id at the same moment, and Apicurio makes a version of each concurrent write.
 const WRITE_JITTER_MS_MAX: u64 = 250;
-/// After so many different numbers in a row that are no ids, the keys of a topic count as binary data.
-const FALSE_IDS_MAX: usize = 16;
 
 pub struct Resolver {
     registries: Registries,
+    subjects: RecentSubjects,
     cache: BTreeMap<(TopicPair, SchemaUse), Entry>,
-    /// The `Schema::text_hash` that each id had at the source when it was first resolved.
-    source_hashes: BTreeMap<SchemaId, u64>,
-    /// By source topic.
-    false_key_ids: BTreeMap<TopicName, FalseIds>,
-}
-
-#[derive(Clone, Copy)]
-struct FalseIds {
-    count: usize,
-    checked_at: Instant,
+    /// The `Schema::text_hash` that each id had in a source topic when it was first resolved.
+    source_hashes: BTreeMap<(TopicName, SchemaUse), u64>,
+    /// The source topics whose keys have no schemas, and when that was last checked.
+    schemaless_keys: BTreeMap<TopicName, Instant>,
 }
 
 #[derive(Clone)]
 struct Entry {
     result: Result<Resolution, Error>,
     expires_at: Instant,
+    /// It follows from a subject that is not the topic's, so consumers may get something else.
+    is_tentative: bool,
 }
 
 #[derive(Clone)]
@@ -62,73 +60,95 @@ enum Resolution {
     Impossible(String),
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Confirmation {
+    Same,
+    Other,
+    Absent,
+    Unknown,
+}
+
 impl Resolver {
     pub fn new(registries: Registries) -> Self {
-        Self { registries, cache: BTreeMap::new(), source_hashes: BTreeMap::new(), false_key_ids: BTreeMap::new() }
+        Self {
+            registries,
+            subjects: RecentSubjects::default(),
+            cache: BTreeMap::new(),
+            source_hashes: BTreeMap::new(),
+            schemaless_keys: BTreeMap::new(),
+        }
     }
 
     /// Writes nothing.
+    ///
+    /// Each binary key can look like another id. So unless a subject or the operator says that keys have schemas, one
+    /// without a schema stands for all keys of its topic, until the next check.
     fn look_up(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
+        let is_kept_key = used.field == Field::Key && used.mode == IdMode::Keep;
+        if !is_kept_key || self.registries.schema_topics.matches(topics.source.as_str()) {
+            return self.look_up_id(topics, used);
+        }
+        let resolution = match self.schemaless_keys.get(&topics.source).copied() {
+            Some(checked_at) if checked_at.elapsed() < CONFIRM_AFTER => return Ok(Resolution::NoSchema),
+            Some(_) => self.look_up_id(topics, used).unwrap_or(Resolution::NoSchema),
+            None => self.look_up_id(topics, used)?,
+        };
+        if matches!(resolution, Resolution::NoSchema) {
+            self.schemaless_keys.insert(topics.source.clone(), Instant::now());
+        } else {
+            self.schemaless_keys.remove(&topics.source);
+        }
+        Ok(resolution)
+    }
+
+    fn look_up_id(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
         let started_at = Instant::now();
         let result = match self.cache.get(&(topics.clone(), used)).cloned() {
             Some(entry) if started_at < entry.expires_at => return entry.result,
-            _ if self.is_reassigned(used.id) => Ok(Resolution::Impossible(format!(
-                "{} has given id {} to another schema, so the latest copies may be misread; restore the registry, or \
-                 restart the workers to accept the new schema",
-                self.registries.source, used.id
-            ))),
-            Some(Entry { result: Ok(Resolution::Present(id, hash)), .. }) if !self.is_gone(id, hash) => {
-                Ok(Resolution::Present(id, hash))
-            }
-            Some(Entry { result: Ok(Resolution::NoSchema), .. }) if self.has_binary_keys(topics) => {
-                Ok(Resolution::NoSchema)
-            }
-            Some(Entry { result: Ok(Resolution::NoSchema), .. }) => {
-                self.replicate(topics, used, false).or(Ok(Resolution::NoSchema))
-            }
-            None if used.field == Field::Key && used.mode == IdMode::Keep => self.look_up_new_key(topics, used),
-            _ => self.replicate(topics, used, false),
+            expired => self.renew(topics, used, expired),
         };
         self.remember(topics, used, &result, started_at);
         result
     }
 
-    /// Each binary key can look like another id, so of these only one is looked up from time to time.
-    fn look_up_new_key(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
-        let is_binary = self.has_binary_keys(topics);
-        let known = self.false_key_ids.get(&topics.source).copied();
-        if is_binary && known.is_some_and(|known| known.checked_at.elapsed() < CONFIRM_AFTER) {
-            return Ok(Resolution::NoSchema);
-        }
-        let resolution = match self.replicate(topics, used, false) {
-            Err(_) if is_binary => Resolution::NoSchema,
-            result => result?,
+    /// Only the response of a registry takes a known id away.
+    fn renew(&mut self, topics: &TopicPair, used: SchemaUse, expired: Option<Entry>) -> Result<Resolution, Error> {
+        let at_source = match self.source_hashes.get(&(topics.source.clone(), used)) {
+            Some(hash) => confirm(&self.registries.source, &topics.source, used, *hash),
+            None => Confirmation::Unknown,
         };
-        if matches!(resolution, Resolution::NoSchema) {
-            let count = known.map_or(1, |known| known.count + 1);
-            self.false_key_ids.insert(topics.source.clone(), FalseIds { count, checked_at: Instant::now() });
-        } else {
-            self.false_key_ids.remove(&topics.source);
+        if at_source == Confirmation::Other {
+            return self.reassigned(topics, used);
         }
-        Ok(resolution)
+        match expired {
+            Some(Entry { result: Ok(Resolution::Present(id, hash)), is_tentative, .. }) => {
+                match confirm(&self.registries.target, &topics.target, SchemaUse { id, ..used }, hash) {
+                    Confirmation::Same if at_source == Confirmation::Same => Ok(Resolution::Present(id, hash)),
+                    Confirmation::Same | Confirmation::Unknown if !is_tentative => Ok(Resolution::Present(id, hash)),
+                    _ => self.replicate(topics, used, false),
+                }
+            }
+            Some(Entry { result: Ok(Resolution::NoSchema), .. }) => {
+                self.replicate(topics, used, false).or(Ok(Resolution::NoSchema))
+            }
+            _ => self.replicate(topics, used, false),
+        }
     }
 
-    fn has_binary_keys(&self, topics: &TopicPair) -> bool {
-        self.false_key_ids.get(&topics.source).is_some_and(|known| known.count >= FALSE_IDS_MAX)
-    }
-
-    /// Whether the source responds with another schema than before, as a registry that was rebuilt can.
-    fn is_reassigned(&self, id: SchemaId) -> bool {
-        let Some(known) = self.source_hashes.get(&id) else { return false };
-        matches!(self.registries.source.schema(id, None), Ok(Some(schema)) if schema.text_hash() != *known)
-    }
-
-    /// Only a response of the target takes an id away.
-    fn is_gone(&self, id: SchemaId, text_hash: u64) -> bool {
-        self.registries
-            .target
-            .schema(id, None)
-            .is_ok_and(|found| found.is_none_or(|schema| schema.text_hash() != text_hash))
+    /// The source responds with another schema than before: from another context, or because it was rebuilt.
+    fn reassigned(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
+        let may_write = || false;
+        let mut replication = Replication::new(&self.registries, used.mode, Some(topics), &may_write);
+        let locator = Locator { replication: &mut replication, subjects: &mut self.subjects, topics, used };
+        let why = match locator.locate()? {
+            Location::Unknown(why) => why,
+            Location::Found { .. } | Location::NoSchema => format!(
+                "{} has given id {} to another schema, so the latest copies may be misread; restore the registry, or \
+                 restart the workers to accept the new schema",
+                self.registries.source, used.id
+            ),
+        };
+        Ok(Resolution::Impossible(why))
     }
 
     fn remember(
@@ -149,48 +169,75 @@ impl Resolver {
                 self.cache.pop_first();
             }
         }
-        self.cache
-            .insert((topics.clone(), used), Entry { result: result.clone(), expires_at: Instant::now() + lifetime });
+        self.cache.insert(
+            (topics.clone(), used),
+            Entry { result: result.clone(), expires_at: Instant::now() + lifetime, is_tentative: false },
+        );
     }
 
     fn replicate(&mut self, topics: &TopicPair, used: SchemaUse, writes: bool) -> Result<Resolution, Error> {
         let may_write = || writes;
         let mut replication = Replication::new(&self.registries, used.mode, Some(topics), &may_write);
-        let (subject, version) = match locate(&mut replication, topics, used)? {
-            Location::Found(subject, version) => (subject, version),
+        let locator = Locator { replication: &mut replication, subjects: &mut self.subjects, topics, used };
+        let (subject, version, is_ambiguous) = match locator.locate()? {
+            Location::Found { subject, version, is_ambiguous } => (subject, version, is_ambiguous),
             Location::NoSchema => return Ok(Resolution::NoSchema),
             Location::Unknown(why) => return Ok(Resolution::Impossible(why)),
         };
-        let resolution = resolution(&mut replication, used, &subject, &version)?;
+        let resolution = match resolution(&mut replication, topics, used, &subject, &version)? {
+            Resolution::Impossible(why) if is_ambiguous => {
+                Resolution::Impossible(format!("{why}; {}", remedy_for_binary_data(used)))
+            }
+            resolution => resolution,
+        };
+        // A GUID does not show that the numbers in its topic are ids.
+        if !matches!(used.id, SchemaId::Number(_)) {
+            return Ok(resolution);
+        }
         // The other ids of the subject then cost two requests each, and not a reading of all versions.
         let histories = replication.histories(&subject)?;
-        let is_own_subject = subject.source == format!("{}-{}", topics.source, used.field);
-        let fits_any_size = is_own_subject && used.mode == IdMode::Translate;
-        let sizes: &[bool] = if fits_any_size { &[false, true] } else { &[used.may_be_integer] };
+        let is_tentative = subject.source != subject_of(&topics.source, used.field);
         for original in &histories.source {
+            let sibling = SchemaUse { id: SchemaId::Number(original.id), ..used };
             if self.source_hashes.len() < CACHE_ENTRIES_MAX {
-                self.source_hashes.entry(SchemaId::Number(original.id)).or_insert(original.schema.text_hash());
+                self.source_hashes.entry((topics.source.clone(), sibling)).or_insert(original.schema.text_hash());
             }
             let Some(copy) = histories.copy_of(original) else { continue };
-            for &may_be_integer in sizes {
-                let result = Ok(Resolution::Present(SchemaId::Number(copy.id), copy.schema.text_hash()));
-                let key = (topics.clone(), SchemaUse { id: SchemaId::Number(original.id), may_be_integer, ..used });
-                self.cache.entry(key).or_insert(Entry { result, expires_at: Instant::now() });
-            }
+            let result = Ok(Resolution::Present(SchemaId::Number(copy.id), copy.schema.text_hash()));
+            let entry = Entry { result, expires_at: Instant::now(), is_tentative };
+            self.cache.entry((topics.clone(), sibling)).or_insert(entry);
         }
         Ok(resolution)
     }
 }
 
+/// Whether the consumers of a topic get the schema with this `Schema::text_hash`.
+fn confirm(registry: &Registry, topic: &TopicName, used: SchemaUse, text_hash: u64) -> Confirmation {
+    match registry.schema_for_consumer(used.id, &subject_of(topic, used.field)) {
+        Ok(Some(schema)) if schema.text_hash() == text_hash => Confirmation::Same,
+        Ok(Some(_)) => Confirmation::Other,
+        Ok(None) => Confirmation::Absent,
+        Err(_) => Confirmation::Unknown,
+    }
+}
+
 fn resolution(
     replication: &mut Replication<'_>,
+    topics: &TopicPair,
     used: SchemaUse,
     subject: &SubjectPair,
     version: &Version,
 ) -> Result<Resolution, Error> {
     let impossible = |why: &str| Ok(Resolution::Impossible(format!("schema {} {why}", describe(subject, version))));
-    let copy = match replication.replicate(subject, version)? {
-        Outcome::Present(copy) => copy,
+    let (id, text_hash) = match replication.replicate(subject, version)? {
+        Outcome::Present(copy) => {
+            let id = match (used.id, copy.guid) {
+                (SchemaId::Number(_), _) => SchemaId::Number(copy.id),
+                (_, Some(guid)) if used.mode == IdMode::Translate => SchemaId::Guid(guid),
+                _ => used.id,
+            };
+            (id, copy.schema.text_hash())
+        }
         Outcome::Missing => return Ok(Resolution::Missing),
         Outcome::IdTaken => {
             return impossible(
@@ -203,20 +250,21 @@ fn resolution(
                 && used.id == SchemaId::Number(version.id)
                 && let IdState::Same(schema) = replication.id_state(subject, version)?
             {
-                return Ok(Resolution::Present(used.id, schema.text_hash()));
+                (used.id, schema.text_hash())
+            } else {
+                return impossible(&format!("cannot be copied: {why}"));
             }
-            return impossible(&format!("cannot be copied: {why}"));
         }
     };
-    let id = match (used.id, copy.guid) {
-        (SchemaId::Number(_), _) => SchemaId::Number(copy.id),
-        (_, Some(guid)) if used.mode == IdMode::Translate => SchemaId::Guid(guid),
-        _ => used.id,
-    };
     let target = &replication.registries.target;
-    let text_hash = copy.schema.text_hash();
-    match (target.schema(id, None)?, id) {
+    let name = subject_of(&topics.target, used.field);
+    let is_copy = |schema: Schema| schema.text_hash() == text_hash;
+    match (target.schema_for_consumer(id, &name)?, id) {
         (Some(schema), _) if schema.text_hash() == text_hash => Ok(Resolution::Present(id, text_hash)),
+        (Some(_), SchemaId::Number(_)) if target.schema(id, None)?.is_some_and(is_copy) => impossible(&format!(
+            "has id {id} at the target, for which consumers get another schema from subject {name} of another \
+             context; delete that subject permanently, or copy the topic with a new route and --rename"
+        )),
         (_, SchemaId::Number(id)) => Err(replication.unconfirmed(id)),
         _ => impossible(&format!("lacks the GUID {id} in {target}; use --schemas translate and a registry with GUIDs")),
     }
@@ -236,7 +284,7 @@ impl SchemaResolver for Resolver {
         }
         match resolution {
             Resolution::Present(id, _) => Ok(Resolved::Id(id)),
-            Resolution::NoSchema if self.has_binary_keys(topics) => Ok(Resolved::BinaryKeys),
+            Resolution::NoSchema if self.schemaless_keys.contains_key(&topics.source) => Ok(Resolved::BinaryKeys),
             Resolution::NoSchema => Ok(Resolved::Id(used.id)),
             Resolution::Impossible(why) => Err(Error::new(ErrorKind::InvalidRecord, printable::line(&why))),
             Resolution::Missing => unreachable!("schema id {} could be written", used.id),

@@ -280,14 +280,14 @@ impl CompiledPeriod {
 
     fn schema_of(&self, body: &Body<'_>, field: Field) -> Option<SchemaUse> {
         let mode = self.mode(field)?;
-        let schema_id::Located { id, may_be_integer, .. } = schema_id::locate(body, field)?;
+        let id = schema_id::locate(body, field)?.id;
         if let SchemaId::Number(number) = id {
             let is_binary_key = (field, mode) == (Field::Key, IdMode::Keep) && number > KEPT_KEY_ID_MAX;
             if is_binary_key || self.schemas.ignored_ids.contains(&number) {
                 return None;
             }
         }
-        Some(SchemaUse { field, id, mode, may_be_integer: may_be_integer && mode == IdMode::Translate })
+        Some(SchemaUse { field, id, mode })
     }
 }
 

@@ -24,8 +24,6 @@ pub struct SchemaUse {
     /// The id at the source.
     pub id: SchemaId,
     pub mode: IdMode,
-    /// Whether the id is to be translated in a field of 8 bytes. Integers of that size look like ids from 16,777,216 on.
-    pub may_be_integer: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -48,7 +46,6 @@ pub enum SchemaId {
 pub(super) struct Located {
     pub id: SchemaId,
     pub position: usize,
-    pub may_be_integer: bool,
 }
 
 pub(super) fn locate(body: &Body<'_>, field: Field) -> Option<Located> {
@@ -61,7 +58,7 @@ pub(super) fn locate(body: &Body<'_>, field: Field) -> Option<Located> {
         if header.name == header_name {
             header_value = header.value;
         } else if matches!(header.name.strip_prefix(apicurio_prefix), Some(b"globalId" | b"contentId")) {
-            return Some(Located { id: SchemaId::ApicurioHeader, position: 0, may_be_integer: false });
+            return Some(Located { id: SchemaId::ApicurioHeader, position: 0 });
         }
     }
     let (magic, encoded) = header_value.unwrap_or(data).split_first()?;
@@ -71,8 +68,7 @@ pub(super) fn locate(body: &Body<'_>, field: Field) -> Option<Located> {
         GUID_MAGIC if header_value.is_some() => SchemaId::Guid(Uuid::from_bytes(*encoded.first_chunk()?)),
         _ => return None,
     };
-    let may_be_integer = header_value.is_none() && data.len() == size_of::<i64>();
-    Some(Located { id, position: body.position_of(encoded), may_be_integer })
+    Some(Located { id, position: body.position_of(encoded) })
 }
 
 impl Located {

@@ -14,6 +14,8 @@ use crate::scenario::SWITCH_FROM;
 const STARTS: [u64; 5] = [1, 1_001, 2_001, 3_001, 4_001];
 /// The maximum number of seeds per search.
 const SEEDS_MAX: u64 = 100;
+/// The simulation has no consumer groups and no schema registries.
+const NOT_SIMULATED: [Bug; 2] = [Bug::GroupAhead, Bug::BareSchemaId];
 
 /// The results for one bug.
 struct Hunt {
@@ -25,7 +27,7 @@ struct Hunt {
 /// Searches for each bug whose name starts with `prefix` and prints a table. Fails if a search finds nothing.
 pub fn run(prefix: &str, jobs: usize) -> ExitCode {
     let bugs: Vec<Bug> =
-        Bug::ALL.iter().filter(|bug| bug.name().starts_with(prefix) && **bug != Bug::GroupAhead).copied().collect();
+        Bug::ALL.iter().filter(|bug| bug.name().starts_with(prefix) && !NOT_SIMULATED.contains(bug)).copied().collect();
     let next = AtomicUsize::new(0);
     let hunt = || {
         let mut hunts = Vec::new();

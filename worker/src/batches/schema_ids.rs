@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     fn key(id: i32) -> SchemaUse {
-        SchemaUse { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep, may_be_integer: false }
+        SchemaUse { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep }
     }
 
     /// Responds to the lookup that is due, which must be for this schema.

@@ -90,11 +90,11 @@ impl State {
             ));
             self.noted_topics.insert(topic.clone());
         }
-        Ok(Some(if must_stay_equal(&plan.options, topic, schema) { schema.id } else { assumed }))
+        Ok(Some(if must_stay_equal(&plan.options, topic) { schema.id } else { assumed }))
     }
 }
 
-/// Whether an ambiguous id counts as data: it can be part of a number, or the options say that the topic has no schemas.
-fn must_stay_equal(options: &RouteOptions, topic: &TopicName, schema: SchemaUse) -> bool {
-    schema.may_be_integer || !options.schema_topics.is_empty() || is_schemaless(options, topic).unwrap_or(true)
+/// Whether an ambiguous id counts as data: the options say that the topic has no schemas.
+fn must_stay_equal(options: &RouteOptions, topic: &TopicName) -> bool {
+    !options.schema_topics.is_empty() || is_schemaless(options, topic).unwrap_or(true)
 }
