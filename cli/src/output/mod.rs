@@ -7,6 +7,7 @@
 pub mod estimate;
 pub mod failover;
 pub mod failure;
+pub mod filtered;
 pub mod fit;
 pub mod lag;
 pub mod live;

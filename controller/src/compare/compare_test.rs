@@ -4,13 +4,16 @@ use std::ops::Range;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, StartPosition};
+use common::record_rules::{RecordFilter, RecordRules, RuleHistory};
 use futures_util::FutureExt;
 use kafka::batch::{Builder, Codec, RawRecord, body};
 use kafka::client::batches::Fetched;
 use kafka::error::Error;
 use kafka::record::Record;
+use kafka::transform::Transform;
 
 use super::deleted::{Counter, Deleted, Location, locate};
+use super::filtered::{FilterCounts, Sample};
 use super::key_table::{KeyTable, ROW_BYTES};
 use super::keys::{ComparedKeys, KeyComparison, add_other_source};
 use super::{CopiedPartition, Log};
@@ -214,4 +217,26 @@ fn without_a_trail_the_first_record_of_the_target_is_searched() {
     assert_eq!(count(&source, &after_earlier_records, false).records, 0);
     let replaced = [(0, 1, Some(0)), (1, 1, Some(1))];
     assert_eq!(count(&replaced, &[(71, 1, Some(1))], true).records, 0);
+}
+
+#[test]
+fn a_sample_is_bounded_and_says_whether_it_has_all_records() {
+    let filter = RecordFilter { keep_key: vec![r"\x00".to_owned()], ..RecordFilter::default() };
+    let transform = Transform::new(None, &RuleHistory::constant(RecordRules { filter, ..Default::default() })).unwrap();
+    let source = rows(0, 0..100);
+    let log = Log::from_fn(0..100, |from| fetch(&source, from));
+    let read = |offsets_max, bytes_max| {
+        let sample = Sample::read(&log, &transform, offsets_max, bytes_max).now_or_never().unwrap();
+        (sample.counts.kept, sample.counts.dropped, sample.is_partial)
+    };
+    assert_eq!(read(1_000, usize::MAX), (1, 99, false));
+    assert_eq!(read(30, usize::MAX), (0, 30, true));
+    assert_eq!(read(1_000, 1), (1, 19, true));
+}
+
+#[test]
+fn offsets_before_the_start_of_a_route_do_not_count_as_dropped() {
+    let mut syncs = OffsetSyncs::begin("t", 500, 70);
+    syncs.advance_to(OffsetSync { source: 600, sequence: 30, target: 140 });
+    assert_eq!(FilterCounts::of_syncs(&syncs), FilterCounts { kept: 30, dropped: 70 });
 }

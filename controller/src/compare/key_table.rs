@@ -14,6 +14,8 @@ use std::path::PathBuf;
 use common::reason::Side;
 use kafka::error::{Error, ErrorKind};
 
+use super::filtered::FilterCounts;
+
 /// The memory for the last record of one key on one side.
 pub const ROW_BYTES: usize = size_of::<Row>();
 const ENCODED_BYTES: usize = 34;
@@ -22,6 +24,8 @@ pub struct KeyTable {
     rows: Vec<Row>,
     rows_max: usize,
     spill: Option<Spill>,
+    /// What the filter did with the source records that were read.
+    pub(super) filtered: FilterCounts,
     /// The next offset of each `Side`.
     pub(super) read_until: [i64; 2],
     /// The size of the batches before it.
@@ -89,6 +93,7 @@ impl KeyTable {
             rows: Vec::new(),
             rows_max: (bytes_max / ROW_BYTES).max(1),
             spill: None,
+            filtered: FilterCounts::default(),
             read_until: [0; 2],
             read_bytes: [0; 2],
             may_differ: true,

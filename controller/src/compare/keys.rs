@@ -21,6 +21,7 @@ use kafka::client::reader::{Budget, Reader};
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::{IdComparison, SchemaId, SchemaUse};
 
+use super::filtered::FilterCounts;
 use super::key_table::{Entry, KeyTable, Last, Origin};
 use super::log::damaged;
 use super::{CopiedPartition, Log, readable_offsets};
@@ -69,6 +70,8 @@ pub struct ComparedKeys {
     pub foreign: u64,
     /// Those that differ because their last record on one side is a stranded one.
     pub stranded: u64,
+    /// The source records that the route has passed. These are not numbers of keys.
+    pub filtered: FilterCounts,
     /// The first source offset that is not copied yet, if there is one.
     pub uncopied_from: Option<i64>,
     /// At most `DIFFERENCES_MAX`, by their offsets.
@@ -103,6 +106,10 @@ impl<'a> KeyComparison<'a> {
     /// Takes in the next batch that consumers see, if the caller reads the log anyway.
     pub fn add(&self, side: Side, batch: &Batch, table: &mut KeyTable) -> Result<(), Error> {
         self.each_record(side, batch, |key, last| table.push(key_hash(key), side.into(), last))?;
+        if side == Side::Source {
+            let passed = self.source.offsets.start..self.partition.copied_until;
+            table.filtered.add_batch(&self.partition.transform, batch, &passed).map_err(damaged)?;
+        }
         table.read_until[side as usize] = batch.header.next_offset();
         table.read_bytes[side as usize] += batch.size();
         table.make_room()
@@ -134,7 +141,7 @@ impl<'a> KeyComparison<'a> {
 
     /// Judges each key, and confirms as many differences as the table's memory holds.
     pub async fn finish(mut self, mut table: KeyTable) -> Result<ComparedKeys, Error> {
-        let mut compared = ComparedKeys::default();
+        let mut compared = ComparedKeys { filtered: table.filtered, ..ComparedKeys::default() };
         let mut suspects = Entries::new();
         let suspects_max = table.entries_max().max(DIFFERENCES_MAX);
         table.each_entry(|hash, entry| match self.judge(&entry) {

@@ -2,12 +2,14 @@
 //!
 //! ```text
 //!   CopiedPartition, and the Log of each side ──┬─> deleted  which copies has the target deleted?
+//!                                               ├─> filtered how many records does the filter drop?
 //!                                               └─> keys     would an application build the same table?
 //! ```
 
 #[cfg(test)]
 mod compare_test;
 pub mod deleted;
+pub mod filtered;
 pub mod key_table;
 pub mod keys;
 mod log;

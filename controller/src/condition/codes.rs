@@ -281,4 +281,10 @@ codes! {
     ImportMode = "import-mode" => Rule::new(Routes, Critical).warns("import-mode"),
     /// The target lacks the records that a filter has dropped.
     RecordsFiltered = "records-filtered" => Rule::at_switch(Routes).warns("filter"),
+    /// The filter drops all records of a topic.
+    FilterDropsAll = "filter-drops-all" => Rule::new(Routes, Warning).warns("filter-matches"),
+    /// A filter selects by keys that have a schema, so it sees their encoded bytes.
+    FilterEncodedKeys = "filter-encoded-keys" => Rule::at_switch(Routes).action("filter"),
+    /// `--keep-header` names several headers, of which a record needs only one.
+    FilterAlternatives = "filter-alternatives" => Rule::at_switch(Routes).action("filter"),
 }

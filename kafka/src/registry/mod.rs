@@ -16,6 +16,7 @@ mod client;
 mod compatibility;
 mod contexts;
 mod import;
+mod key_subjects;
 mod lag;
 mod locate;
 mod modes;
@@ -37,6 +38,7 @@ mod threads;
 mod transport;
 
 pub use client::Registry;
+pub use key_subjects::topics_with_key_subjects;
 pub use modes::{check_import, make_writable, try_import};
 pub use names::{Contexts, NamePatterns, check_options};
 pub use pass::{Pass, Scope};

@@ -175,6 +175,15 @@ impl Transform {
         self.periods.iter().any(|period| period.mode(field) == Some(IdMode::Translate))
     }
 
+    /// Whether a source record is left out for its provenance, before the filter sees it.
+    ///
+    /// # Errors
+    /// If the record cannot be read.
+    pub fn skips(&self, record: &RawRecord<'_>) -> Result<bool, Damaged> {
+        let Some(provenance) = &self.provenance else { return Ok(false) };
+        Ok(provenance.skips(&Body::of(record)?))
+    }
+
     /// Whether the filter keeps a source record.
     ///
     /// # Errors

@@ -2,14 +2,17 @@
 
 use replisome_tests::filters::{DROPPED_METRIC, FilteredTopic, KEEP_EU, KEEP_US, east, is_of, orders, west};
 use replisome_tests::fleet::{Fleet, TIMEOUT};
+use replisome_tests::kafka_cluster::shared;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::probe::Probe;
 use replisome_tests::produce::Producer;
 use replisome_tests::proxy::{ApiKey, Proxy};
+use replisome_tests::schema_registry::{FakeRegistry, avro};
 use replisome_tests::scratch::Scratch;
 use replisome_tests::{contents, wait};
-use serde_json::json;
+use serde_json::{Value, json};
 
+const DROPS_ALL: &str = "filter-drops-all";
 const BOTH: &[&str] = &["us", "eu"];
 
 #[track_caller]
@@ -17,6 +20,20 @@ fn wait_for_dropped(probe: &Probe, topic: &FilteredTopic, count: u32) {
     wait::until_true(&format!("the metric counts {count} dropped records"), TIMEOUT, || {
         probe.metric(DROPPED_METRIC, topic.name, 0, "") == Some(count.into())
     });
+}
+
+#[track_caller]
+fn wait_for_counts(fleet: &Fleet, route: &str, kept: i64, dropped: i64) {
+    wait::until_true(&format!("the route has kept {kept} records and dropped {dropped}"), TIMEOUT, || {
+        let route = fleet.json_or_none(&["route", "describe", route]);
+        route.is_some_and(|route| route["kept_records"] == kept && route["dropped_records"] == dropped)
+    });
+}
+
+/// A field of the rows with this code.
+fn fields_of(rows: &Value, code: &str, field: &str) -> Vec<Value> {
+    let rows = rows.as_array().expect("a list").iter();
+    rows.filter(|row| row["code"] == code).map(|row| row[field].clone()).collect()
 }
 
 /// Leaves the worker dead after it has copied all records, but before it has committed their offset.
@@ -61,6 +78,63 @@ fn half_of_the_records_arrive_once_through_kills_and_a_change() {
     fleet.kill_controllers();
     fleet.start_controllers();
     topic.assert_groups(&fleet, &[2_002, change - 1, change + 501]);
+    let dropped = topic.source_end() - topic.target_end();
+    wait_for_counts(&fleet, topic.name, topic.target_end(), dropped);
+    assert_eq!(fleet.json(&["verify", "--route", topic.name])["dropped"], dropped);
+}
+
+#[test]
+fn only_a_filter_that_drops_all_records_of_a_topic_is_a_finding() {
+    let route = "filter-all";
+    let quoted = FilteredTopic::create("filter-all-quoted", &[]);
+    quoted.write(&["\"eu\"", "confidential"], 200);
+    let rare = FilteredTopic::create("filter-all-rare", &[]);
+    rare.write(&["eu"], 1);
+    rare.write(&["us"], 2_000);
+    let few = FilteredTopic::create("filter-all-few", &[("cleanup.policy", "compact")]);
+    few.write(&["us"], 5);
+    FilteredTopic::create("filter-all-idle", &[]);
+    let registry = FakeRegistry::start();
+    registry.register("filter-all-rare-key", &avro("Key"));
+    let mut fleet = Fleet::start(1, 1);
+    fleet.add_cluster_with_registry("west", shared().0, &registry);
+    fleet.ok(&["cluster", "add", "east", "--bootstrap", east()]);
+    let flags = [&[route, "--source", "west", "--target", "east", "--include", "filter-all-.*"][..], &KEEP_EU].concat();
+
+    let traps = ["--keep-header", "consent=yes", "--drop-key", "test-.*"];
+    let plan = fleet.json(&[&["route", "plan"][..], &flags, &traps].concat());
+    assert_eq!(fields_of(&plan, DROPS_ALL, "topic"), [quoted.name], "{plan:#}");
+    assert_eq!(fields_of(&plan, "filter-encoded-keys", "topic"), [rare.name], "{plan:#}");
+    assert_eq!(fields_of(&plan, "filter-alternatives", "action"), ["filter"], "{plan:#}");
+    let text = plan.to_string();
+    assert!(text.contains("keeps 1 and drops 2,205") && !text.contains("confidential"), "{plan:#}");
+
+    let added = fleet.ok(&[&["route", "add"][..], &flags].concat());
+    added.expect(0, &["drops all 200 records of topic filter-all-quoted"]);
+    wait_for_counts(&fleet, route, 1, 2_205);
+    fleet.kill_controllers();
+    fleet.start_controllers();
+    assert_eq!(fleet.wait_for_codes(&[DROPS_ALL])[0]["topics"], json!([quoted.name]));
+    wait_for_counts(&fleet, route, 1, 2_205);
+    let described = fleet.ok(&["route", "describe", route]).stdout;
+    assert!(described.contains("2,205 records") && described.contains(DROPS_ALL), "{described}");
+
+    fleet.ok(&["route", "wait", route]);
+    assert_eq!(fleet.json(&["verify", "--route", route])["dropped"], 2_205);
+    fleet.cli(&["verify", "--route", route, "--topic", quoted.name]).expect(1, &["has dropped all 200"]);
+    fleet.ok(&["verify", "--route", route, "--topic", quoted.name, "--allow-empty"]);
+    let verified = fleet.ok(&["verify", "--route", route, "--topic", few.name]).stdout;
+    assert!(verified.contains("the filter has dropped 5"), "{verified}");
+
+    // This mends one topic, and breaks one that has a copy.
+    let updated = fleet.ok(&["route", "update", route, "--keep-header", "region=\"eu\""]);
+    updated.expect(0, &["drops all 2,001 records of topic filter-all-rare"]);
+    rare.write(&["eu"], 100);
+    wait_for_counts(&fleet, route, 1, 2_305);
+    let switched = fleet.json(&["route", "switch", route]);
+    let checks = switched["checks"].as_array().expect("a list");
+    let check = checks.iter().find(|check| check["code"] == DROPS_ALL).map(Value::to_string);
+    assert!(check.is_some_and(|check| check.contains(rare.name) && !check.contains(quoted.name)), "{switched:#}");
 }
 
 #[test]

@@ -26,6 +26,7 @@ use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, routes
 use crate::input::route_options;
 use crate::output::failover::{LossFields, SwitchRow};
 use crate::output::failure::Failure;
+use crate::output::filtered::dropped_text;
 use crate::output::lag::LagFields;
 use crate::output::print::{self, Column, Row};
 use crate::output::switched::shown_state;
@@ -200,6 +201,8 @@ pub struct RouteRow {
     source_seen_at: Option<String>,
     records_per_second: Option<u64>,
     bytes_per_second: Option<u64>,
+    kept_records: Option<u64>,
+    dropped_records: Option<u64>,
     trouble: Option<String>,
     pause_reason: Option<String>,
     group: String,
@@ -226,6 +229,8 @@ impl From<Route> for RouteRow {
             lag_seconds: route.lag_seconds,
             records_per_second: route.records_per_second,
             bytes_per_second: route.bytes_per_second,
+            kept_records: route.kept_records,
+            dropped_records: route.dropped_records,
             trouble: units::given(route.trouble),
             pause_reason: units::given(route.pause_reason),
             group: route.group,
@@ -347,6 +352,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
     let route = print::only(reply.routes, &format!("route {name}"))?;
     let request = ListTopicsRequest { route: name.to_string(), ..Default::default() };
     let failover = route.failover_outlook();
+    let dropped = dropped_text(&route);
     let details = RouteDetails {
         engine_reason: route.engine_reason.clone(),
         route: route.into(),
@@ -370,6 +376,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Behind", units::behind(route.lag_seconds)),
             ("Records/s", units::count(route.records_per_second)),
             ("Throughput", units::rate(route.bytes_per_second)),
+            ("Dropped", dropped.unwrap_or_default()),
             ("Topics", route.topics.to_string()),
             ("Partitions", route.partitions.to_string()),
             ("Failover", failover.unwrap_or_default()),

@@ -9,6 +9,7 @@ use common::offset_syncs::is_computed;
 use common::offsets::StartPosition;
 use common::reason::Side;
 use controller::compare::deleted::{Counter, Deleted};
+use controller::compare::filtered::FilterCounts;
 use controller::compare::key_table::KeyTable;
 use controller::compare::keys::KeyComparison;
 use controller::compare::{CopiedPartition, Log};
@@ -54,7 +55,9 @@ pub struct Started<'a> {
 impl Started<'_> {
     pub async fn finish(mut self) -> Result<Outcome, Error> {
         if let Some((comparison, table)) = self.keys {
-            self.outcome.keys = Some(comparison.finish(table).await?);
+            let keys = comparison.finish(table).await?;
+            self.outcome.filtered = keys.filtered;
+            self.outcome.keys = Some(keys);
         }
         Ok(self.outcome)
     }
@@ -91,7 +94,7 @@ impl<'a> Comparer<'a> {
                 Some((self.key_comparison(job, &extent), KeyTable::spilling(self.table_bytes, std::env::temp_dir())));
         }
         if !is_compacted || self.plan.options.keeps_offsets() {
-            outcome.records = Some(self.compare_records(job, &extent, keys.as_mut()).await?);
+            outcome.records = Some(self.compare_records(job, &extent, keys.as_mut(), &mut outcome.filtered).await?);
         }
         if let Some((comparison, table)) = &mut keys {
             comparison.read(table).await?;
@@ -200,6 +203,7 @@ impl<'a> Comparer<'a> {
         job: &Job,
         extent: &Extent,
         keys: Option<&mut (KeyComparison<'a>, KeyTable)>,
+        filtered: &mut FilterCounts,
     ) -> Result<Compared, Error> {
         let partition = &job.partition;
         let bounds = Bounds {
@@ -220,6 +224,8 @@ impl<'a> Comparer<'a> {
             stranded: self.plan.stranded(&partition.source),
             keys: keys.map(|(comparison, table)| (&*comparison, table)),
             memory: self.reader.hold(0),
+            passed: extent.source.start..partition.copied_until,
+            filtered,
         };
         if job.settings.is_compacted {
             compare_by_offset(&mut sides, bounds, extent.target.end).await

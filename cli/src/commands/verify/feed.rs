@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use common::reason::Side;
 use controller::compare::Log;
+use controller::compare::filtered::FilterCounts;
 use controller::compare::key_table::KeyTable;
 use controller::compare::keys::KeyComparison;
 use futures_util::future::try_join;
@@ -28,6 +29,9 @@ pub struct Sides<'a> {
     /// A comparison of keys that gets the same batches.
     pub keys: Option<(&'a KeyComparison<'a>, &'a mut KeyTable)>,
     pub memory: MemoryGuard,
+    /// The source offsets that the route has passed, and what its filter did with them.
+    pub passed: Range<i64>,
+    pub filtered: &'a mut FilterCounts,
 }
 
 impl Sides<'_> {
@@ -47,6 +51,10 @@ impl Feed for Sides<'_> {
                 try_join(span.read_ahead(), other.read_ahead()).await?;
             }
             let Some(batch) = span.next_batch().await? else { return Ok(None) };
+            if side == Side::Source {
+                let counted = self.filtered.add_batch(self.transform, &batch, &self.passed);
+                counted.map_err(|error| Error::new(ErrorKind::Corrupt, error))?;
+            }
             if let Some((comparison, table)) = &mut self.keys {
                 comparison.add(side, &batch, table)?;
             }

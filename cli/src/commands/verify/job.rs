@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use controller::compare::CopiedPartition;
 use controller::compare::deleted::Deleted;
+use controller::compare::filtered::FilterCounts;
 use controller::compare::keys::ComparedKeys;
 use kafka::client::admin::TopicConfigs;
 
@@ -58,6 +59,7 @@ pub struct Outcome {
     /// How many of them the target should have kept.
     pub lost: u64,
     pub skipped: u64,
+    pub filtered: FilterCounts,
     pub records: Option<Compared>,
     pub keys: Option<ComparedKeys>,
 }
@@ -70,11 +72,12 @@ impl Job {
 
     pub fn report(&self, outcome: Outcome, plan: &Plan, report: &mut Report) -> Result<(), Failure> {
         let Self { partition, extent, .. } = self;
-        let Outcome { deleted, lost, skipped, records, keys } = outcome;
+        let Outcome { deleted, lost, skipped, filtered, records, keys } = outcome;
         report.hidden_partitions += usize::from(extent.is_source_hidden || extent.is_target_hidden);
         report.deleted += deleted.map_or(0, |deleted| deleted.records);
         report.deleted_is_estimate |= deleted.is_none_or(|deleted| deleted.is_estimate);
         report.skipped += skipped;
+        report.add_filtered(partition, filtered);
         if lost > 0 {
             report.add_lost(partition, extent.source.start, lost);
         }

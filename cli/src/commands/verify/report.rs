@@ -6,6 +6,7 @@ use common::ids::ClusterName;
 use common::plural::{and_more, counted, counted_with, listed};
 use common::printable;
 use controller::compare::CopiedPartition;
+use controller::compare::filtered::FilterCounts;
 use controller::compare::keys::{ComparedKeys, KeyDifference};
 use controller::compare::transactions::OpenTransaction;
 use jiff::Timestamp;
@@ -33,6 +34,11 @@ pub struct Report {
     pub lag: u64,
     /// Records of the source from before the first one of the target, which has deleted them or never got them.
     pub skipped: u64,
+    /// Compared records of the source that the filter has dropped. They are no difference.
+    pub dropped: u64,
+    /// By source topic.
+    #[serde(skip)]
+    pub filtered: BTreeMap<String, FilterCounts>,
     /// Copies that the target has deleted, and whose originals the source still has.
     pub deleted: u64,
     pub deleted_is_estimate: bool,
@@ -102,6 +108,16 @@ impl Report {
         self.differences.extend(rows);
     }
 
+    pub fn add_filtered(&mut self, partition: &CopiedPartition, counts: FilterCounts) {
+        self.dropped += counts.dropped;
+        *self.filtered.entry(partition.source.topic.to_string()).or_default() += counts;
+    }
+
+    /// Whether the filter has left nothing to compare, and nothing to wait for.
+    pub fn is_all_dropped(&self) -> bool {
+        self.equal == 0 && self.lag == 0 && self.filtered.values().copied().sum::<FilterCounts>().drops_all()
+    }
+
     /// Adds copies that the target has deleted although it should keep them.
     pub fn add_lost(&mut self, partition: &CopiedPartition, source_offset: i64, records: u64) {
         let difference =
@@ -168,7 +184,14 @@ impl Report {
             Format::Json => print::json(self)?,
             Format::Table if (is_nothing || hidden > 0) && self.differences.is_empty() => {}
             Format::Table if self.differences.is_empty() => {
-                output::result(format!("no differences: {equal} equal ({} read)", units::bytes(Some(self.bytes))))?;
+                let dropped = match self.dropped {
+                    0 => String::new(),
+                    count => format!(", and the filter has dropped {}", grouped(count)),
+                };
+                output::result(format!(
+                    "no differences: {equal} equal{dropped} ({} read)",
+                    units::bytes(Some(self.bytes))
+                ))?;
             }
             Format::Table => self.print_differences()?,
         }
@@ -176,6 +199,10 @@ impl Report {
             0 if hidden > 0 => Err(Failure::failed(format!(
                 "the rest of {} cannot be read yet, and {equal} equal; repeat the command when the open transactions have ended",
                 counted(hidden, "partition")
+            ))),
+            0 if is_nothing && self.is_all_dropped() => Err(Failure::failed(format!(
+                "no record could be compared, because the filter has dropped all {}; if that is expected, add --allow-empty",
+                grouped(self.dropped)
             ))),
             0 if is_nothing => {
                 Err(Failure::failed("no record could be compared; if that is expected, add --allow-empty"))
@@ -214,6 +241,14 @@ impl Report {
     fn print_notes(&self) {
         print_first_notes(self.cut.iter().cloned());
         print_first_notes(self.left_out.iter().map(|(topic, why)| format!("topic {topic} was not compared: {why}")));
+        let emptied = self.filtered.iter().filter(|(_, counts)| counts.drops_all());
+        print_first_notes(emptied.map(|(topic, counts)| {
+            format!("topic {topic}: the filter has dropped all {} records that were read", grouped(counts.dropped))
+        }));
+        if self.dropped > 0 && !self.differences.is_empty() {
+            let dropped = records(self.dropped, ["was", "were"]);
+            output::note(format!("note: {dropped} dropped by the filter, which is no difference"));
+        }
         if self.stranded > 0 {
             let stranded = counted_with(grouped(self.stranded), "stranded record", ["is", "are"]);
             let recovered = format!("recovered into {}", listed(&self.recovered_topics));

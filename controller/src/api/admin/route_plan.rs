@@ -10,6 +10,8 @@ use crate::api::base::route_preview::preview;
 use crate::api::base::view::Observed;
 use crate::api::base::{Api, Leadership, parse};
 use crate::api::checks::access::{Access, compare};
+use crate::api::checks::filters::Sampler;
+use crate::api::checks::filters::admission::try_filter;
 use crate::api::checks::marker_check::Markers;
 use crate::api::checks::stalls::{Stall, of_stalls};
 use crate::api::checks::{schemas, standing};
@@ -47,6 +49,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let settings = preview.view.settings.clone();
     let view = preview.view.clone();
     let registries = schemas::setup_of(&view)?;
+    let sampler = Sampler::new(&preview.config, api.probes.access());
     let markers = Markers::of(api, preview.view.clone());
     let responses = tokio::try_join!(
         api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
@@ -57,13 +60,20 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes, &mut conditions);
     }
-    let (advice, of_schemas) = tokio::join!(
+    let (mut trial, advice, of_schemas) = tokio::join!(
+        try_filter(api, sampler, topics.keys().cloned().collect()),
         speed_advice(api, view, topics.keys().cloned().collect()),
         schemas::plan(api, registries, &topics)
     );
     // The preview has named each topic that is still wider.
     conditions.push(Condition::cleared(Code::TargetWider));
     conditions.extend(advice);
+    if is_unchanged && trial.summary.is_some() {
+        // The leader has judged by the route's copies, which a sample cannot do.
+        trial.conditions.retain(|condition| condition.code != Code::FilterDropsAll);
+    }
+    changes.extend(trial.summary);
+    conditions.extend(trial.conditions);
     conditions.extend(of_schemas);
     conditions.extend(compare(&settings, &topics, &access));
     let mut conditions = refresh(earlier, conditions);

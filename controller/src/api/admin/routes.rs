@@ -21,7 +21,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::task_errors::RouteErrors;
-use crate::api::checks::{admission, identical, marker_check, schemas, standing, stranded};
+use crate::api::checks::{admission, filters, identical, marker_check, schemas, standing, stranded};
 use crate::condition::add_outlook;
 use crate::state::stored::TARGETS;
 use crate::state::{Command, Route, State, Switch, Topic};
@@ -78,14 +78,14 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     Ok(reply)
 }
 
-/// Refuses a change that the registries do not allow. Returns notes on them, and on request on the target topics.
+/// Refuses a change that the registries do not allow. Returns notes on them, on the filter, and on request on the
+/// target topics.
 async fn admit(api: &Api, route: &RouteName, command: &Command, with_topics: bool) -> Result<Vec<String>, ApiError> {
-    if !with_topics {
-        return schemas::admit(api, command).await;
-    }
-    let (of_schemas, of_topics) =
-        tokio::try_join!(schemas::admit(api, command), admission::notes(api, route, command.clone()))?;
-    Ok([of_schemas, of_topics].concat())
+    let of_topics =
+        async { if with_topics { admission::notes(api, route, command.clone()).await } else { Ok(Vec::new()) } };
+    let (of_schemas, of_topics, of_filter) =
+        tokio::try_join!(schemas::admit(api, command), of_topics, filters::admission::notes(api, route, command))?;
+    Ok([of_schemas, of_topics, of_filter].concat())
 }
 
 pub struct NewRoute {
@@ -419,8 +419,11 @@ pub fn all(
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
         let switched = state.topics_of(name).filter(|(_, topic)| route.switched || topic.switched);
         let switched = switched.filter_map(|(topic, _)| sums.get(&(name.clone(), topic.clone())));
+        let filtered = observed.filter_counts(state, name);
         v1::Route {
             left_out,
+            kept_records: filtered.map(|counts| counts.kept),
+            dropped_records: filtered.map(|counts| counts.dropped),
             switched_partitions: switched.map(|sum| sum.count(PartitionState::Paused)).sum(),
             delivery: match route.settings.engine {
                 Engine::Batches if !with_hidden_sequences.contains(name) => v1::Delivery::ExactlyOnce.into(),

@@ -9,6 +9,7 @@ use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
 use common::lag::{Basis, Lag};
 use common::reason::Reason;
 
+use crate::compare::filtered::FilterCounts;
 use crate::leader::groups::SyncResult;
 use crate::leader::observed::positions::Reached;
 use crate::leader::observed::throughput::Copied;
@@ -192,6 +193,17 @@ impl Observed {
     pub fn lag_of_new_topics(&self, state: &State, route: &RouteName) -> Lag {
         let (topics, basis) = self.handle.new_topics(state, route);
         unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
+    }
+
+    /// See `FilterCounts::of_syncs`. `None` if the route never had a filter, or no partition has offset syncs.
+    pub fn filter_counts(&self, state: &State, route: &RouteName) -> Option<FilterCounts> {
+        if !state.routes().get(route)?.settings.may_have_dropped_records() {
+            return None;
+        }
+        let slots = state.slots_with_topics_of(route);
+        let mut syncs = slots.filter_map(|(id, slot, _)| self.handle.reached(id, slot)?.offset_syncs).peekable();
+        syncs.peek()?;
+        Some(syncs.map(|syncs| FilterCounts::of_syncs(&syncs)).sum())
     }
 
     /// See `OffsetSyncs::hides_sequences`.

@@ -119,7 +119,9 @@ pub async fn check(
 
 /// A known loss stays until all its topics have a result.
 fn update(known: &mut Vec<Condition>, found: &[Condition], moving: &BTreeSet<TopicName>) {
-    known.retain(|old| old.state == ConditionState::Failed || !old.covers_any(moving));
+    known.retain(|old| {
+        old.state == ConditionState::Failed || old.code == Code::FilterDropsAll || !old.covers_any(moving)
+    });
     let mut decided = BTreeSet::from_iter(known.iter().flat_map(|old| old.scope.topics.iter().cloned()));
     decided.retain(|topic| moving.is_empty() || moving.contains(topic));
     for unknown in found.iter().filter(|new| new.state == ConditionState::Unknown) {

@@ -14,6 +14,7 @@ pub mod admission;
 mod deleted_records;
 mod deleted_topics;
 pub mod delivery;
+pub mod filters;
 mod gap_check;
 mod groups;
 pub mod identical;

@@ -18,7 +18,7 @@ use super::access::{Access, compare};
 use super::deleted_records::{self, Depth};
 use super::gap_check::DECIDED_WITHOUT_SOURCE;
 use super::route_check::RouteView;
-use super::{settings_check, standing};
+use super::{filters, settings_check, standing};
 use crate::api::base::probes::{Probes, TIMEOUT};
 use crate::api::base::{Api, Leadership};
 use crate::condition::{Code, Condition, ConditionState};
@@ -37,6 +37,14 @@ const INTERVAL_MAX: Duration = Duration::from_secs(600);
 const ACCESS_INTERVAL: Duration = Duration::from_secs(300);
 
 pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
+    tokio::select! {
+        biased;
+        never = run_rounds(api, leading) => never,
+        never = filters::running::run(api, leading) => never,
+    }
+}
+
+async fn run_rounds(api: &Api, leading: &Leadership) -> Infallible {
     let mut pause = FIRST_DELAY;
     let mut access_due_at = Instant::now();
     let mut tasks = BTreeMap::<RouteName, Arc<Mutex<Health>>>::new();
@@ -110,8 +118,10 @@ fn active_routes(state: &State) -> Vec<RouteName> {
     state.routes().iter().filter(|(_, route)| standing::is_active(route)).map(|(name, _)| name.clone()).collect()
 }
 
+/// Filters are checked at their own pace.
 fn has_problem(leading: &Leadership, route: &RouteName) -> bool {
-    leading.checked.lock().get(route).is_some_and(|known| known.iter().any(|one| one.severity().is_some()))
+    let is_problem = |one: &Condition| one.severity().is_some() && one.code != Code::FilterDropsAll;
+    leading.checked.lock().get(route).is_some_and(|known| known.iter().any(is_problem))
 }
 
 /// `None` if the route has ended, or recovers stranded records: no application moves with those.

@@ -13,7 +13,7 @@ use proto::v1;
 use super::access::{Access, compare};
 use super::deleted_records::Depth;
 use super::{
-    deleted_records, marker_check, open_transactions, own_topics, schemas, settings_check, standing, stranded,
+    deleted_records, filters, marker_check, open_transactions, own_topics, schemas, settings_check, standing, stranded,
     tombstones,
 };
 use crate::api::base::errors::ApiError;
@@ -40,10 +40,11 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     let route: RouteName = parse::name(&asked.name)?;
     let moving: BTreeSet<TopicName> = parse::names(&asked.topics)?;
     let of_routes = neighbours(api, &route, &moving).await?.conditions();
-    let (mut fresh, of_records, of_topics) = tokio::try_join!(
+    let (mut fresh, of_records, of_topics, ()) = tokio::try_join!(
         check_clusters(api, &route),
         check_records(api, &route, &moving),
-        check_topics(api, &route, &moving)
+        check_topics(api, &route, &moving),
+        filters::running::refresh(api, &route)
     )?;
     fresh.extend(of_topics);
     fresh.extend(of_records);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::config::RouteConfig;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::{Reason, Side};
@@ -28,6 +29,8 @@ pub(crate) const WIDER_TARGET: &str = "after a switch, producers send keys to ot
 /// A route after a change of the table.
 pub(crate) struct Preview {
     pub view: RouteView,
+    /// As workers would get it.
+    pub config: RouteConfig,
     /// The topics that it copied before, with their target names.
     before: BTreeMap<TopicName, TopicName>,
     /// The whole table, if a target topic may have the records of other routes.
@@ -56,7 +59,13 @@ impl Preview {
         let before = before.topics_of(route).filter(|(_, topic)| !topic.leaving);
         let was_shared = view.topics.values().any(|topic| !topic.former_writers.is_empty());
         let table = (view.may_share_targets || was_shared || !view.other_writers.is_empty()).then(|| after.clone());
-        Some(Self { view, table, before: before.map(|(name, topic)| (name.clone(), topic.target.clone())).collect() })
+        let config = after.route_config(route)?;
+        Some(Self {
+            view,
+            config,
+            table,
+            before: before.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
+        })
     }
 
     /// All topics of the route with their target names.

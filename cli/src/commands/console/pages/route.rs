@@ -10,6 +10,7 @@ use super::{Page, View, map};
 use crate::commands::console::request::action::Action;
 use crate::commands::console::request::query::{Part, link};
 use crate::output::failover::SwitchRow;
+use crate::output::filtered::dropped_text;
 use crate::output::switched::shown_state;
 use crate::output::{grouped, units};
 
@@ -49,6 +50,7 @@ pub fn page(
         (switches(route))
         (parts::problems(parts::problems_of_route(view, route)))
         (parts::summary(&summary))
+        @if let Some(dropped) = dropped_text(route) { p #dropped .notice { "Dropped by the filter: " (dropped) } }
         @if let Some(loss) = route.failover_loss() {
             p #failover .notice.warn[loss.is_lower_bound() || !route.failover_codes.is_empty()] {
                 "A failover to " (route.target) " would now lose " strong { (loss) }

@@ -1,0 +1,14 @@
+//! Finds record filters that do not select what the operator meant. No text has a part of a record.
+//!
+//! - `admission.rs` tries a filter before it applies: in `route plan`, `route add` and `route update`.
+//! - `running.rs` judges what a route has copied, for `status` and the switch.
+//! - `sampler.rs` reads the records for both.
+
+pub mod admission;
+pub mod running;
+mod sampler;
+
+pub use sampler::Sampler;
+
+const REMEDY: &str = "correct the filter, or exclude the topic; a pattern must match all bytes of a key or a header's \
+                      value, also quotation marks and binary prefixes; dropped records are not copied afterwards";

@@ -1,0 +1,241 @@
+//! Finds the topics of which a route's filter has kept no record.
+//!
+//! ```text
+//!   offsets were passed without a copy ──> the filter would drop the last copy ──> it drops a whole sample
+//!   (offset syncs)                         of each partition, if there is one      of the source
+//! ```
+//!
+//! Each step concerns only the topics that the previous one has left. The second one tells a filter that matches rarely
+//! from one that has replaced a working filter. All evidence is stored, so a new leader comes to the same result.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::ops::Range;
+use std::time::Duration;
+
+use common::ids::{Partition, RouteName, TopicName, TopicPartition};
+use common::offset_syncs::OffsetSyncs;
+use common::reason::Side;
+use common::record_rules::RecordFilter;
+use kafka::client::admin::ClusterAdmin;
+use kafka::error::Error;
+use tokio::time::{Instant, sleep};
+
+use super::REMEDY;
+use super::sampler::{Sampler, Samples};
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::TIMEOUT;
+use crate::api::base::{Api, Leadership};
+use crate::api::checks::standing;
+use crate::compare::filtered::{EVIDENCE_RECORDS_MIN, FilterCounts, Sample};
+use crate::condition::{Code, Condition, ConditionState};
+use crate::leader::catch_panic;
+use crate::state::State;
+
+const CODE: Code = Code::FilterDropsAll;
+/// How often the offset syncs are inspected. Dropped records are not copied afterwards, so the finding must come soon.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// The same suspects are read again after a pause that is this many times as long as the last check, within limits.
+const PAUSE_PER_CHECK: u32 = 100;
+const PAUSE_MIN: Duration = Duration::from_secs(30);
+const PAUSE_MAX: Duration = Duration::from_secs(300);
+
+/// By source topic.
+type Suspects = BTreeMap<TopicName, Suspect>;
+
+/// A topic with enough offsets that have no copy.
+#[derive(Clone)]
+struct Suspect {
+    target: TopicName,
+    partitions: Vec<(Partition, OffsetSyncs)>,
+}
+
+/// What is known about one filter of a route.
+#[derive(Default)]
+struct Watch {
+    filter: RecordFilter,
+    /// The topics of which it keeps a record. They are not read again.
+    matching: BTreeSet<TopicName>,
+    /// The other suspects of the last check, and whether they had copies.
+    checked: BTreeMap<TopicName, bool>,
+    due_at: Option<Instant>,
+}
+
+/// Keeps the conditions of all routes current. A route without a filter costs nothing.
+pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
+    let mut watches = BTreeMap::<RouteName, Watch>::new();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let filters = filters_of(&leading.handle.state());
+        for route in watches.keys().filter(|route| !filters.contains_key(*route)) {
+            standing::remember(leading, route, vec![Condition::cleared(CODE)]);
+        }
+        watches.retain(|route, watch| filters.get(route) == Some(&watch.filter));
+        for (route, filter) in filters {
+            let watch = watches.entry(route.clone()).or_insert_with(|| Watch { filter, ..Watch::default() });
+            // The inner result fails only if the leadership has ended.
+            if let Err(error) = catch_panic(watch.update(api, leading, &route)).await {
+                tracing::warn!(%route, %error, "the filter was not checked");
+            }
+        }
+    }
+}
+
+/// Updates the standing conditions of a route before a switch. A failover uses the last result.
+pub async fn refresh(api: &Api, route: &RouteName) -> Result<(), ApiError> {
+    if api.probes.has_lost_cluster() {
+        return Ok(());
+    }
+    let leading = api.leading().await?;
+    Watch::default().update(api, &leading, route).await
+}
+
+fn filters_of(state: &State) -> BTreeMap<RouteName, RecordFilter> {
+    let routes = state.routes().iter().filter(|(_, route)| standing::is_active(route) && route.recovers.is_none());
+    let filters = routes.map(|(name, route)| (name.clone(), route.settings.options.record_filter()));
+    filters.filter(|(_, filter)| !filter.is_empty()).collect()
+}
+
+impl Watch {
+    async fn update(&mut self, api: &Api, leading: &Leadership, route: &RouteName) -> Result<(), ApiError> {
+        let config = leading.handle.state().route_config(route);
+        let Some(sampler) = config.and_then(|config| Sampler::new(&config, api.probes.access())) else {
+            standing::remember(leading, route, vec![Condition::cleared(CODE)]);
+            return Ok(());
+        };
+        let name = route.clone();
+        let mut suspects = api.look(move |leading| suspects_of(leading, &name)).await?;
+        self.matching.retain(|topic| suspects.contains_key(topic));
+        suspects.retain(|topic, _| !self.matching.contains(topic));
+        let current = BTreeMap::from_iter(suspects.iter().map(|(topic, it)| (topic.clone(), it.counts().kept > 0)));
+        let started_at = Instant::now();
+        if current == self.checked && self.due_at.is_some_and(|due_at| started_at < due_at) {
+            return Ok(());
+        }
+        self.checked = current;
+        let skips_records = sampler.route.left_out.is_some();
+        let samples = sample(api, sampler, &suspects).await;
+        self.due_at = Some(Instant::now() + (started_at.elapsed() * PAUSE_PER_CHECK).clamp(PAUSE_MIN, PAUSE_MAX));
+
+        let failed = failed_topics(leading, route);
+        let mut conditions = vec![Condition::cleared(CODE)];
+        for (topic, sample) in samples {
+            if sample.counts.kept > 0 {
+                self.checked.remove(&topic);
+                self.matching.insert(topic);
+            } else {
+                let is_likely = !skips_records && suspects[&topic].counts().drops_all();
+                conditions.extend(judge(&topic, &sample, failed.contains(&topic), is_likely));
+            }
+        }
+        standing::remember(leading, route, conditions);
+        Ok(())
+    }
+}
+
+/// For a sample without a match. If it is too small because of an error, an earlier failure stays. `is_likely` says
+/// whether the offsets alone point to the filter.
+fn judge(topic: &TopicName, sample: &Sample, has_failed: bool, is_likely: bool) -> Option<Condition> {
+    if sample.counts.drops_all() || (has_failed && sample.error.is_some()) {
+        let detail = format!("the filter drops all records of topic {topic} so far, so the target gets none");
+        return Some(Condition::failed(CODE, detail, REMEDY).on_topic(topic));
+    }
+    let error = sample.error.as_ref()?;
+    let detail = format!("no record of topic {topic} was copied, and the filter may have dropped all: {error}");
+    is_likely.then(|| Condition::unknown(CODE, detail).on_topic(topic))
+}
+
+fn failed_topics(leading: &Leadership, route: &RouteName) -> BTreeSet<TopicName> {
+    let checked = leading.checked.lock();
+    let known = checked.get(route).into_iter().flatten();
+    let failed = known.filter(|one| one.code == CODE && one.state == ConditionState::Failed);
+    failed.flat_map(|one| one.scope.topics.iter().cloned()).collect()
+}
+
+fn suspects_of(leading: &Leadership, route: &RouteName) -> Suspects {
+    let state = leading.handle.state();
+    let mut suspects = Suspects::new();
+    for (id, slot, topic) in state.slots_with_topics_of(route) {
+        let is_copied = !topic.leaving && !topic.switched && !topic.is_source_missing();
+        if is_copied && let Some(syncs) = leading.handle.reached(id, slot).and_then(|reached| reached.offset_syncs) {
+            let new = || Suspect { target: topic.target.clone(), partitions: Vec::new() };
+            suspects.entry(id.topic.clone()).or_insert_with(new).partitions.push((id.partition, syncs));
+        }
+    }
+    suspects.retain(|_, suspect| suspect.counts().dropped >= EVIDENCE_RECORDS_MIN);
+    suspects
+}
+
+async fn sample(api: &Api, sampler: Sampler, suspects: &Suspects) -> Samples {
+    if suspects.is_empty() {
+        return Samples::new();
+    }
+    let owned = suspects.clone();
+    let response =
+        api.probes.ask_both(sampler.clusters(), TIMEOUT, move |source, target| read(&sampler, source, target, &owned));
+    match response.await {
+        Ok(samples) => samples,
+        Err(error) => suspects.keys().map(|topic| (topic.clone(), Sample::failed(error.clone()))).collect(),
+    }
+}
+
+fn read(
+    sampler: &Sampler,
+    source: &dyn ClusterAdmin,
+    target: &dyn ClusterAdmin,
+    suspects: &Suspects,
+) -> Result<Samples, Error> {
+    let mut of_target =
+        sampler.read(Side::Target, target, suspects.values().flat_map(Suspect::last_copies).collect())?;
+    let mut samples = Samples::new();
+    let mut ranges = Vec::new();
+    for (topic, suspect) in suspects {
+        let mut copies = of_target.remove(&suspect.target).unwrap_or_default();
+        if copies.counts.dropped == suspect.last_copies().len() as u64 {
+            for (partition, syncs) in &suspect.partitions {
+                ranges.push((TopicPartition::new(topic.clone(), *partition), syncs.first().source..i64::MAX));
+            }
+        } else {
+            // A last copy matches, or may have matched before it was deleted. The others then prove nothing.
+            copies.counts.dropped = 0;
+            samples.insert(topic.clone(), copies);
+        }
+    }
+    samples.extend(sampler.read(Side::Source, source, ranges)?);
+    Ok(samples)
+}
+
+impl Suspect {
+    fn counts(&self) -> FilterCounts {
+        self.partitions.iter().map(|(_, syncs)| FilterCounts::of_syncs(syncs)).sum()
+    }
+
+    /// The target offset of the last copy in each partition that has one.
+    fn last_copies(&self) -> Vec<(TopicPartition, Range<i64>)> {
+        let mut ranges = Vec::new();
+        for (partition, syncs) in self.partitions.iter().filter(|(_, syncs)| syncs.newest().sequence > 0) {
+            let end = syncs.newest().target;
+            ranges.push((TopicPartition::new(self.target.clone(), *partition), end - 1..end));
+        }
+        ranges
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka::error::ErrorKind;
+
+    use super::*;
+
+    #[test]
+    fn an_outage_keeps_a_finding_and_raises_none_for_a_topic_with_copies() {
+        let topic = TopicName::new("t").unwrap();
+        let state =
+            |sample: &Sample, has_failed, is_likely| judge(&topic, sample, has_failed, is_likely).map(|it| it.state);
+        let outage = Sample::failed(Error::new(ErrorKind::Unreachable, "timeout"));
+        assert_eq!(state(&outage, true, false), Some(ConditionState::Failed));
+        assert_eq!(state(&outage, false, true), Some(ConditionState::Unknown));
+        assert_eq!(state(&outage, false, false), None);
+        assert_eq!(state(&Sample::default(), true, true), None, "the offsets were those of aborted records");
+    }
+}
