@@ -219,4 +219,6 @@ pub struct RouteConfig {
     pub options: RouteOptions,
     /// Set with `--provenance header`: the clusters whose records are left out, because other routes copy them.
     pub left_out: Option<BTreeSet<ClusterName>>,
+    /// Whether a compacted topic is held if other schema ids in its keys would break it.
+    pub guards_tables: bool,
 }

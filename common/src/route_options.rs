@@ -344,7 +344,7 @@ route_options! {
     }
     schema_context: String = String::new(), {
         format: 14,
-        help: "With copy or check: the context of the target's registry that has the schemas, such as .west. \
+        help: "The context of the target's registry that has the schemas, such as .west. \
                SOURCE:TARGET also names the source's; a single dot is the default context",
         heading: Heading::Schemas,
         label: Some("Schema context"),
@@ -593,6 +593,20 @@ impl RouteOptions {
     pub fn with_record_filter(self, filter: RecordFilter) -> Self {
         let RecordFilter { keep_header, drop_header, keep_key, drop_key, drop_tombstones } = filter;
         Self { keep_header, drop_header, keep_key, drop_key, drop_tombstones, ..self }
+    }
+
+    /// Replaces all options for schemas.
+    pub fn with_schemas_of(self, other: &Self) -> Self {
+        Self {
+            schemas: other.schemas,
+            schema_context: other.schema_context.clone(),
+            translate_keys: other.translate_keys,
+            subjects: other.subjects.clone(),
+            schema_topics: other.schema_topics.clone(),
+            schemaless_topics: other.schemaless_topics.clone(),
+            ignore_schema_id: other.ignore_schema_id.clone(),
+            ..self
+        }
     }
 
     /// The options under which each topic counts as one with schemas, unless it is named as schemaless.

@@ -33,6 +33,7 @@ mod records;
 mod schemas;
 pub mod session;
 mod supervisor;
+mod table_guard;
 
 #[cfg(test)]
 mod incidents_test;

@@ -14,10 +14,12 @@ use kafka::client::Clients;
 use kafka::client::batches::RequestId;
 use kafka::client::schemas::{Resolved, SchemaResolver, TopicPair};
 use kafka::error::Error;
-use kafka::transform::SchemaUse;
+use kafka::registry::KeyedTopic;
+use kafka::transform::{Field, SchemaId, SchemaUse};
 
 use crate::host::{Turn, Work, receive};
 use crate::offsets::request::Assignment;
+use crate::table_guard::TableGuard;
 
 /// How long the thread waits for a lookup before it closes unused clients.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -61,6 +63,7 @@ pub struct SchemaThread<C> {
 
 struct RouteResolver {
     resolver: Box<dyn SchemaResolver>,
+    tables: TableGuard,
     /// The configurations of its running partitions.
     routes: Vec<Weak<RouteConfig>>,
 }
@@ -109,14 +112,30 @@ impl<C: Clients> SchemaThread<C> {
         let key = (route.name.clone(), route.incarnation);
         if !self.resolvers.contains_key(&key) {
             let resolver = self.clients.schema_resolver(&route.source, &route.target, &route.options)?;
-            self.resolvers.insert(key.clone(), RouteResolver { resolver, routes: Vec::new() });
+            self.resolvers
+                .insert(key.clone(), RouteResolver { resolver, tables: TableGuard::default(), routes: Vec::new() });
         }
-        let RouteResolver { resolver, routes } = self.resolvers.get_mut(&key).expect("just inserted");
+        let RouteResolver { resolver, tables, routes } = self.resolvers.get_mut(&key).expect("just inserted");
         if !routes.iter().any(|known| known.as_ptr() == Arc::as_ptr(route)) {
             routes.push(Arc::downgrade(route));
         }
-        resolver
-            .resolve(&TopicPair { source: grant.partition.topic.clone(), target: grant.target_topic.clone() }, schema)
+        let topics = TopicPair { source: grant.partition.topic.clone(), target: grant.target_topic.clone() };
+        let resolved = resolver.resolve(&topics, schema)?;
+        let translates_keys = route.options.translate_keys;
+        let changes_key =
+            schema.field == Field::Key && matches!(resolved, Resolved::Id(id @ SchemaId::Number(_)) if id != schema.id);
+        // Keys that keep their bytes are never looked up, so the first value stands in for them.
+        if route.guards_tables && (changes_key || !translates_keys) {
+            tables.check(&topics.source, || {
+                if !changes_key && !resolver.has_other_key_ids(&topics)? {
+                    return Ok(None);
+                }
+                let source = self.clients.admin(&route.source)?;
+                let found = KeyedTopic::describe(&*source, std::slice::from_ref(&topics.source))?;
+                Ok(found.into_values().find(|topic| topic.breaks(translates_keys)))
+            })?;
+        }
+        Ok(resolved)
     }
 
     fn close_unused_resolvers(&mut self) {

@@ -277,6 +277,14 @@ codes! {
     SchemaIds = "schema-ids" => Rule::at_switch(Routes).warns("schema-ids"),
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.
     SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Info).warns("schema-ids"),
+    /// The keys of a compacted topic have other schema ids at the target, so producers could not replace or delete them.
+    TableKeys = "table-keys" => Rule::new(Routes, Warning).stops("schema-keys", Risk::StaleKeys).action("differs"),
+    /// Translated keys hash to other partitions than those with their copies.
+    KeysMove = "keys-move" => Rule::at_switch(Routes).warns("schema-keys"),
+    /// The reverse route would hold the records of a new schema.
+    ReverseSchemas = "reverse-schemas" => Rule::at_switch(Routes).warns("reverse-schemas"),
+    /// The reverse route of one with `--schemas copy` gets `translate`.
+    ReverseTranslates = "reverse-translates" => Rule::at_switch(Routes).action("schemas"),
     /// Subjects are still in IMPORT mode, so the target may refuse new schemas.
     ImportMode = "import-mode" => Rule::new(Routes, Critical).warns("import-mode"),
     /// The target lacks the records that a filter has dropped.

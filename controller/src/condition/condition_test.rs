@@ -96,6 +96,8 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
             SourceReaders,
             OwnTopics,
             SettingsRelaxed,
+            ReverseSchemas,
+            KeysMove,
         ],
         // What the options of the route imply.
         &[

@@ -56,6 +56,7 @@ pub struct LeaderHandle {
     pub(super) lags: Arc<Lags>,
     pub(super) purges: Arc<purges::Results>,
     pub(super) schemas: schemas::Results,
+    pub(super) imports: schemas::ImportErrors,
     pub(super) stranded: stranded::Reports,
     pub(super) tombstones: tombstones::Findings,
     pub(super) transactions: Arc<Mutex<TransactionWatch>>,
@@ -70,6 +71,7 @@ impl LeaderHandle {
             purges: Arc::default(),
             transactions: Arc::default(),
             schemas: schemas::Results::default(),
+            imports: schemas::ImportErrors::default(),
             stranded: stranded::Reports::default(),
             tombstones: tombstones::Findings::default(),
             context,
@@ -298,6 +300,11 @@ impl LeaderHandle {
     /// The last scans for stranded records.
     pub fn stranded(&self) -> &stranded::Reports {
         &self.stranded
+    }
+
+    /// Why the left imports of each route have not ended.
+    pub fn import_errors(&self) -> &schemas::ImportErrors {
+        &self.imports
     }
 
     /// The last pass over the schemas of each route.

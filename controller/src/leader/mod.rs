@@ -126,7 +126,8 @@ impl Leader {
         ));
         let inputs = tombstones::Inputs { observations: handle.observations.clone(), lags: handle.lags.clone() };
         tasks.spawn(tombstones::run(context.clone(), kafka.pools(), inputs, handle.tombstones.clone()));
-        tasks.spawn(schemas::run(context.clone(), clusters, handle.schemas.clone()));
+        tasks.spawn(schemas::end_imports(context.clone(), clusters, handle.imports.clone()));
+        tasks.spawn(schemas::run(context.clone(), kafka.pools(), handle.schemas.clone()));
         tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
         tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));
         tasks.spawn(traffic::run(context.clone(), handle.observations.clone()));

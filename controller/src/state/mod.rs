@@ -12,6 +12,7 @@
 //!              |        facts      and epoch registrations workers      by id      history
 //!              v
 //!            retired: groups of removed routes, not deleted yet            holds: missing workers keep partitions
+//!            left imports: subjects that may still be in IMPORT mode
 //!            balance: the budget for balancing moves       tokens: hashes of the secrets of people and scripts
 //! ```
 //!
@@ -48,8 +49,9 @@ pub use queries::direction::Direction;
 pub use queries::topic_state::TopicState;
 pub use queries::{invariants, provenance_paths};
 pub use rows::{
-    Accept, Accepting, AssignmentState, Balance, Destination, LeaderClaim, PartitionRow, Presence, ReassignmentDelay,
-    Retired, Route, Run, Session, State, Switch, SwitchPause, Token, Topic, UnassignedReason, Worker,
+    Accept, Accepting, AssignmentState, Balance, Destination, LeaderClaim, LeftImport, PartitionRow, Presence,
+    ReassignmentDelay, Retired, Route, Run, Session, State, Switch, SwitchPause, Token, Topic, UnassignedReason,
+    Worker,
 };
 pub use types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource, ShortOffsetSyncs, SourceSeen};
 pub use types::command::{

@@ -63,15 +63,15 @@ pub fn inherit_schemas(request: &mut v1::AddRouteRequest, switched: &RouteOption
     if switched.schemas == Schemas::None || request.options.as_ref().is_some_and(|options| options.schemas.is_some()) {
         return;
     }
-    let reversed = v1::RouteOptions::from(with_reversed_schemas(switched.clone(), &[]));
-    let options = request.options.get_or_insert_default();
-    options.schemas = reversed.schemas;
-    options.schema_context = reversed.schema_context;
-    options.translate_keys = reversed.translate_keys;
-    options.subjects = reversed.subjects;
-    options.schema_topics = reversed.schema_topics;
-    options.schemaless_topics = reversed.schemaless_topics;
-    options.ignore_schema_id = reversed.ignore_schema_id;
+    let options = RouteOptions::from(request.options.take().unwrap_or_default());
+    request.options = Some(options.with_schemas_of(&with_reversed_schemas(switched.clone(), &[])).into());
+}
+
+/// For the reverse route of one with `copy`, if the first source cannot keep the ids of new schemas.
+pub fn use_translate(request: &mut v1::AddRouteRequest) {
+    let options = RouteOptions::from(request.options.take().unwrap_or_default());
+    request.options =
+        Some(RouteOptions { schemas: Schemas::Translate, ignore_schema_id: Vec::new(), ..options }.into());
 }
 
 /// Tells an existing reverse route which topics have schemas, if the switched route knows that.

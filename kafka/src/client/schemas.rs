@@ -18,6 +18,12 @@ pub trait SchemaResolver: Send {
     /// Why the record cannot be copied now, with the remedy.
     fn resolve(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Resolved, Error>;
 
+    /// Whether an id of the topic's key subject means something else at the target, or nothing. It writes nothing.
+    ///
+    /// # Errors
+    /// If the result is unknown.
+    fn has_other_key_ids(&self, topics: &TopicPair) -> Result<bool, Error>;
+
     /// Like `resolve`, but it writes nothing. Returns `None` if a registry responds that it lacks the schema.
     ///
     /// # Errors

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::contexts::ForeignSubject;
+use super::modes;
 use super::schema::{Schema, Version};
 use super::settings::Settings;
 use crate::client::schemas::{RegistryTransport, Response};
@@ -99,8 +100,8 @@ impl Registry {
         let list = self.subjects()?;
         let bound = if list.is_complete { "" } else { "at least " };
         let mode = match self.default_mode() {
-            Ok(Some(mode)) => format!("mode {mode}"),
-            Ok(None) => "no IMPORT mode, so routes to it need --schemas translate".to_owned(),
+            Ok(Some(mode)) if modes::can_change_modes(self) != Ok(false) => format!("mode {mode}"),
+            Ok(_) => "no IMPORT mode, so routes to it need --schemas translate".to_owned(),
             Err(error) => format!("the mode is unknown: {error}"),
         };
         Ok(format!("{bound}{}; {mode}", common::plural::counted(list.names.len(), "subject")))
@@ -261,12 +262,21 @@ impl Registry {
 
     /// `None` if the registry has no modes.
     pub(super) fn default_mode(&self) -> Result<Option<String>, Error> {
-        if !self.context_prefix.is_empty()
-            && let Some(of_context) = self.mode("")?
-        {
-            return Ok(Some(of_context));
+        let of_default_context = || Ok::<_, Error>(self.get_if_supported("/mode")?.map(|found: WithMode| found.mode));
+        if self.context_prefix.is_empty() {
+            return of_default_context();
         }
-        Ok(self.get_if_supported("/mode")?.map(|found: WithMode| found.mode))
+        match self.inherited_mode("")? {
+            // A named context inherits nothing from the default one.
+            None => Ok(of_default_context()?.and(Some(modes::READWRITE.to_owned()))),
+            mode => Ok(mode),
+        }
+    }
+
+    /// The subject's own mode, or else that of its context.
+    pub(super) fn inherited_mode(&self, subject: &str) -> Result<Option<String>, Error> {
+        let path = format!("/mode/{}?defaultToGlobal=true", self.encoded(subject));
+        Ok(self.get_if_supported(&path)?.map(|found: WithMode| found.mode))
     }
 
     /// The subject's own mode.

@@ -15,8 +15,10 @@
 mod client;
 mod compatibility;
 mod contexts;
+mod failback;
 mod import;
 mod key_subjects;
+mod keys;
 mod lag;
 mod locate;
 mod modes;
@@ -38,8 +40,12 @@ mod threads;
 mod transport;
 
 pub use client::Registry;
+pub use failback::Failback;
 pub use key_subjects::topics_with_key_subjects;
-pub use modes::{check_import, make_writable, try_import};
+pub use keys::KeyedTopic;
+pub use modes::{
+    check_import, end_left_imports, foresee_import, make_writable, registration_obstacle, shared_subjects, try_import,
+};
 pub use names::{Contexts, NamePatterns, check_options};
 pub use pass::{Pass, Scope};
 pub use registries::Registries;

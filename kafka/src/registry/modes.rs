@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 
 use common::ids::TopicName;
 
-use super::client::Registry;
+use super::client::{Registry, is_outage};
 use super::names::{is_key_or_value, topic_of};
 use super::registries::Registries;
 use super::report::Report;
 use super::threads;
 use crate::error::{Error, ErrorKind};
 
-const IMPORT: &str = "IMPORT";
-const READWRITE: &str = "READWRITE";
-/// The subject whose mode is tried if nothing is missing. It gets no version.
+pub(super) const IMPORT: &str = "IMPORT";
+pub(super) const READWRITE: &str = "READWRITE";
+/// The subject whose mode is tried. It gets no version, so a crash during the trial locks no application out.
 const SCRATCH_SUBJECT: &str = "replisome-import-check";
 
 /// Checks without a write that the target has modes, and contexts if the route needs them.
@@ -28,14 +28,46 @@ pub fn check_import(registries: &Registries) -> Result<(), Error> {
     registries.target.check_context()
 }
 
-/// Puts a subject into IMPORT mode and back. Karapace tells its mode, but cannot change it.
+/// Puts a scratch subject into IMPORT mode and back.
 ///
 /// # Errors
-/// `Unsupported` if the target refuses that.
+/// `Unsupported` if the target refuses that, or has made a missing subject read-only.
 pub fn try_import(registries: &Registries, report: &Report) -> Result<(), Error> {
+    let target = &registries.target;
+    if let Some(subject) = report.first_pending_subject() {
+        let is_prepared = is_importing(target, subject)? || effective_mode(target, SCRATCH_SUBJECT)? != READWRITE;
+        if is_prepared {
+            // An operator has set the modes, so the registry has them.
+            return Ok(());
+        }
+    }
+    // Another trial would end the mode before this one has seen it.
+    let _guard = registries.write_lock.lock();
+    if begin_import(target, SCRATCH_SUBJECT)? || has_own_import_mode(target, SCRATCH_SUBJECT)? {
+        end_import(target, SCRATCH_SUBJECT)?;
+    }
+    Ok(())
+}
+
+/// What `try_import` would find, as far as that shows without a change.
+///
+/// # Errors
+/// As for `try_import`.
+pub fn foresee_import(registries: &Registries, report: &Report) -> Result<(), Error> {
+    let target = &registries.target;
     let subject = report.first_pending_subject().unwrap_or(SCRATCH_SUBJECT);
-    let was_writable = begin_import(&registries.target, subject)?;
-    if was_writable { end_import(&registries.target, subject) } else { Ok(()) }
+    if is_importing(target, subject)? || can_change_modes(target)? { Ok(()) } else { Err(no_import_mode(target)) }
+}
+
+/// Why the target would refuse the schemas that `translate` registers.
+///
+/// # Errors
+/// If it does not respond.
+pub fn registration_obstacle(registries: &Registries, report: &Report) -> Result<Option<String>, Error> {
+    let target = &registries.target;
+    let subject = report.first_pending_subject().unwrap_or(SCRATCH_SUBJECT);
+    let mode = visible_mode(target, subject)?.filter(|mode| mode != READWRITE);
+    Ok(mode.map(|mode| format!("{target} takes no new schemas in mode {mode}, so their records wait")))
 }
 
 /// Ends the IMPORT mode of the subjects of these target topics, and of the shared ones in the route's last report.
@@ -52,13 +84,10 @@ pub fn make_writable(
     let Some(default_mode) = target.default_mode()? else { return Ok(None) };
     let mut subjects = target.subjects()?.names;
     subjects.retain(|subject| {
-        let topic = topic_of(subject).and_then(|topic| topic.parse::<TopicName>().ok());
-        topic.is_some_and(|topic| topics.contains(&topic))
-            || (registries.patterns.matches(subject) && !is_key_or_value(subject))
+        belongs_to(subject, topics) || (registries.patterns.matches(subject) && !is_key_or_value(subject))
     });
     // A writer that was killed can have left a shared subject in that mode, or one without a version.
-    let shared = report.subjects.iter().filter(|(_, found)| found.topic.is_none());
-    subjects.extend(shared.map(|(subject, _)| subject.target.clone()));
+    subjects.extend(shared_in(report));
     subjects.extend(topics.iter().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]));
     let results = threads::map(&Vec::from_iter(subjects), |subject| match target.mode(subject)? {
         Some(mode) if mode == IMPORT => end_import(target, subject),
@@ -70,37 +99,122 @@ pub fn make_writable(
     Ok((default_mode != READWRITE).then_some(note))
 }
 
+/// The target's subjects that a writer of this route puts into IMPORT mode only for a write. Those of the target topics
+/// in `importing` are left out, because a route keeps them in that mode.
+///
+/// # Errors
+/// If a registry does not list its subjects.
+pub fn shared_subjects(
+    registries: &Registries,
+    report: &Report,
+    importing: &BTreeSet<TopicName>,
+) -> Result<Vec<String>, Error> {
+    // Workers also import the record names that they meet.
+    let mut subjects = registries.target.subjects()?.names;
+    subjects.retain(|subject| topic_of(subject).is_none());
+    if !subjects.is_empty() {
+        subjects = &subjects & &registries.source.subjects()?.names;
+    }
+    subjects.extend(shared_in(report));
+    Ok(subjects.into_iter().filter(|subject| !belongs_to(subject, importing)).collect())
+}
+
+/// Ends the IMPORT mode that a killed writer has left. A writer that still runs sets it again.
+///
+/// # Errors
+/// If a subject may still be in that mode.
+pub fn end_left_imports(registries: &Registries, subjects: &[String]) -> Result<(), Error> {
+    let target = &registries.target;
+    let end =
+        |subject: &String| if has_own_import_mode(target, subject)? { end_import(target, subject) } else { Ok(()) };
+    threads::map(subjects, end).into_iter().collect()
+}
+
+fn shared_in(report: &Report) -> impl Iterator<Item = String> {
+    let shared = report.subjects.iter().filter(|(_, found)| found.topic.is_none());
+    shared.map(|(subject, _)| subject.target.clone())
+}
+
+fn belongs_to(subject: &str, topics: &BTreeSet<TopicName>) -> bool {
+    let topic = topic_of(subject).and_then(|topic| topic.parse::<TopicName>().ok());
+    topic.is_some_and(|topic| topics.contains(&topic))
+}
+
 /// Returns whether it has changed the mode. The error is `Unsupported` if the target refuses that.
 pub(super) fn begin_import(target: &Registry, subject: &str) -> Result<bool, Error> {
     target.check_context()?;
-    match effective_mode(target, subject)?.as_str() {
-        IMPORT => return Ok(false),
-        READWRITE => {}
-        other => {
-            let text = format!("{target} has subject {subject} in mode {other}; set it to {READWRITE} or {IMPORT}");
+    if is_importing(target, subject)? {
+        return Ok(false);
+    }
+    let error = match set_and_confirm(target, subject, IMPORT) {
+        Ok(true) => return Ok(true),
+        Ok(false) => no_import_mode(target),
+        Err(error) if is_refusal(&error) => {
+            let text = format!("{IMPORT} mode is refused by {error}; use --schemas translate");
             return Err(Error::new(ErrorKind::Unsupported, text));
         }
-    }
-    match target.set_mode(subject, Some(IMPORT)) {
-        Err(error) if is_refusal(&error) => Err(no_import_mode(target)),
-        Err(error) => Err(error),
-        Ok(()) if effective_mode(target, subject)? == IMPORT => Ok(true),
-        Ok(()) => Err(no_import_mode(target)),
-    }
+        Err(error) => error,
+    };
+    // The mode may be set although no response shows it. If this fails too, the leader ends it later.
+    let _ = end_import(target, subject);
+    Err(error)
 }
 
 pub(super) fn end_import(target: &Registry, subject: &str) -> Result<(), Error> {
+    // A follower forwards each PUT, but a DELETE only if its own copy has the mode.
+    if !set_and_confirm(target, subject, READWRITE)? {
+        return Err(Error::new(ErrorKind::Other, format_args!("{target} keeps subject {subject:?} in {IMPORT} mode")));
+    }
+    if target.default_mode()?.as_deref() != Some(READWRITE) {
+        return Ok(());
+    }
     // Without a mode of its own, the subject follows later changes of the default.
-    for mode in [None, Some(READWRITE)] {
-        match target.set_mode(subject, mode) {
-            Err(error) if mode.is_none() && is_refusal(&error) => continue,
-            result => result?,
-        }
-        if effective_mode(target, subject)? == READWRITE {
-            return Ok(());
+    match target.set_mode(subject, None) {
+        Err(error) if is_refusal(&error) => Ok(()),
+        result => result,
+    }
+}
+
+/// Returns whether a read has shown the new mode.
+fn set_and_confirm(target: &Registry, subject: &str, mode: &str) -> Result<bool, Error> {
+    target.set_mode(subject, Some(mode))?;
+    Ok(Registry::read_after_write(|| effective_mode(target, subject), |found| found.as_str() == mode)? == mode)
+}
+
+/// The error is `Unsupported` if the subject is read-only.
+fn is_importing(target: &Registry, subject: &str) -> Result<bool, Error> {
+    match effective_mode(target, subject)?.as_str() {
+        IMPORT => Ok(true),
+        READWRITE => Ok(false),
+        other => {
+            let what = if subject == SCRATCH_SUBJECT { "is".to_owned() } else { format!("has subject {subject}") };
+            let text = format!("{target} {what} in mode {other}; set it to {READWRITE} or {IMPORT}");
+            Err(Error::new(ErrorKind::Unsupported, text))
         }
     }
-    Err(Error::new(ErrorKind::Other, format_args!("{target} keeps subject {subject:?} in {IMPORT} mode")))
+}
+
+/// Changes nothing. Karapace tells its mode, but has none for a subject without versions, and no call that sets one.
+pub(super) fn can_change_modes(registry: &Registry) -> Result<bool, Error> {
+    if registry.inherited_mode(SCRATCH_SUBJECT)?.is_some() {
+        return Ok(true);
+    }
+    if registry.default_mode()?.is_none() {
+        return Ok(false);
+    }
+    // There is no such mode to delete.
+    match registry.set_mode(SCRATCH_SUBJECT, None) {
+        Err(error) if is_refusal(&error) => Ok(false),
+        result => result.map(|()| true),
+    }
+}
+
+/// `None` if the registry has no modes, or hides them from this user. `translate` needs neither.
+pub(super) fn visible_mode(registry: &Registry, subject: &str) -> Result<Option<String>, Error> {
+    match effective_mode(registry, subject) {
+        Err(error) if is_outage(&error) => Err(error),
+        result => Ok(result.ok()),
+    }
 }
 
 pub(super) fn has_own_import_mode(target: &Registry, subject: &str) -> Result<bool, Error> {

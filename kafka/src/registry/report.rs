@@ -33,6 +33,8 @@ pub(super) struct SubjectReport {
     pub topic: Option<TopicName>,
     pub findings: Vec<Finding>,
     pub has_versions: bool,
+    /// With `translate`: whether it is for keys, and one of its ids is not valid at the target.
+    pub has_other_key_ids: bool,
     /// The number and the id of the source's last live version.
     pub latest: Option<(i32, i32)>,
     /// The source subjects that its versions reference.
@@ -102,6 +104,12 @@ impl Report {
     pub fn doubt(&self, topics: &BTreeSet<TopicName>) -> Option<&str> {
         let of_subject = || self.findings(FindingKind::Unknown, topics).first().copied();
         self.error.as_ref().map(|error| error.text.as_str()).or_else(of_subject)
+    }
+
+    /// The source topics whose keys have other schema ids at the target, or may get them. Sorted.
+    pub fn topics_with_other_key_ids(&self) -> Vec<TopicName> {
+        let subjects = self.subjects.values().filter(|subject| subject.has_other_key_ids);
+        Vec::from_iter(BTreeSet::from_iter(subjects.filter_map(|subject| subject.topic.clone())))
     }
 
     /// Its name at the target.

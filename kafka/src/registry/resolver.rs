@@ -12,6 +12,7 @@ use common::printable;
 use common::record_rules::IdMode;
 
 use super::client::Registry;
+use super::keys;
 use super::locate::{Location, Locator, RecentSubjects, remedy_for_binary_data};
 use super::names::{SubjectPair, subject_of};
 use super::registries::Registries;
@@ -289,6 +290,10 @@ impl SchemaResolver for Resolver {
             Resolution::Impossible(why) => Err(Error::new(ErrorKind::InvalidRecord, printable::line(&why))),
             Resolution::Missing => unreachable!("schema id {} could be written", used.id),
         }
+    }
+
+    fn has_other_key_ids(&self, topics: &TopicPair) -> Result<bool, Error> {
+        keys::has_other_ids(&self.registries, topics)
     }
 
     fn find(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Option<SchemaId>, Error> {

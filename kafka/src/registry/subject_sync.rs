@@ -8,6 +8,7 @@ use super::replication::{IdState, Outcome, Replication};
 use super::report::{Finding, FindingKind, SubjectReport, describe};
 use super::schema::Version;
 use crate::error::Error;
+use crate::transform::is_schemaless;
 
 const IS_MISSING: &str = "is missing at the target";
 const MEANS_OTHER: &str = "means another schema at the target";
@@ -37,7 +38,7 @@ impl SubjectSync<'_> {
                 self.replicate(version)?;
             }
         }
-        if options.schemas == Schemas::Translate && !options.translate_keys && self.subject.source.ends_with("-key") {
+        if options.schemas == Schemas::Translate && self.subject.source.ends_with("-key") {
             versions.iter().try_for_each(|version| self.compare_key_id(version))?;
         }
         if !self.report.deletions.is_empty() && !self.replication.is_replica(self.subject)? {
@@ -56,10 +57,16 @@ impl SubjectSync<'_> {
     }
 
     fn compare_key_id(&mut self, version: &Version) -> Result<(), Error> {
-        match self.replication.id_state(self.subject, version)? {
-            IdState::Same(_) => {}
-            IdState::Other => self.note(FindingKind::KeyId, version, MEANS_OTHER),
-            IdState::Free => self.note(FindingKind::KeyId, version, IS_MISSING),
+        let what = match self.replication.id_state(self.subject, version)? {
+            IdState::Same(_) => return Ok(()),
+            IdState::Other => MEANS_OTHER,
+            IdState::Free => IS_MISSING,
+        };
+        let options = &self.replication.registries.options;
+        let has_no_ids = self.report.topic.as_ref().is_some_and(|it| matches!(is_schemaless(options, it), Ok(true)));
+        self.report.has_other_key_ids = !has_no_ids;
+        if !options.translate_keys {
+            self.note(FindingKind::KeyId, version, what);
         }
         Ok(())
     }

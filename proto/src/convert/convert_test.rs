@@ -123,6 +123,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         accept_foreign_offsets: true,
         commit_interval: Duration::from_secs(1),
         left_out: None,
+        guards_tables: true,
     };
     let snapshot = Snapshot {
         session: SessionId::from_number(77),

@@ -73,6 +73,7 @@ impl From<RouteConfig> for v1::RouteConfig {
             accept_foreign_offsets: from.accept_foreign_offsets,
             commit_interval_ms: u64::try_from(from.commit_interval.as_millis()).unwrap_or(u64::MAX),
             options: Some(from.options.into()),
+            guards_tables: from.guards_tables,
             origins: from
                 .left_out
                 .map(|left_out| v1::Origins { left_out: left_out.into_iter().map(Into::into).collect() }),
@@ -97,6 +98,7 @@ impl TryFrom<v1::RouteConfig> for RouteConfig {
             accept_foreign_offsets: from.accept_foreign_offsets,
             commit_interval: Duration::from_millis(from.commit_interval_ms),
             options: from.options.unwrap_or_default().into(),
+            guards_tables: from.guards_tables,
             left_out: from
                 .origins
                 .map(|origins| origins.left_out.iter().map(|cluster| name("left_out", cluster)).collect())

@@ -117,6 +117,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         accept_foreign_offsets: false,
         commit_interval: Duration::from_secs(1),
         left_out: None,
+        guards_tables: false,
     };
     let grant = |(number, epoch): &(u32, u64)| Grant {
         partition: partition(*number),

@@ -231,12 +231,17 @@ impl From<Route> for RouteRow {
             bytes_per_second: route.bytes_per_second,
             kept_records: route.kept_records,
             dropped_records: route.dropped_records,
-            trouble: units::given(route.trouble),
+            trouble: units::given(route.trouble).or_else(|| stall_text(route.stalled_partitions)),
             pause_reason: units::given(route.pause_reason),
             group: route.group,
             incarnation: route.incarnation,
         }
     }
+}
+
+fn stall_text(partitions: u32) -> Option<String> {
+    let stalled = common::plural::counted_with(partitions, "partition", ["is", "are"]);
+    (partitions > 0).then(|| format!("{stalled} held; see the status"))
 }
 
 impl RouteRow {

@@ -1,18 +1,18 @@
 //! Checks the options of a route that select or change records, and says what they mean for applications. Pure.
 
-use common::config::{NameFilter, RouteSettings};
+use common::config::RouteSettings;
 use common::ids::RouteName;
 use common::route_options::{Provenance, RouteOptions, Schemas};
 use common::shell;
+use kafka::registry::Contexts;
 
 use crate::api::base::errors::ApiError;
-use crate::api::base::parse;
 use crate::state::State;
 
 /// Refuses invalid values, and combinations that are not known to work.
 pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
     kafka::transform::check_options(options).map_err(|error| ApiError::Invalid(error.to_string()))?;
-    parse::matcher(&NameFilter { include: options.subjects.clone(), exclude: Vec::new() })?;
+    kafka::registry::check_options(options).map_err(ApiError::Invalid)?;
     let schemas = options.schemas;
     let has_filter = !options.record_filter().is_empty();
     let mistakes = [
@@ -35,7 +35,10 @@ pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
             options.translate_keys && has_filter,
             "--translate-keys does not work with a record filter (--keep-…, --drop-…); leave out one of the two",
         ),
-        (!options.schema_context.is_empty() && !has_context(schemas), "--schema-context needs --schemas copy or check"),
+        (
+            schemas == Schemas::None && !options.schema_context.is_empty(),
+            "--schema-context has no effect without --schemas",
+        ),
         (schemas == Schemas::None && !options.subjects.is_empty(), "--subjects has no effect without --schemas"),
         (
             schemas == Schemas::None && !options.schema_topics.is_empty(),
@@ -68,9 +71,12 @@ pub fn check_paths(state: &State, route: &RouteName, settings: &RouteSettings) -
 
 /// Changes `--schemas`, and ends the options that only the previous value had.
 pub fn set_schemas(options: &mut RouteOptions, schemas: Schemas) {
+    // `translate` needs no context at the target, but it must go on reading that of the source.
+    let begins_translation = schemas == Schemas::Translate && options.schemas != schemas;
+    let has_source_context = Contexts::parse(&options.schema_context).is_ok_and(|contexts| contexts.source.is_some());
     options.schemas = schemas;
     options.translate_keys &= schemas == Schemas::Translate;
-    if !has_context(schemas) {
+    if schemas == Schemas::None || (begins_translation && !has_source_context) {
         options.schema_context.clear();
     }
     if schemas == Schemas::None {
@@ -79,10 +85,6 @@ pub fn set_schemas(options: &mut RouteOptions, schemas: Schemas) {
         options.schemaless_topics.clear();
         options.ignore_schema_id.clear();
     }
-}
-
-fn has_context(schemas: Schemas) -> bool {
-    matches!(schemas, Schemas::Check | Schemas::Copy)
 }
 
 /// Notes on the filter of a new route, or on a changed filter.
@@ -115,7 +117,9 @@ pub fn update_notes(from: &RouteOptions, to: &RouteOptions) -> Vec<String> {
         notes.push(note.to_owned());
         notes.extend(filter_notes(to));
     }
-    if from.schemas != Schemas::Translate && to.schemas == Schemas::Translate {
+    let has_valid_ids =
+        matches!(from.schemas, Schemas::Copy | Schemas::Translate) && from.schema_context == to.schema_context;
+    if !has_valid_ids && to.schemas == Schemas::Translate {
         notes.push(
             "earlier copies keep the schema ids of the source, so consumers at the target can misread them".to_owned(),
         );

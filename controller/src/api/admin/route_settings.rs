@@ -246,7 +246,6 @@ fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteS
 /// Refuses settings that contradict each other.
 pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
     record_options::check(&settings.options)?;
-    kafka::registry::check_options(&settings.options).map_err(ApiError::Invalid)?;
     let matcher = parse::matcher(&settings.filter)?;
     if settings.options.shorter_retention.iter().any(|pattern| pattern.trim().is_empty()) {
         return Err(ApiError::Invalid("--shorter-retention: it is empty; '.*' matches all topics".into()));

@@ -98,7 +98,7 @@ pub struct NewRoute {
 pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequest) -> Result<NewRoute, ApiError> {
     let wanted = engines::wanted(asked.engine, asked.delivery)?;
     let is_exact = engines::is_exact(asked.delivery);
-    let can_hold_ids = can_hold_ambiguous_ids(api).await?;
+    let can_hold_ids = schemas::can_hold_ambiguous_ids(&api.leading().await?.handle);
     let leading = api.leading().await?;
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
@@ -141,13 +141,6 @@ pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequ
         notes.push(unserved(&settings.pool));
     }
     Ok(NewRoute { settings, notes, has_responses })
-}
-
-/// Until the fleet can, a route that begins to translate schema ids behaves as in 0.3.0, unless it names its topics.
-async fn can_hold_ambiguous_ids(api: &Api) -> Result<bool, ApiError> {
-    let leading = api.leading().await?;
-    let has_format = leading.handle.state().enabled_format() >= TARGETS;
-    Ok(has_format && leading.handle.workers_without(|worker| worker.holds_ambiguous_ids).is_empty())
 }
 
 /// Refuses settings that the route's engine or a worker does not support.
@@ -228,7 +221,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         notes.extend(more);
     }
     if to.assumes_schemas() && from.options.schemas != Schemas::Translate {
-        to.holds_ambiguous_ids = can_hold_ambiguous_ids(api).await?;
+        to.holds_ambiguous_ids = schemas::can_hold_ambiguous_ids(&api.leading().await?.handle);
     }
     check_workers(api, &route, &to).await?;
     if (&from.filter, &from.rename, from.has_provenance()) != (&to.filter, &to.rename, to.has_provenance()) {
@@ -422,6 +415,7 @@ pub fn all(
         let filtered = observed.filter_counts(state, name);
         v1::Route {
             left_out,
+            stalled_partitions: sum.count(PartitionState::Waiting) + sum.count(PartitionState::Failed),
             kept_records: filtered.map(|counts| counts.kept),
             dropped_records: filtered.map(|counts| counts.dropped),
             switched_partitions: switched.map(|sum| sum.count(PartitionState::Paused)).sum(),

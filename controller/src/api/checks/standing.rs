@@ -22,6 +22,7 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     conditions.extend(tombstones::standing(state, handle));
     conditions.extend(stranded::standing(state, handle.stranded()));
     conditions.extend(schemas::standing(state, handle.schemas()));
+    conditions.extend(schemas::left_imports(state, handle.import_errors()));
     for (name, sync) in handle.groups() {
         if state.routes().get(&name).is_some_and(|route| route.settings.groups.is_some() && is_active(route)) {
             conditions.extend(groups::conditions(&name, &sync.groups));

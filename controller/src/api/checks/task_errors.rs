@@ -25,6 +25,7 @@ pub fn of_tasks_at_switch(tasks: &BTreeMap<TaskId, Health>) -> Vec<Condition> {
         let code = match id.0 {
             TaskName::Tombstones => Code::StaleKeys,
             TaskName::Schemas => Code::SchemasMissing,
+            TaskName::Imports => Code::ImportMode,
             TaskName::Stranded => Code::StrandedRecords,
             TaskName::Purges => Code::TargetGrows,
             // The switch runs these checks itself.

@@ -24,6 +24,7 @@ common::named_enums! {
         Tombstones = "tombstones",
         Stranded = "stranded",
         Schemas = "schemas",
+        Imports = "imports",
         Claims = "claims",
         Retire = "retire",
         Checks = "checks",

@@ -9,8 +9,9 @@ use std::time::Duration;
 use common::blocking::call;
 use common::ids::TopicName;
 use common::route_options::Schemas;
+use kafka::client::schemas::TopicPair;
 use kafka::error::{Error, ErrorKind};
-use kafka::registry::{FindingKind, Pass, Report, Scope, make_writable};
+use kafka::registry::{Failback, FindingKind, Pass, Report, Scope, make_writable};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -22,6 +23,8 @@ use crate::state::{Risk, SwitchPlan};
 
 /// How long a failover tries the source's registry, which may have survived its brokers.
 const FAILOVER_PASS_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long any other switch asks the source's registry what the reverse route needs.
+const FAILBACK_TIMEOUT: Duration = Duration::from_secs(10);
 /// With more subjects, those whose latest version is unchanged are skipped, because applications wait for the switch.
 const FULL_PASS_SUBJECTS_MAX: usize = 200;
 /// After a switch was interrupted for this long, the source may have new schemas.
@@ -40,6 +43,8 @@ pub struct LastPassResult {
     pub report: Arc<Report>,
     /// The result of `make_writable`. `None` if the report stops the switch.
     pub writable: Option<Result<Option<String>, Error>>,
+    /// Only with `copy`, and if the switch can complete.
+    pub failback: Option<Result<Failback, Error>>,
 }
 
 impl LastPass {
@@ -69,7 +74,7 @@ async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous
     let Scope { topics, writable, .. } = view.scope.unwrap_or_default();
     let moving = BTreeSet::from_iter(topics.iter().filter(|pair| plan.covers(&pair.source)).cloned());
     let targets = moving.iter().map(|pair| pair.target.clone()).collect();
-    let scope = Scope { writable: &writable | &moving, topics, writes_selected: true };
+    let scope = Scope { writable: &writable | &moving, topics: topics.clone(), writes_selected: true };
     let passing = pass(access, &view.setup, scope, previous.clone());
     let report = match &previous.error {
         Some(error) if plan.now => Err(error.clone()),
@@ -84,11 +89,19 @@ async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous
     let is_clean = report.doubt(&plan.topics).is_none()
         && lacking.iter().all(|kind| report.findings(*kind, &plan.topics).is_empty());
     let mut writable = None;
+    let mut failback = None;
     if is_clean || plan.now || plan.accepted.contains(&Risk::MissingSchemas) {
         let with_subjects = if report.error.is_some() { previous } else { report.clone() };
-        writable = Some(end_import(access, &view.setup, targets, with_subjects).await);
+        let source_timeout = if plan.now { FAILOVER_PASS_TIMEOUT } else { FAILBACK_TIMEOUT };
+        let source_timeout = report.error.is_none().then_some(source_timeout);
+        let (ended, found) = tokio::join!(
+            end_import(access, &view.setup, targets, with_subjects.clone()),
+            inspect_failback(access, &view.setup, topics, with_subjects, source_timeout)
+        );
+        writable = Some(ended);
+        failback = found.transpose();
     }
-    LastPassResult { report, writable }
+    LastPassResult { report, writable, failback }
 }
 
 async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous: Arc<Report>) -> Result<Report, Error> {
@@ -101,6 +114,31 @@ async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous:
         Pass { registries: &registries, scope: &scope, previous: &previous, is_full, is_cancelled }.run()
     });
     running.await.map_err(|panicked| Error::new(ErrorKind::Other, panicked))
+}
+
+/// Without `source_timeout`, only the target is asked.
+async fn inspect_failback(
+    access: &dyn ClusterAccess,
+    setup: &Setup,
+    topics: BTreeSet<TopicPair>,
+    report: Arc<Report>,
+    source_timeout: Option<Duration>,
+) -> Result<Option<Failback>, Error> {
+    if setup.options.schemas != Schemas::Copy {
+        return Ok(None);
+    }
+    let registries = Arc::new(setup.registries(access)?);
+    if let Some(source_timeout) = source_timeout {
+        let registries = registries.clone();
+        let topics = topics.clone();
+        let report = report.clone();
+        let inspecting = call(access, move || Failback::inspect(&registries, &topics, &report));
+        if let Ok(Ok(Ok(found))) = timeout(source_timeout, inspecting).await {
+            return Ok(Some(found));
+        }
+    }
+    let found = call(access, move || Failback::without_source(&registries, &topics, &report)).await;
+    found.map_err(|panicked| Error::new(ErrorKind::Other, panicked))?.map(Some)
 }
 
 async fn end_import(

@@ -1,24 +1,24 @@
 //! The passes of one incarnation of a route. It also ends the IMPORT mode of each topic that the route gives up.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::blocking::call;
 use common::ids::{Revision, RouteName, TopicName};
 use kafka::error::{Error, ErrorKind};
-use kafka::registry::{Pass, Registries, Report, Scope, make_writable};
+use kafka::registry::{KeyedTopic, Pass, Registries, Report, Scope, end_left_imports, make_writable, shared_subjects};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::view::View;
+use super::view::{Setup, View};
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop};
 use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::task_health::TaskName;
-use crate::leader::clusters::ClusterAccess;
+use crate::leader::clusters::{ClusterAccess, Pools};
 
 /// The pause after a pass grows with its requests, so that a route averages 50 a second. Confluent Cloud allows 75.
 const PAUSE_PER_REQUEST: Duration = Duration::from_millis(20);
@@ -26,10 +26,13 @@ const PAUSE_MIN: Duration = Duration::from_secs(3);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The table can change hundreds of times in a second.
 const VIEW_INTERVAL: Duration = Duration::from_millis(250);
-/// How often a removed route tries to end the IMPORT mode: for five minutes.
+/// How many shared subjects one round checks for an IMPORT mode that a killed writer has left.
+const SHARED_PER_ROUND_MAX: usize = 20;
+/// Before data format 15, how often a removed route tries to end the IMPORT mode: for five minutes.
 const LAST_ATTEMPTS_MAX: usize = 100;
 
 pub type Results = Latest<RouteResult>;
+pub type KeyedTopics = Result<BTreeMap<TopicName, KeyedTopic>, Error>;
 
 #[derive(Clone, Default)]
 pub struct RouteResult {
@@ -39,11 +42,14 @@ pub struct RouteResult {
     pub took: Duration,
     /// Why subjects that belong to applications may still be in IMPORT mode.
     pub mode_error: Option<Error>,
+    /// The topics whose keys have other ids at the target, if there are any.
+    pub keyed_topics: Option<KeyedTopics>,
 }
 
 pub(super) struct SchemasTask {
     context: Context,
     access: Arc<dyn ClusterAccess>,
+    pools: Pools<1>,
     permits: Arc<Semaphore>,
     route: RouteName,
     incarnation: Revision,
@@ -51,6 +57,10 @@ pub(super) struct SchemasTask {
     last_view: Option<View>,
     /// The target topics whose subjects may be in IMPORT mode. An earlier leader may have left some.
     imported: BTreeSet<TopicName>,
+    /// Those whose mode was ended once. A follower may not have shown it yet, so the next round checks them again.
+    ended_once: BTreeSet<TopicName>,
+    /// The shared subjects whose mode is checked next.
+    unchecked: Vec<String>,
     result: RouteResult,
 }
 
@@ -62,7 +72,7 @@ impl RouteTask for SchemasTask {
         let known = self.last_view.as_ref().map(|last| &last.importing | &last.handed_over).unwrap_or_default();
         let Some(view) = self.view() else {
             if let (Some(registries), Some(last)) = (&self.registries, &self.last_view) {
-                self.finish(registries, &last.setup.options.schema_context, &self.imported | &known).await;
+                self.finish(registries, &last.setup, &self.imported | &known).await;
             }
             return Err(Stop::Done);
         };
@@ -75,9 +85,11 @@ impl RouteTask for SchemasTask {
             return Ok((RoundOutcome::Idle, Next::OnChange));
         }
         let registries = self.registries(&view).map_err(Stop::Failed)?;
-        self.result.mode_error = self.end_import(&registries, &self.imported - &view.importing).await.err();
+        let given_up = &self.imported - &view.importing;
+        self.result.mode_error = self.end_import(&registries, given_up.clone()).await.err();
         if self.result.mode_error.is_none() {
-            self.imported.clone_from(&view.importing);
+            self.ended_once = &given_up - &self.ended_once;
+            self.imported = &view.importing | &self.ended_once;
         }
         round.publish(self.result.clone());
 
@@ -87,8 +99,12 @@ impl RouteTask for SchemasTask {
             && let Some(scope) = &view.scope
             && let Some(result) = self.pass(&registries, scope).await
         {
-            self.result = result.clone();
-            outcome = RoundOutcome::Complete(result);
+            self.result = result;
+            self.describe_keyed_topics(&view.setup).await;
+            if !view.importing.is_empty() && !round.is_awaited() {
+                self.check_shared_subjects(&registries, &view.setup).await;
+            }
+            outcome = RoundOutcome::Complete(self.result.clone());
         }
         let requests = u32::try_from(registries.requests() - requests_before).unwrap_or(u32::MAX);
         Ok((outcome, Next::At(Instant::now() + (PAUSE_PER_REQUEST * requests).clamp(PAUSE_MIN, PAUSE_MAX))))
@@ -100,21 +116,19 @@ impl RouteTask for SchemasTask {
 }
 
 impl SchemasTask {
-    pub fn new(
-        context: Context,
-        access: Arc<dyn ClusterAccess>,
-        permits: Arc<Semaphore>,
-        (route, incarnation): Incarnation,
-    ) -> Self {
+    pub fn new(context: Context, pools: Pools<1>, permits: Arc<Semaphore>, (route, incarnation): Incarnation) -> Self {
         Self {
             context,
-            access,
+            access: pools.access(),
+            pools,
             permits,
             route,
             incarnation,
             registries: None,
             last_view: None,
             imported: BTreeSet::new(),
+            ended_once: BTreeSet::new(),
+            unchecked: Vec::new(),
             result: RouteResult::default(),
         }
     }
@@ -163,8 +177,46 @@ impl SchemasTask {
             report: Some(Arc::new(report)),
             started_at: Some(started_at),
             took: started_at.elapsed(),
-            mode_error: self.result.mode_error.clone(),
+            ..self.result.clone()
         })
+    }
+
+    async fn describe_keyed_topics(&mut self, setup: &Setup) {
+        let topics = self.result.report.as_ref().map(|report| report.topics_with_other_key_ids()).unwrap_or_default();
+        if topics.is_empty() {
+            self.result.keyed_topics = None;
+            return;
+        }
+        let is_known = matches!(&self.result.keyed_topics, Some(Ok(known)) if known.keys().eq(&topics));
+        let found = self
+            .pools
+            .run([&setup.source], |_| (), move |[source]| KeyedTopic::describe(source.admin(), &topics))
+            .await;
+        // A failover needs the last result.
+        if found.is_ok() || !is_known {
+            self.result.keyed_topics = Some(found);
+        }
+    }
+
+    /// Ends the IMPORT mode of the next few.
+    async fn check_shared_subjects(&mut self, registries: &Arc<Registries>, setup: &Setup) {
+        let Some(report) = self.result.report.clone().filter(|report| report.error.is_none()) else { return };
+        let registries = registries.clone();
+        let importing = setup.importing(&self.context.log.read());
+        let mut unchecked = std::mem::take(&mut self.unchecked);
+        let checking = call(&*self.access, move || {
+            if unchecked.is_empty() {
+                unchecked = shared_subjects(&registries, &report, &importing)?;
+            }
+            let due = unchecked.split_off(unchecked.len().saturating_sub(SHARED_PER_ROUND_MAX));
+            end_left_imports(&registries, &due).map(|()| unchecked)
+        });
+        match checking.await.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked))) {
+            Ok(unchecked) => self.unchecked = unchecked,
+            Err(error) => {
+                warn!(route = %self.route, %error, "checking the modes of shared subjects failed; will retry")
+            }
+        }
     }
 
     async fn end_import(&self, registries: &Arc<Registries>, topics: BTreeSet<TopicName>) -> Result<(), Error> {
@@ -177,13 +229,15 @@ impl SchemasTask {
         ended.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked)))
     }
 
-    /// Ends the IMPORT mode of the topics that the next incarnation, if there is one, does not take over.
-    async fn finish(&self, registries: &Arc<Registries>, schema_context: &str, imported: BTreeSet<TopicName>) {
+    /// Ends the IMPORT mode of the topics that neither the next incarnation nor another route takes over.
+    async fn finish(&self, registries: &Arc<Registries>, setup: &Setup, imported: BTreeSet<TopicName>) {
         for attempt in 1..=LAST_ATTEMPTS_MAX {
-            let next = View::of(&self.context.log.read(), &self.route);
-            let next = next.filter(|next| next.setup.options.schema_context == schema_context);
-            let topics = &imported - &next.map(|next| next.importing).unwrap_or_default();
+            let topics = &imported - &setup.importing(&self.context.log.read());
             let Err(error) = self.end_import(registries, topics).await else { return };
+            if self.context.log.read().keeps_target_state() {
+                // The table has them as left imports, or as topics of the next incarnation.
+                return;
+            }
             if attempt == LAST_ATTEMPTS_MAX {
                 warn!(route = %self.route, %error, "subjects stay in IMPORT mode; set them to READWRITE");
             }

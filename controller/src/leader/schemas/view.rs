@@ -7,7 +7,7 @@ use common::ids::{RouteName, TopicName};
 use common::route_options::{RouteOptions, Schemas};
 use kafka::client::schemas::TopicPair;
 use kafka::error::Error;
-use kafka::registry::{Registries, Scope};
+use kafka::registry::{Contexts, Registries, Scope};
 
 use crate::leader::clusters::ClusterAccess;
 use crate::state::{Route, State};
@@ -73,6 +73,15 @@ impl View {
 }
 
 impl Setup {
+    /// The target topics whose subjects any route keeps in IMPORT mode, in this context of the target.
+    pub fn importing(&self, state: &State) -> BTreeSet<TopicName> {
+        let context = |options: &RouteOptions| Contexts::parse(&options.schema_context).map(|contexts| contexts.target);
+        let routes = state.routes().iter().filter(|(_, route)| {
+            route.settings.target == self.target.name && context(&route.settings.options) == context(&self.options)
+        });
+        routes.filter_map(|(name, _)| View::of(state, name)).flat_map(|view| view.importing).collect()
+    }
+
     /// Sends no request.
     pub fn registries(&self, access: &dyn ClusterAccess) -> Result<Registries, Error> {
         Registries::new(access.registry(&self.source)?, access.registry(&self.target)?, &self.options)

@@ -92,6 +92,7 @@ impl State {
             Command::RemoveCluster { cluster } => self.remove_cluster(stamp, &cluster),
             Command::RemoveRoute { route, keep_offsets } => self.remove_route(stamp, &route, keep_offsets),
             Command::OffsetsDeleted { route, incarnation } => self.offsets_deleted(stamp, &route, incarnation),
+            Command::ImportsEnded { route, changed } => Ok(self.imports_ended(&route, changed)),
             Command::PauseRoute { route, reason } => self.set_route_paused(stamp, &route, true, &reason),
             Command::ResumeRoute { route } => {
                 let resumed = self.set_route_paused(stamp, &route, false, "")?;

@@ -53,6 +53,7 @@ impl State {
             return Err(retired.pending(route));
         }
         self.clusters.remove(name);
+        self.left_imports.retain(|row| row.settings.target != *name);
         self.events.record(stamp, NewEvent::new(EventKind::Admin, format!("cluster {name} removed")));
         Ok(Effect::Done)
     }

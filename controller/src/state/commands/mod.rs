@@ -22,6 +22,7 @@ mod format;
 mod holds;
 #[cfg(test)]
 mod holds_test;
+mod left_imports;
 mod left_out;
 mod moves;
 mod offsets;

@@ -72,6 +72,7 @@ impl State {
         let is_other_pool = from.pool != to.pool;
         let before = self.left_out_by_route();
         let incarnation = if from.restarts_for(&to) { stamp.revision } else { route.incarnation };
+        self.leave_imports_for(name, &to);
         self.routes.update(name, to, incarnation);
         self.restart_if_paths_changed(stamp, &before);
         let text = format!("route {name} updated");

@@ -246,16 +246,7 @@ fn recovery_options(route: &RouteOptions, changes_cluster: bool) -> RouteOptions
     if !changes_cluster || matches!(route.schemas, Schemas::None | Schemas::Check) {
         return options;
     }
-    RouteOptions {
-        schemas: Schemas::Translate,
-        schema_context: route.schema_context.clone(),
-        translate_keys: route.translate_keys,
-        subjects: route.subjects.clone(),
-        schema_topics: route.schema_topics.clone(),
-        schemaless_topics: route.schemaless_topics.clone(),
-        ignore_schema_id: route.ignore_schema_id.clone(),
-        ..options
-    }
+    RouteOptions { schemas: Schemas::Translate, ..options.with_schemas_of(route) }
 }
 
 /// The cursor of a partition at its switch. `opposite` is its row in the reverse route. `is_searched` tells whether the

@@ -118,6 +118,7 @@ impl State {
             None => self.routes.add(back.clone(), settings, stamp.revision),
             Some(known) if known.settings == settings && !known.paused => {}
             Some(_) => {
+                self.leave_imports_for(back, &settings);
                 self.routes.update(back, settings, stamp.revision);
                 self.routes.run_again(back);
             }

@@ -302,6 +302,7 @@ impl State {
         let is_leaving = self.topics.get(&key).is_some_and(|topic| topic.leaving);
         if is_leaving && self.slots_of(route, name).next().is_none() {
             self.note_former_writer(route, name);
+            self.leave_import(route, name);
             self.leave_out_foreign_copy(route, name);
             self.routes.remove_writer(route, &self.topics[&key].target, name);
             self.topics.remove(route, name);

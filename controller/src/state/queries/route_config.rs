@@ -27,6 +27,7 @@ impl State {
             commit_interval: settings.commit_interval,
             options: settings.effective_options(),
             left_out: self.left_out(name),
+            guards_tables: settings.holds_ambiguous_ids && route.recovers.is_none(),
         })
     }
 }

@@ -10,6 +10,7 @@
 mod balance;
 mod events;
 mod holds;
+mod left_imports;
 pub mod requests;
 mod retired;
 mod routes;
@@ -28,6 +29,7 @@ use std::ops::Deref;
 pub use balance::{Balance, Run};
 pub use events::{EVENTS_PER_KIND_MAX, Events};
 pub use holds::ReassignmentDelay;
+pub use left_imports::LeftImport;
 pub use retired::Retired;
 pub use routes::Route;
 pub use sessions::{ENDED_SESSIONS_MAX, Session};

@@ -10,7 +10,8 @@ use common::ids::{
 
 use super::requests::Requests;
 use super::{
-    Balance, Events, PartitionRow, ReassignmentDelay, Retired, Route, Rows, Session, Token, Topic, UnknownRows, Worker,
+    Balance, Events, LeftImport, PartitionRow, ReassignmentDelay, Retired, Route, Rows, Session, Token, Topic,
+    UnknownRows, Worker,
 };
 use crate::state::types::checkpoint::Checkpoint;
 use crate::state::types::event::Event;
@@ -34,6 +35,7 @@ pub struct State {
     pub(in crate::state) topics: Rows<(RouteName, TopicName), Topic>,
     pub(in crate::state) slots: Rows<RoutePartition, PartitionRow>,
     pub(in crate::state) retired: BTreeMap<RouteName, Retired>,
+    pub(in crate::state) left_imports: Vec<LeftImport>,
     pub(in crate::state) sessions: Rows<SessionId, Session>,
     /// The most recently ended sessions, oldest first, bounded. None of them can register again.
     pub(in crate::state) ended_sessions: VecDeque<SessionId>,
@@ -59,6 +61,7 @@ impl State {
             topics: Rows::default(),
             slots: Rows::default(),
             retired: BTreeMap::new(),
+            left_imports: Vec::new(),
             sessions: Rows::default(),
             ended_sessions: VecDeque::new(),
             workers: Rows::default(),
@@ -178,6 +181,10 @@ impl State {
     /// Removed routes whose offsets are not deleted yet.
     pub fn retired(&self) -> &BTreeMap<RouteName, Retired> {
         &self.retired
+    }
+
+    pub fn left_imports(&self) -> &[LeftImport] {
+        &self.left_imports
     }
 
     /// The stored events, oldest first.

@@ -272,7 +272,7 @@ frozen! {
     } new {
         UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch, Stranded,
         EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced,
-        NoteTombstones, ForgetStarts
+        NoteTombstones, ImportsEnded, ForgetStarts
     };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };
@@ -568,6 +568,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
         holds: table.holds.into_map(),
         balance: table.balance.thaw(),
         enabled_format: 0,
+        left_imports: Vec::new(),
         tokens: BTreeMap::new(),
         requests: table.requests.into(),
         events: thaw_events(table.events),

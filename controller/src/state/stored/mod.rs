@@ -69,6 +69,7 @@ impl State {
 /// The oldest format that can express a command. All controllers that apply the command must support it.
 pub fn format_of(command: &Command, is_audited: bool) -> u8 {
     let of_command = match command {
+        Command::ImportsEnded { .. } => TARGETS,
         Command::UpdateSynced { .. } => FAILOVER,
         Command::AddToken { .. } | Command::RemoveToken { .. } => TOKENS,
         Command::ForgetStarts { .. } => TARGETS,

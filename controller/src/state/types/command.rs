@@ -246,6 +246,11 @@ pub enum Command {
         route: RouteName,
         topic: TopicName,
     },
+    /// Forgets the left imports of a route, unless they have changed after this revision.
+    ImportsEnded {
+        route: RouteName,
+        changed: Revision,
+    },
     /// Records that a topic with a late start is copied again from its first records.
     ForgetStarts {
         route: RouteName,

@@ -60,6 +60,7 @@ impl Wanted {
             accept_foreign_offsets: false,
             commit_interval_ms: 1_000,
             origins: None,
+            guards_tables: false,
         };
         Self { session: session.to_owned(), route, ids: (topic_id(source), topic_id(target)) }
     }

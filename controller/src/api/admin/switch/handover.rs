@@ -12,7 +12,7 @@ use proto::{Malformed, v1};
 use crate::api::admin::{record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
-use crate::api::checks::own_topics;
+use crate::api::checks::{own_topics, schemas};
 use crate::leader::LeaderHandle;
 use crate::state::{Command, State};
 use crate::switch::{OwnTopics, reverse};
@@ -78,9 +78,13 @@ pub async fn prepare(
     let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
     let (mut settings, mut notes) = match known {
         Some((mut known, is_paused)) => {
+            let has_translated = known.options.schemas == Schemas::Translate;
             let mut notes = add_needs(&back, &mut known, is_paused, &proposed)?;
             let older = workers_that_assume_schemas(&leading.handle, &known.pool);
             let switched = lookup::route(&leading.handle.state(), route)?.settings.clone();
+            if known.assumes_schemas() && !has_translated && switched.options.schemas == Schemas::Copy {
+                known.holds_ambiguous_ids = schemas::can_hold_ambiguous_ids(&leading.handle);
+            }
             notes.extend(reverse::inherit_schema_topics(&mut known, &switched, &proposed, &older));
             (continued(route, known, is_paused, proposed, is_whole), notes)
         }
@@ -243,13 +247,9 @@ fn add_schemas(back: &RouteName, known: &mut RouteSettings, proposed: &v1::AddRo
         }
         _ => return None,
     };
-    let mut changed = known.clone();
-    changed.options.schemas = needed.schemas;
-    changed.options.schema_context = needed.schema_context;
-    changed.options.translate_keys = needed.translate_keys;
-    changed.options.subjects = needed.subjects;
-    changed.options.schema_topics = needed.schema_topics;
-    changed.options.schemaless_topics = needed.schemaless_topics;
+    // The ignored ids are those of its own source.
+    let needed = RouteOptions { ignore_schema_id: known.options.ignore_schema_id.clone(), ..needed };
+    let changed = RouteSettings { options: known.options.clone().with_schemas_of(&needed), ..known.clone() };
     // A contradiction must not prevent a failover.
     match route_settings::check_engine(back, &changed).and_then(|()| route_settings::checked(changed)) {
         Ok(changed) => *known = changed,

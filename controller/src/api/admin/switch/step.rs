@@ -177,17 +177,20 @@ impl Execution<'_> {
                 return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed));
             }
         };
-        let schema_notes = match schemas::hand_over(self.api, handle, route, plan, &mut self.work.schemas).await {
+        let handed_over = match schemas::hand_over(self.api, handle, route, plan, &mut self.work.schemas).await {
             Ok(notes) => notes,
             Err(obstacle) => return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed)),
         };
-        let mut handover =
-            handover::prepare(self.api, route, &topics, reverse::request(listing, plan), own_topics).await?;
+        let mut proposed = reverse::request(listing, plan);
+        if handed_over.reverse_translates {
+            reverse::use_translate(&mut proposed);
+        }
+        let mut handover = handover::prepare(self.api, route, &topics, proposed, own_topics).await?;
         if !plan.accepted.contains(&Risk::SharedTarget) && handle.state().keeps_topology_state() {
             // A failover passes this check without the operator's consent.
             handover.start_paused(route_check::neighbours(self.api, route, &topics).await?.topics_with_shared_target());
         }
-        handover.notes.extend(schema_notes);
+        handover.notes.extend(handed_over.notes);
         handover.notes.extend(cutover::note_on_ends(&handle.state(), &self.switch));
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));

@@ -2,6 +2,7 @@
 //! gives only a note: each later write has its own checks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common::command;
@@ -11,14 +12,19 @@ use common::route_options::Schemas;
 use kafka::client::schemas::{TopicPair, no_registry};
 use kafka::error::{Error, ErrorKind};
 use kafka::properties::registry;
-use kafka::registry::{Contexts, FindingKind, Pass, Registries, Report, Scope, check_import, try_import};
+use kafka::registry::{
+    Contexts, FindingKind, KeyedTopic, Pass, Registries, Report, Scope, check_import, foresee_import,
+    registration_obstacle, try_import,
+};
 
+use super::keys;
+use super::reverse_mode::ReverseMode;
 use super::summary::{doubtful, summaries};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::BRIEFLY;
 use crate::api::base::route_preview::preview;
 use crate::api::base::{Api, lookup};
-use crate::condition::{Code, Condition};
+use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::schemas::Setup;
 use crate::leader::topics::view::RouteView;
 use crate::state::{Command, State};
@@ -42,6 +48,12 @@ pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError
     let target = lookup::cluster(&handle.state(), &settings.target)?;
     let setup = Setup { source: source.clone(), target, options: settings.options.clone() };
     check_setup(&setup)?;
+    // An older CLI adds the reverse route during a switch.
+    let is_switch = matches!(command, Command::AddRoute { .. }) && settings.way_back_of.is_some();
+    let refuses_tables = match command {
+        Command::UpdateRoute { from, to, .. } => changes_keys(from, to),
+        _ => !is_switch,
+    };
     let command = command.clone();
     let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await? else {
         // The route is switched, or the table will reject the command.
@@ -49,35 +61,40 @@ pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError
     };
     let topics = api.probes.ask(source, BRIEFLY, move |admin| preview.topics(admin)).await;
     let all_topics = BTreeSet::new();
-    let compared = compare(api, setup, topics.as_ref().unwrap_or(&BTreeMap::new()), move |registries, report| {
-        let has_conflicts = !report.findings(FindingKind::Conflict, &BTreeSet::new()).is_empty();
-        if mode == Schemas::Copy && !has_conflicts { try_import(registries, report) } else { Ok(()) }
-    })
-    .await;
+    let pairs = topics.as_ref().map(pairs_of).unwrap_or_default();
+    let import_check: ImportCheck = if is_switch { |_, _| Ok(()) } else { try_import };
+    let (compared, conditions) = compare(api, &setup, pairs, import_check).await;
     let refused = |why: String| Err(ApiError::Conflict(format!("--schemas: {why}")));
     if let Some(error) = compared.error.as_ref().filter(|error| error.kind == ErrorKind::Unsupported) {
         return refused(error.to_string());
     }
     let mut notes = Vec::new();
-    for condition in summaries(&compared, mode, &all_topics) {
+    for condition in conditions {
         match condition.code {
             Code::SchemaConflict if mode == Schemas::Copy => return refused(condition.note()),
+            Code::TableKeys if refuses_tables && condition.state == ConditionState::Failed => {
+                return refused(condition.note());
+            }
             Code::SchemasPending => {}
             _ => notes.push(condition.note()),
         }
     }
     let doubt = compared.doubt(&all_topics).map(str::to_owned).or(topics.err().map(|error| error.to_string()));
-    notes.extend(doubt.map(|why| format!("the schemas are not fully checked yet, so see `replisome status`: {why}")));
+    notes.extend(doubt.map(|why| format!("the schemas are not fully checked yet ({why}); see `replisome status`")));
     Ok(notes)
 }
 
 /// Any other update must be possible while the registries are in conflict.
 fn changes_subjects(from: &RouteSettings, to: &RouteSettings) -> bool {
-    from.options.schemas != to.options.schemas
+    changes_keys(from, to)
         || from.options.schema_context != to.options.schema_context
         || from.options.subjects != to.options.subjects
         || from.filter.include != to.filter.include
         || from.rename != to.rename
+}
+
+fn changes_keys(from: &RouteSettings, to: &RouteSettings) -> bool {
+    from.options.schemas != to.options.schemas || (to.options.translate_keys && !from.options.translate_keys)
 }
 
 /// `None` for a route without `--schemas`.
@@ -112,40 +129,62 @@ fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), ApiError
 /// The conditions of a plan. Writes nothing.
 pub async fn plan(api: &Api, setup: Option<Setup>, topics: &BTreeMap<TopicName, TopicName>) -> Vec<Condition> {
     let Some(setup) = setup else { return Vec::new() };
-    let mode = setup.options.schemas;
-    let report = compare(api, setup, topics, |_, _| Ok(())).await;
+    let (report, mut conditions) = compare(api, &setup, pairs_of(topics), foresee_import).await;
     let all_topics = BTreeSet::new();
-    let mut conditions = summaries(&report, mode, &all_topics);
     conditions.extend(match &report.error {
         Some(error) if error.kind == ErrorKind::Unsupported => Some(Condition::failed(Code::SchemasMissing, error, "")),
         _ => report.doubt(&all_topics).map(doubtful),
     });
+    if let Ok(leading) = api.leading().await {
+        let reverse = ReverseMode::inspect(api, &leading.handle, &setup, pairs_of(topics), Arc::new(report)).await;
+        conditions.extend(reverse.translates.map(|why| Condition::failed(Code::ReverseTranslates, why, "")));
+        conditions.extend(reverse.warnings);
+    }
     conditions
 }
 
-/// A pass that only reads, followed by `then`.
+fn pairs_of(topics: &BTreeMap<TopicName, TopicName>) -> BTreeSet<TopicPair> {
+    topics.iter().map(|(source, target)| TopicPair { source: source.clone(), target: target.clone() }).collect()
+}
+
+type ImportCheck = fn(&Registries, &Report) -> Result<(), Error>;
+
+/// A pass that only reads, and a check of the target's mode. Returns the report, and what is known to be wrong.
 async fn compare(
     api: &Api,
-    setup: Setup,
-    topics: &BTreeMap<TopicName, TopicName>,
-    then: impl FnOnce(&Registries, &Report) -> Result<(), Error> + Send + 'static,
-) -> Report {
-    let pairs = topics.iter().map(|(source, target)| TopicPair { source: source.clone(), target: target.clone() });
-    let scope = Scope::read_only(pairs.collect());
+    setup: &Setup,
+    topics: BTreeSet<TopicPair>,
+    import_check: ImportCheck,
+) -> (Report, Vec<Condition>) {
+    let mode = setup.options.schemas;
+    let scope = Scope::read_only(topics);
     let deadline = Instant::now() + PASS_TIMEOUT;
-    let target = setup.target.name.clone();
-    let response = api.probes.ask_registry(&target, move |access| {
-        let registries = &setup.registries(access)?;
-        if setup.options.schemas == Schemas::Copy {
+    let asked = setup.clone();
+    let response = api.probes.ask_registry(&setup.target.name, move |access| {
+        let registries = &asked.registries(access)?;
+        if mode == Schemas::Copy {
             check_import(registries)?;
         }
         let is_cancelled = &|| Instant::now() > deadline;
         let report =
             Pass { registries, scope: &scope, previous: &Report::default(), is_full: true, is_cancelled }.run();
-        then(registries, &report)?;
-        Ok(report)
+        if mode == Schemas::Copy && report.findings(FindingKind::Conflict, &BTreeSet::new()).is_empty() {
+            import_check(registries, &report)?;
+        }
+        let obstacle = if mode == Schemas::Translate { registration_obstacle(registries, &report)? } else { None };
+        Ok((report, obstacle))
     });
-    response.await.unwrap_or_else(Report::failed)
+    let (report, obstacle) = response.await.unwrap_or_else(|error| (Report::failed(error), None));
+    let all_topics = BTreeSet::new();
+    let mut conditions = summaries(&report, mode, &all_topics);
+    conditions.extend(obstacle.map(|why| Condition::failed(Code::ImportMode, why, "set it to READWRITE")));
+    let keyed = report.topics_with_other_key_ids();
+    if !keyed.is_empty() {
+        let found =
+            api.probes.ask(setup.source.clone(), BRIEFLY, move |admin| KeyedTopic::describe(admin, &keyed)).await;
+        keys::add_to(&mut conditions, Some(&found), &setup.options, &all_topics);
+    }
+    (report, conditions)
 }
 
 /// Refuses to take a registry away from a route that needs it.

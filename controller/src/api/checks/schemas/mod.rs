@@ -5,13 +5,18 @@
 //!   status      problems and metrics
 //!   switch      the checks of a switch, and its last pass
 //!   summary     the findings of a pass as conditions, for all three
+//!   keys        the same for topics whose keys have other ids at the target
+//!   reverse_mode   what the reverse route does about schemas
 //! ```
 
 mod admission;
+mod keys;
+mod reverse_mode;
 mod status;
 mod summary;
 mod switch;
 
 pub use admission::{admit, check_cluster_update, note_on_registry, note_on_removal, plan, setup_of};
-pub use status::{Gauges, gauges, standing};
+pub use reverse_mode::can_hold_ambiguous_ids;
+pub use status::{Gauges, gauges, left_imports, standing};
 pub use switch::{check, hand_over};

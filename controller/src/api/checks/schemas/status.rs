@@ -7,9 +7,10 @@ use common::ids::{RouteName, TopicName};
 use common::plural::listed;
 use kafka::registry::FindingKind;
 
+use super::keys;
 use super::summary::summaries;
 use crate::condition::{Code, Condition};
-use crate::leader::schemas::{Results, RouteResult, has_schemas};
+use crate::leader::schemas::{ImportErrors, Results, RouteResult, has_schemas};
 use crate::state::{Route, State};
 
 const CHECK_REGISTRY: &str = "check that the registry runs, and its properties in `replisome cluster describe`";
@@ -30,7 +31,28 @@ pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
     conditions
 }
 
-fn of_route(name: &RouteName, route: &Route, RouteResult { report, mode_error, .. }: RouteResult) -> Vec<Condition> {
+/// These routes may no longer exist.
+pub fn left_imports(state: &State, errors: &ImportErrors) -> Vec<Condition> {
+    let mut conditions = Vec::new();
+    for (route, target) in
+        BTreeSet::from_iter(state.left_imports().iter().map(|row| (&row.route, &row.settings.target)))
+    {
+        let Some(error) = errors.of(route) else { continue };
+        let detail = format!("route {route} may have left subjects in IMPORT mode, which refuse new schemas: {error}");
+        let remedy = format!(
+            "the leader ends it when the registry responds; if that is gone for good: {}",
+            command!("replisome cluster update {} --no-schema-registry", target)
+        );
+        conditions.push(Condition::failed(Code::ImportMode, detail, remedy));
+    }
+    conditions
+}
+
+fn of_route(
+    name: &RouteName,
+    route: &Route,
+    RouteResult { report, mode_error, keyed_topics, .. }: RouteResult,
+) -> Vec<Condition> {
     let mut conditions = Vec::new();
     if let Some(error) = mode_error {
         let detail = format!("the target may refuse new schemas, because subjects are still in IMPORT mode: {error}");
@@ -50,6 +72,7 @@ fn of_route(name: &RouteName, route: &Route, RouteResult { report, mode_error, .
         conditions.push(Condition::unknown(Code::SchemasMissing, detail).with_remedy(CHECK_REGISTRY));
     }
     conditions.extend(summaries(&report, route.settings.options.schemas, &all_topics));
+    keys::add_to(&mut conditions, keyed_topics.as_ref(), &route.settings.options, &all_topics);
     if route.settings.assumes_schemas() && !report.ambiguous_topics.is_empty() {
         conditions.push(assumed(name, &report.ambiguous_topics));
     }

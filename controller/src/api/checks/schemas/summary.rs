@@ -36,7 +36,7 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             Code::SchemaKeys,
             "key schema",
             "not translated, so consumers at the target cannot decode these keys",
-            "add --translate-keys on, unless a key must stay in the partition to which it hashes",
+            "use --schemas copy; --translate-keys on mends only further copies, and makes keys hash to other partitions",
         ),
         (
             FindingKind::Setting,

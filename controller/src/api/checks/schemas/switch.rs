@@ -10,6 +10,8 @@ use kafka::registry::Report;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
 
+use super::keys;
+use super::reverse_mode::ReverseMode;
 use super::summary::{doubtful, summaries};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
@@ -29,23 +31,27 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let Some(view) = View::of(&handle.state(), route).filter(|view| view.scope.is_some()) else {
         return Ok(Vec::new());
     };
-    let mode = view.setup.options.schemas;
     let is_failover = api.probes.has_lost_cluster();
-    if !is_failover
-        && let Ok(Some(result)) = timeout(TIMEOUT, handle.schemas().refresh(route)).await
-        && let Some(report) = result.report
-    {
-        return Ok(checks(&report, mode, moving));
-    }
+    let fresh = if is_failover { None } else { timeout(TIMEOUT, handle.schemas().refresh(route)).await.ok().flatten() };
+    let is_fresh = fresh.is_some();
+    let result = fresh.unwrap_or_else(|| handle.schemas().of(route));
     // A pass over many subjects never ends in time. The previous one will do, because the last pass decides.
-    let last = handle.schemas().of(route);
-    let Some((report, started_at)) = last.report.zip(last.started_at).filter(|_| is_failover || last.took > BRIEFLY)
-    else {
-        return Ok(vec![doubtful("the schema registries have not been compared in time")]);
+    let (report, started_at) = match result.report.zip(result.started_at) {
+        Some(pass) if is_fresh || is_failover || result.took > BRIEFLY => pass,
+        _ => return Ok(vec![doubtful("the schema registries have not been compared in time")]),
     };
-    let mut checks = checks(&report, mode, moving);
-    for check in &mut checks {
-        check.detail += &format!(" (as of {} s ago)", started_at.elapsed().as_secs());
+    let mut checks = checks(&report, view.setup.options.schemas, moving);
+    keys::add_to(&mut checks, result.keyed_topics.as_ref(), &view.setup.options, moving);
+    if !is_fresh {
+        for check in &mut checks {
+            check.detail += &format!(" (as of {} s ago)", started_at.elapsed().as_secs());
+        }
+    }
+    if !is_failover {
+        let topics = view.scope.unwrap_or_default().topics;
+        let reverse = ReverseMode::inspect(api, &handle, &view.setup, topics, report).await;
+        checks.extend(reverse.translates.map(|why| Condition::ok(Code::ReverseSchemas, why)));
+        checks.extend(reverse.warnings);
     }
     Ok(checks)
 }
@@ -75,16 +81,24 @@ fn checks(report: &Report, mode: Schemas, moving: &BTreeSet<TopicName>) -> Vec<C
     checks
 }
 
-/// Starts or continues the last pass. Returns notes for the operator once the switch may complete.
+#[derive(Default)]
+pub struct HandedOver {
+    pub notes: Vec<String>,
+    /// Whether the reverse route gets `translate` in place of `copy`.
+    pub reverse_translates: bool,
+}
+
+/// Starts or continues the last pass, until the switch may complete.
 pub async fn hand_over(
     api: &Api,
     handle: &LeaderHandle,
     route: &RouteName,
     plan: &SwitchPlan,
     running: &mut Option<LastPass>,
-) -> Result<Vec<String>, Obstacle> {
-    let Some(view) = View::of(&handle.state(), route) else { return Ok(Vec::new()) };
-    let mode = view.setup.options.schemas;
+) -> Result<HandedOver, Obstacle> {
+    let Some(view) = View::of(&handle.state(), route) else { return Ok(HandedOver::default()) };
+    let setup = view.setup.clone();
+    let mode = setup.options.schemas;
     let previous = handle.schemas().of(route).report.unwrap_or_default();
     let mut last_pass = match running.take() {
         Some(last_pass) if last_pass.serves(plan) => last_pass,
@@ -92,10 +106,14 @@ pub async fn hand_over(
     };
     let result = last_pass.result(STEP_TIMEOUT).await;
     let unwritable = "the target may refuse new schemas until the leader has ended the IMPORT mode of its subjects";
-    let Some(LastPassResult { report, writable }) = result else {
+    let Some(LastPassResult { report, writable, failback }) = result else {
         *running = Some(last_pass);
         if plan.now {
-            return Ok(vec![format!("{unwritable}; see `replisome status`")]);
+            let mut notes = vec![format!("{unwritable}; see `replisome status`")];
+            if mode == Schemas::Copy {
+                notes.push("it is unknown whether the reverse route can keep the ids of new schemas".to_owned());
+            }
+            return Ok(HandedOver { notes, reverse_translates: false });
         }
         return Err(Obstacle::WaitingFor("the last pass over the schemas is running".to_owned()));
     };
@@ -116,5 +134,12 @@ pub async fn hand_over(
         }
     }
     *running = Some(last_pass);
-    Ok(notes)
+    let reverse = failback.map(|found| ReverseMode::of(handle, &setup, found)).unwrap_or_default();
+    let reverse_translates = reverse.translates.is_some();
+    notes.extend(reverse.translates);
+    // Any other switch has shown them among its checks.
+    if plan.now {
+        notes.extend(reverse.warnings.iter().map(Condition::note));
+    }
+    Ok(HandedOver { notes, reverse_translates })
 }

@@ -44,6 +44,7 @@ choices! {
         RemoveCluster as RemoveCluster { cluster },
         AddRoute as AddRoute { route, settings },
         RemoveRoute as RemoveRoute { route, keep_offsets },
+        ImportsEnded as ImportsEnded { route, changed },
         OffsetsDeleted as OffsetsDeleted { route, incarnation },
         PauseRoute as PauseRoute { route, reason },
         ResumeRoute as ResumeRoute { route },

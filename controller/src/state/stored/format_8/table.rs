@@ -13,7 +13,7 @@ use super::message::{Stored, choices, damaged, enumerations, messages, required}
 use super::{read, read_known};
 use crate::state::rows::requests::Answer;
 use crate::state::rows::{
-    Accept, Accepting, AssignmentState, Balance, Destination, Later, LeaderClaim, PartitionRow, Presence,
+    Accept, Accepting, AssignmentState, Balance, Destination, Later, LeaderClaim, LeftImport, PartitionRow, Presence,
     ReassignmentDelay, Retired, Route, Run, Session, State, Switch, SwitchPause, Token, Topic, UnassignedReason,
     UnknownRows, Worker,
 };
@@ -37,6 +37,7 @@ messages! {
     } + later;
     Destination as Destination { session, cause, why };
     Retired as RetiredRoute { incarnation, source, group };
+    LeftImport as LeftImport { route, settings, sources, changed };
     Session as Session { worker, address, software, weight, pool, draining, registered, owed } + later;
     Worker as Worker { session, presence, drained, pool, address, software, since } + later;
     ReassignmentDelay as Hold { since, lost, registered, lasts };
@@ -104,6 +105,7 @@ mod field {
     pub const ANSWER: u32 = 11;
     pub const EVENT: u32 = 12;
     pub const TOKEN: u32 = 13;
+    pub const LEFT_IMPORT: u32 = 14;
 }
 
 /// Appends rows.
@@ -175,6 +177,10 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
     for (name, token) in &state.tokens {
         out.row(field::TOKEN, &m::Token { name: name.store(), ..token.store() });
     }
+    for left in &state.left_imports {
+        let left: m::LeftImport = left.store();
+        out.row(field::LEFT_IMPORT, &left);
+    }
     let Writer(mut bytes) = out;
     bytes.extend_from_slice(state.later.rows.bytes());
     bytes
@@ -200,7 +206,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
                 let id: RoutePartition = Stored::load(row.id.clone())?;
                 slots.push((id, PartitionRow { later, ..Stored::load(row)? }));
             }
-            field if field <= field::TOKEN => load_row(&mut state, field, row)?,
+            field if field <= field::LEFT_IMPORT => load_row(&mut state, field, row)?,
             _ => unknown.extend_from_slice(&start[..start.len() - rest.len()]),
         }
     }
@@ -260,6 +266,7 @@ fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable>
             state.requests.answers.insert(request, Stored::load(row)?);
             state.requests.oldest_first.push_back(request);
         }
+        field::LEFT_IMPORT => state.left_imports.push(LeftImport::load(read_known::<m::LeftImport>(row)?)?),
         field::TOKEN => {
             let row = read_known::<m::Token>(row)?;
             state.tokens.insert(Stored::load(row.name.clone())?, Stored::load(row)?);
