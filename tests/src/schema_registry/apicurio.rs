@@ -35,7 +35,7 @@ impl Apicurio {
         java.current_dir(files.path()).stdin(Stdio::null());
         java.stdout(files.log("stdout.log")).stderr(files.log("stderr.log"));
         let mut process = child::spawn(java).expect("run java (is a JDK installed?)");
-        let client = Client::new(port, "/apis/ccompat/v6");
+        let client = Client::at(&format!("http://127.0.0.1:{port}/apis/ccompat/v6"));
         wait::until_true("Apicurio responds", START_DEADLINE, || {
             assert_eq!(process.try_wait(), None, "Apicurio has ended");
             client.is_ready()

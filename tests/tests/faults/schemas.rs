@@ -15,7 +15,7 @@ use replisome_tests::contents::{self, Record};
 use replisome_tests::fleet::{Fleet, Output, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::{NewRecord, Producer};
-use replisome_tests::schema_registry::{Client, FakeRegistry, avro, framed, unframed};
+use replisome_tests::schema_registry::{Client, FakeRegistry, Variant, avro, framed, unframed};
 use replisome_tests::wait;
 use serde_json::{Value, json};
 
@@ -41,10 +41,18 @@ impl Setup {
         Self::with_fleet(topic, Fleet::start(1, 1))
     }
 
+    /// With these fakes at west and east, also if there are real registries.
+    fn start_as(topic: &'static str, variants: [Variant; 2]) -> Self {
+        Self::with_registries(topic, Fleet::start(1, 1), variants.map(FakeRegistry::start_as))
+    }
+
     fn with_fleet(topic: &'static str, fleet: Fleet) -> Self {
+        Self::with_registries(topic, fleet, [FakeRegistry::start(), FakeRegistry::start()])
+    }
+
+    fn with_registries(topic: &'static str, fleet: Fleet, [at_west, at_east]: [FakeRegistry; 2]) -> Self {
         let (west, east) = shared();
-        let [west, east] = [("west", west), ("east", east)].map(|(name, cluster)| {
-            let registry = FakeRegistry::start();
+        let [west, east] = [("west", west, at_west), ("east", east, at_east)].map(|(name, cluster, registry)| {
             fleet.add_cluster_with_registry(name, cluster, &registry);
             Site { bootstrap: cluster.bootstrap(), registry }
         });
@@ -128,7 +136,7 @@ impl Site {
     }
 
     fn decode(&self, topic: &str) -> Vec<Record> {
-        decode(self.read(topic), &self.registry)
+        decode_with_subject(self.read(topic), &self.registry, &self.registry.subject_of(topic, "value"))
     }
 
     #[track_caller]
@@ -148,12 +156,17 @@ fn records(partition: i32, ids: &[i32]) -> Vec<NewRecord> {
     ids.iter().enumerate().map(record).collect()
 }
 
-/// Replaces the id in each value with the text of its schema.
-fn decode(mut records: Vec<Record>, registry: &Client) -> Vec<Record> {
+/// Decodes like a consumer that sends no subject.
+fn decode(records: Vec<Record>, registry: &Client) -> Vec<Record> {
+    decode_with_subject(records, registry, "")
+}
+
+/// Replaces the id in each value with the schema that a consumer gets for it.
+fn decode_with_subject(mut records: Vec<Record>, registry: &Client, subject: &str) -> Vec<Record> {
     for value in records.iter_mut().filter_map(|record| record.value.as_mut()) {
-        let (id, data) = unframed(value).expect("the value has a schema id");
-        let schema = registry.schema(id).unwrap_or_else(|| panic!("a record has id {id}, which its registry lacks"));
-        *value = [schema.as_bytes(), data].concat();
+        let decoded = registry.decode_as_consumer(subject, value);
+        let decoded = decoded.unwrap_or_else(|code| panic!("a consumer gets error {code} for {:?}", unframed(value)));
+        *value = [decoded.schema.into_bytes(), decoded.data].concat();
     }
     records
 }

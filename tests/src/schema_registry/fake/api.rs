@@ -2,182 +2,261 @@
 
 use std::collections::BTreeSet;
 
-use openssl::hash::{MessageDigest, hash};
 use serde_json::{Value, json};
 
+use super::associations;
+use super::content::Content;
+use super::error::{Error, NO_PATH, NO_SCHEMA, NO_SUBJECT, NO_VERSION};
 use super::server::Request;
-use super::store::{Error, NO_SCHEMA, NO_SUBJECT, NO_VERSION, Store, Version, content_of, context_of, qualify};
+use super::store::{Store, Version};
+use super::variant::Variant;
+use crate::schema_registry::CONTENT_TYPE;
 
-const NO_PATH: Error = Error(404, "HTTP 404 Not Found");
+const ALL_CONTEXTS: &str = ":*:";
 
 struct Call<'a> {
     store: &'a mut Store,
     request: &'a Request,
-    body: Value,
+    variant: Variant,
     /// From a path that begins with `/contexts/NAME`.
     context: String,
 }
 
+/// Null stands for a response without a body.
 pub fn call(store: &mut Store, request: &Request) -> Result<Value, Error> {
-    let content_type = request.headers.get("content-type").map(String::as_str);
-    if !request.body.is_empty() && content_type != Some("application/vnd.schemaregistry.v1+json") {
-        return Err(Error(415, "HTTP 415 Unsupported Media Type"));
+    if !request.body.is_empty() && request.headers.get("content-type").map(String::as_str) != Some(CONTENT_TYPE) {
+        return Err(Error::new(415, "HTTP 415 Unsupported Media Type"));
     }
+    let variant = store.variant();
     let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
     let (context, path) = match path.as_slice() {
-        ["contexts", name, rest @ ..] => (format!(":{name}:"), rest),
+        ["contexts", name, rest @ ..] if variant.is_confluent() => {
+            (format!(":.{}:", name.trim_matches([':', '.'])), rest)
+        }
         path => (String::new(), path),
     };
-    let scope = qualify(&context, path.get(1).unwrap_or(&""));
-    let body = serde_json::from_slice(&request.body).unwrap_or_default();
-    let mut call = Call { store, request, body, context };
+    let scope = variant.qualify(&context, path.get(1).unwrap_or(&""));
+    let mut call = Call { store, request, variant, context };
     match (request.method.as_str(), path) {
-        ("GET", ["contexts"]) => Ok(call.contexts()),
+        ("GET", ["contexts"]) if variant.is_confluent() => Ok(call.contexts()),
         ("GET", ["subjects"]) => Ok(call.subjects()),
+        ("GET", ["schemas"]) => Ok(call.schemas()),
         ("GET", ["schemas", "ids", id, rest @ ..]) => call.by_id(id, rest),
-        ("GET", ["schemas", "guids", guid]) => call.by_guid(guid),
-        ("POST", ["subjects", _, "versions"]) => Ok(json!({"id": call.store.register(&scope, &call.body)?})),
-        ("DELETE", ["subjects", _, "versions", number]) => call.delete(&scope, number),
-        (method, ["subjects", _, rest @ ..]) => call.read_subject(method, &scope, rest),
+        ("GET", ["schemas", "guids", guid]) if variant.is_confluent_8() => call.by_guid(guid),
+        ("POST", ["compatibility", "subjects", name, "versions", rest @ ..]) => call.compatibility(name, rest),
+        (method, ["subjects", name, rest @ ..]) => call.subject(method, name, rest),
         (method, ["mode"] | ["mode", _]) => call.mode(method, &scope),
-        (method, ["config"] | ["config", _]) => call.config(method, &scope),
+        ("GET", ["config"] | ["config", _]) => call.store.read_config(&scope, request.flag("defaultToGlobal")),
+        ("PUT", ["config"] | ["config", _]) => call.store.update_config(&scope, &request.json()),
+        ("DELETE", ["config"] | ["config", _]) => call.store.delete_config(&scope),
+        (_, ["associations", rest @ ..]) if variant.is_confluent_8() => {
+            associations::call(call.store, request, &call.context, rest)
+        }
+        (_, ["dek-registry", "v1", "keks", rest @ ..]) if variant == Variant::Confluent => {
+            let subject = call.resolve(rest.get(2).unwrap_or(&""));
+            call.store.keys.call(request, rest, &subject)
+        }
         _ => Err(NO_PATH),
     }
 }
 
-/// `POST /subjects/S` only looks a schema up.
+/// A lookup and a test of compatibility use POST, but change nothing.
 pub fn is_write(request: &Request) -> bool {
-    match request.method.as_str() {
-        "GET" => false,
-        "POST" => request.path.last().is_some_and(|segment| segment == "versions"),
-        _ => true,
-    }
+    let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
+    let is_lookup =
+        matches!(path.as_slice(), [.., "subjects", _] | ["compatibility", ..] | ["contexts", _, "compatibility", ..]);
+    request.method != "GET" && !(request.method == "POST" && is_lookup)
 }
 
 impl Call<'_> {
     fn contexts(&self) -> Value {
-        let names = self.store.versions.iter().map(|version| context_of(&version.subject).trim_matches(':'));
-        json!(names.filter(|name| !name.is_empty()).chain(["."]).collect::<BTreeSet<_>>())
+        let names = self.store.greatest_ids.keys().map(|context| context.trim_matches(':'));
+        self.request.page(BTreeSet::from_iter(names.filter(|name| !name.is_empty()).chain(["."])), None)
     }
 
     fn subjects(&self) -> Value {
-        let prefix = qualify(&self.context, self.parameter("subjectPrefix"));
-        let has_prefix = |subject: &&str| {
-            prefix == ":*:" || (subject.starts_with(&prefix) && context_of(subject) == context_of(&prefix))
-        };
-        let visible = self.store.versions.iter().filter(|version| self.shows(version));
-        let subjects: BTreeSet<&str> = visible.map(|version| version.subject.as_str()).filter(has_prefix).collect();
-        let offset = self.parameter("offset").parse().unwrap_or(0);
-        let limit = self.parameter("limit").parse().unwrap_or(usize::MAX);
-        subjects.into_iter().skip(offset).take(limit).collect()
+        let prefix = self.prefix(ALL_CONTEXTS);
+        let listed = self.store.versions.iter().filter(|old| self.shows(old) && self.has_prefix(&old.subject, &prefix));
+        self.page(BTreeSet::from_iter(listed.map(|version| version.subject.as_str())))
+    }
+
+    /// The only list that shows aliases.
+    fn schemas(&self) -> Value {
+        let prefix = self.prefix("");
+        let mut listed = Vec::new();
+        for version in self.store.versions.iter().filter(|version| self.shows(version)) {
+            let last = self.store.of_subject(&version.subject, self.request.flag("deleted")).next_back();
+            if self.request.flag("latestOnly") && last.is_some_and(|last| last.number != version.number) {
+                continue;
+            }
+            let mut body = self.version_json(version);
+            let others =
+                self.store.configs.keys().filter(|name| **name != version.subject && self.has_prefix(name, &prefix));
+            let aliases = Vec::from_iter(others.filter(|name| self.store.follow_alias(name) == version.subject));
+            if self.request.flag("aliases") && !aliases.is_empty() {
+                body["aliases"] = json!(aliases);
+            } else if !self.has_prefix(&version.subject, &prefix) {
+                continue;
+            }
+            listed.push(body);
+        }
+        self.page(listed)
     }
 
     fn by_id(&self, id: &str, path: &[&str]) -> Result<Value, Error> {
-        let subject = qualify(&self.context, self.parameter("subject"));
-        let versions = self.store.with_id(context_of(&subject), id.parse().map_err(|_| NO_PATH)?);
-        let first = versions.first().ok_or(NO_SCHEMA)?;
-        let visible = versions.iter().filter(|version| self.shows(version));
+        let subject = self.resolve(self.request.parameter("subject"));
+        let found = self.store.by_id(id.parse::<i64>().or(Err(NO_PATH))?, &subject).ok_or(NO_SCHEMA)?;
         match path {
-            [] => Ok(schema_json(first)),
+            [] if self.variant.is_confluent_8() => Ok(without(self.version_json(found), &["id"])),
+            [] => Ok(found.content.0.clone()),
+            ["subjects"] => Ok(self.page(self.uses(found).into_iter().map(|version| version.subject.as_str()))),
             ["versions"] => {
-                Ok(visible.map(|found| json!({"subject": found.subject, "version": found.number})).collect())
+                let to_json = |version: &Version| json!({"subject": version.subject, "version": version.number});
+                Ok(self.page(self.uses(found).into_iter().map(to_json)))
             }
             _ => Err(NO_PATH),
         }
+    }
+
+    /// The last version of each subject that has the newest id of this schema.
+    fn uses(&self, found: &Version) -> Vec<&Version> {
+        let id = self.store.id_of(&found.subject, &found.content).unwrap_or(found.id);
+        let versions = self.store.with_id(&found.subject, id);
+        let of_subjects = versions.chunk_by(|first, second| first.subject == second.subject);
+        of_subjects.filter_map(|versions| versions.last().copied()).filter(|version| self.shows(version)).collect()
     }
 
     fn by_guid(&self, guid: &str) -> Result<Value, Error> {
-        self.store.versions.iter().find(|version| guid_of(version) == guid).map(schema_json).ok_or(NO_SCHEMA)
+        let found = self.store.versions.iter().find(|version| version.content.guid() == guid).ok_or(NO_SCHEMA)?;
+        Ok(without(self.version_json(found), &["id", "subject", "version"]))
     }
 
-    fn read_subject(&self, method: &str, subject: &str, path: &[&str]) -> Result<Value, Error> {
-        let mut versions = self.store.of_subject(subject, self.flag("deleted")).peekable();
-        versions.peek().ok_or(NO_SUBJECT)?;
-        let found = match (method, path) {
-            ("GET", ["versions"]) => return Ok(versions.map(|version| version.number).collect()),
-            ("GET", ["versions", "latest"]) => versions.next_back().ok_or(NO_VERSION),
-            ("GET", ["versions", number]) => {
-                versions.find(|found| number.parse() == Ok(found.number)).ok_or(NO_VERSION)
+    fn subject(&mut self, method: &str, name: &str, path: &[&str]) -> Result<Value, Error> {
+        let subject = self.resolve(name);
+        let with_deleted = self.request.flag("deleted");
+        let is_permanent = self.request.flag("permanent");
+        match (method, path) {
+            ("GET", ["versions"]) if !self.store.has_subject(&subject, with_deleted) => Err(NO_SUBJECT),
+            ("GET", ["versions"]) => {
+                Ok(self.page(self.store.of_subject(&subject, with_deleted).map(|version| version.number)))
             }
+            ("GET", ["versions", number]) => Ok(self.version_json(self.version(&subject, parse_number(number)?)?)),
             ("POST", []) => {
-                let content = content_of(&self.body)?;
-                versions.rfind(|version| version.content == content).ok_or(NO_SCHEMA)
+                let found = self.store.look_up(&subject, &self.content(&subject)?, with_deleted)?;
+                Ok(without(self.version_json(found), &["deleted"]))
+            }
+            ("POST", ["versions"]) => self.register(&subject),
+            ("DELETE", []) => self.store.delete_subject(&subject, is_permanent).map(Value::from),
+            ("DELETE", ["versions", number]) => {
+                self.store.delete_version(&subject, parse_number(number)?, is_permanent).map(Value::from)
             }
             _ => Err(NO_PATH),
-        };
-        found.map(version_json)
+        }
     }
 
-    fn delete(&mut self, subject: &str, number: &str) -> Result<Value, Error> {
-        let number = number.parse().map_err(|_| NO_VERSION)?;
-        self.store.delete(subject, number, self.flag("permanent"))?;
-        Ok(json!(number))
+    fn version(&self, subject: &str, number: i64) -> Result<&Version, Error> {
+        let with_deleted = self.request.flag("deleted");
+        let absence = if self.store.has_subject(subject, with_deleted) { NO_VERSION } else { NO_SUBJECT };
+        let names = self.store.in_each_context(subject);
+        names.iter().find_map(|name| self.store.version(name, number, with_deleted)).ok_or(absence)
+    }
+
+    fn register(&mut self, subject: &str) -> Result<Value, Error> {
+        let content = self.content(subject)?;
+        let version = self.store.register(subject, content, &self.request.json())?;
+        if self.variant.is_confluent_8() {
+            return Ok(without(self.version_json(&version), &["subject", "deleted"]));
+        }
+        Ok(json!({"id": version.id}))
+    }
+
+    fn compatibility(&self, name: &str, path: &[&str]) -> Result<Value, Error> {
+        let subject = self.resolve(name);
+        let earlier = match path {
+            [] => Vec::from_iter(self.store.of_subject(&subject, false)),
+            ["latest"] => Vec::from_iter(self.store.latest(&subject)),
+            [number] => vec![self.version(&subject, parse_number(number)?)?],
+            _ => return Err(NO_PATH),
+        };
+        let is_compatible = self.store.is_compatible(&subject, &self.content(&subject)?, earlier);
+        Ok(json!({"is_compatible": is_compatible}))
     }
 
     fn mode(&mut self, method: &str, scope: &str) -> Result<Value, Error> {
-        match method {
-            "GET" if self.inherits(scope) || self.store.modes.contains_key(scope) => {}
-            "GET" => return Err(Error(40409, "Subject has no mode of its own")),
-            "PUT" => self.store.set_mode(scope, self.body["mode"].as_str().unwrap_or_default(), self.flag("force"))?,
-            "DELETE" => return Ok(json!({"mode": self.store.modes.remove(scope).ok_or(NO_SUBJECT)?})),
-            _ => return Err(NO_PATH),
-        }
-        Ok(json!({"mode": self.store.mode(scope)}))
+        let has_modes = self.variant != Variant::Karapace;
+        let mode = match method {
+            "GET" => self.store.read_mode(scope, self.request.flag("defaultToGlobal"))?.to_owned(),
+            "PUT" if has_modes => {
+                let mode = self.request.json()["mode"].as_str().unwrap_or_default().to_owned();
+                self.store.set_mode(scope, &mode, self.request.flag("force"))?;
+                mode
+            }
+            "DELETE" if has_modes => self.store.delete_mode(scope)?,
+            _ => return Err(Error::new(405, "HTTP 405 Method Not Allowed")),
+        };
+        Ok(json!({"mode": mode}))
     }
 
-    fn config(&mut self, method: &str, scope: &str) -> Result<Value, Error> {
-        match method {
-            "GET" if self.inherits(scope) || self.store.compatibility_levels.contains_key(scope) => {
-                Ok(json!({"compatibilityLevel": self.store.compatibility_level(scope)}))
-            }
-            "GET" => Err(Error(40408, "Subject has no compatibility level of its own")),
-            "PUT" => {
-                self.store.check_writable(scope)?;
-                let level = self.body["compatibility"].as_str().ok_or(Error(42203, "Invalid compatibility level"))?;
-                self.store.compatibility_levels.insert(scope.to_owned(), level.to_owned());
-                Ok(json!({"compatibility": level}))
-            }
-            "DELETE" => {
-                self.store.check_writable(scope)?;
-                Ok(json!({"compatibilityLevel": self.store.compatibility_levels.remove(scope).ok_or(NO_SUBJECT)?}))
-            }
-            _ => Err(NO_PATH),
+    /// The subject that a name in the request stands for.
+    fn resolve(&self, name: &str) -> String {
+        self.store.follow_alias(&self.variant.qualify(&self.context, name))
+    }
+
+    fn content(&self, subject: &str) -> Result<Content, Error> {
+        let is_configured = self.store.config(subject)["normalize"].as_bool().unwrap_or(false);
+        Content::parse(&self.request.json(), self.variant, is_configured || self.request.flag("normalize"))
+    }
+
+    /// The prefix of the listed subjects. `default` applies unless the request has a prefix or a context.
+    fn prefix(&self, default: &str) -> String {
+        let given = self.request.parameter("subjectPrefix");
+        if !self.variant.is_confluent() || (given.is_empty() && self.context.is_empty()) {
+            default.to_owned()
+        } else if given.starts_with(ALL_CONTEXTS) {
+            given.to_owned()
+        } else {
+            self.variant.qualify(&self.context, given)
         }
+    }
+
+    fn has_prefix(&self, subject: &str, prefix: &str) -> bool {
+        let context = self.variant.context_of(subject);
+        match prefix.strip_prefix(ALL_CONTEXTS) {
+            Some(name) => subject[context.len()..].starts_with(name),
+            None => subject.starts_with(prefix) && context == self.variant.context_of(prefix),
+        }
+    }
+
+    fn page<T: Into<Value>>(&self, items: impl IntoIterator<Item = T>) -> Value {
+        let length_max = self.store.options.list_length_max;
+        if self.variant.is_confluent_8() {
+            return self.request.page(items, length_max);
+        }
+        items.into_iter().take(length_max.unwrap_or(usize::MAX)).collect()
     }
 
     fn shows(&self, version: &Version) -> bool {
-        !version.is_deleted || self.flag("deleted")
+        !version.is_deleted || self.request.flag("deleted")
     }
 
-    fn inherits(&self, scope: &str) -> bool {
-        scope.is_empty() || self.flag("defaultToGlobal")
-    }
-
-    fn flag(&self, name: &str) -> bool {
-        self.parameter(name) == "true"
-    }
-
-    fn parameter(&self, name: &str) -> &str {
-        self.request.query.get(name).map_or("", String::as_str)
+    fn version_json(&self, version: &Version) -> Value {
+        let mut body = version.content.0.clone();
+        body["subject"] = json!(version.subject);
+        body["version"] = json!(version.number);
+        body["id"] = json!(version.id);
+        if self.variant.is_confluent_8() {
+            body["guid"] = json!(version.content.guid());
+            body["deleted"] = json!(version.is_deleted);
+        }
+        body
     }
 }
 
-fn version_json(version: &Version) -> Value {
-    let mut body = schema_json(version);
-    body["subject"] = json!(version.subject);
-    body["version"] = json!(version.number);
-    body["id"] = json!(version.id);
+fn parse_number(text: &str) -> Result<i64, Error> {
+    if text == "latest" { Ok(-1) } else { text.parse::<i64>().or(Err(Error::new(42202, "Invalid version"))) }
+}
+
+fn without(mut body: Value, names: &[&str]) -> Value {
+    body.as_object_mut().expect("a version is an object").retain(|name, _| !names.contains(&name.as_str()));
     body
-}
-
-fn schema_json(version: &Version) -> Value {
-    let mut body = version.content.clone();
-    body["guid"] = json!(guid_of(version));
-    body
-}
-
-fn guid_of(version: &Version) -> String {
-    let digest = hash(MessageDigest::md5(), version.content.to_string().as_bytes()).expect("OpenSSL has MD5");
-    let hex: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }

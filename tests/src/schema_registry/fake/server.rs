@@ -9,12 +9,15 @@ use openssl::error::ErrorStack;
 use openssl::pkey::PKey;
 use openssl::ssl::{SslAcceptor, SslMethod};
 use openssl::x509::X509;
+use serde_json::Value;
 
 use crate::certificates::Certificate;
 
 #[derive(Clone, Debug)]
 pub struct Request {
     pub method: String,
+    /// The path and the query as they were sent.
+    pub target: String,
     /// The decoded segments.
     pub path: Vec<String>,
     pub query: BTreeMap<String, String>,
@@ -25,8 +28,30 @@ pub struct Request {
 
 pub enum Response {
     Complete { status: u16, body: String },
+    TooManyRequests { retry_after_seconds: u64 },
     Endless,
     Close,
+}
+
+impl Request {
+    pub fn json(&self) -> Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+
+    pub fn parameter(&self, name: &str) -> &str {
+        self.query.get(name).map_or("", String::as_str)
+    }
+
+    pub fn flag(&self, name: &str) -> bool {
+        self.parameter(name).eq_ignore_ascii_case("true")
+    }
+
+    /// The part of a list that `offset` and `limit` select.
+    pub fn page<T: Into<Value>>(&self, items: impl IntoIterator<Item = T>, length_max: Option<usize>) -> Value {
+        let offset = self.parameter("offset").parse().unwrap_or(0);
+        let limit = self.parameter("limit").parse().unwrap_or(usize::MAX);
+        items.into_iter().skip(offset).take(limit).take(length_max.unwrap_or(usize::MAX)).collect()
+    }
 }
 
 /// Serves a free local port until the process ends, and returns it.
@@ -69,6 +94,10 @@ fn serve(stream: impl Read + Write, handler: impl Fn(&Request) -> Response) -> i
                 let text = format!("HTTP/1.1 {status} \r\nContent-Length: {}\r\n\r\n{body}", body.len());
                 stream.write_all(text.as_bytes())?;
             }
+            Response::TooManyRequests { retry_after_seconds } => {
+                let text = format!("HTTP/1.1 429 \r\nRetry-After: {retry_after_seconds}\r\nContent-Length: 0\r\n\r\n");
+                stream.write_all(text.as_bytes())?;
+            }
             Response::Endless => {
                 stream.write_all(b"HTTP/1.1 200 \r\nConnection: close\r\n\r\n")?;
                 io::copy(&mut io::repeat(b' '), stream)?;
@@ -100,7 +129,7 @@ fn read_request(reader: &mut impl BufRead) -> Option<Request> {
     for (name, value) in parameters.split('&').filter_map(|parameter| parameter.split_once('=')) {
         query.insert(name.to_owned(), percent_decode(value)?);
     }
-    Some(Request { method, path, query, headers, body })
+    Some(Request { method, target: target.to_owned(), path, query, headers, body })
 }
 
 fn percent_decode(text: &str) -> Option<String> {

@@ -104,7 +104,7 @@ fn a_soft_deleted_version_of_the_target_is_neither_overwritten_nor_erased() {
 
 #[test]
 fn no_record_is_copied_if_the_registry_accepts_an_import_but_assigns_its_own_id() {
-    let setup = Setup::start("schemas-renumbered");
+    let setup = Setup::start_as("schemas-renumbered", [Variant::Confluent; 2]);
     let Setup { topic, west, east, .. } = &setup;
     east.registry.set_fault(Some(Fault::IgnoresIds));
     west.registry.occupy_ids(5);
@@ -171,7 +171,7 @@ fn a_new_leader_copies_schemas_and_fails_over_without_the_source_registry() {
     setup.assert_same_meaning(topic);
 }
 
-/// Everything about a subject, except its name and its mode.
+/// Everything about a subject, except its name, its mode and the times of its versions.
 fn describe(registry: &Client, subject: &str) -> Value {
     let path = format!("/subjects/{subject}/versions");
     let numbers = registry.get(&format!("{path}?deleted=true")).unwrap_or_default();
@@ -179,6 +179,7 @@ fn describe(registry: &Client, subject: &str) -> Value {
     for number in numbers.as_array().into_iter().flatten() {
         let mut version = registry.get(&format!("{path}/{number}?deleted=true")).expect("a listed version");
         version["subject"] = Value::Null;
+        version["ts"] = Value::Null;
         versions.push(version);
     }
     json!({"versions": versions, "live": registry.get(&path), "config": registry.get(&format!("/config/{subject}"))})
