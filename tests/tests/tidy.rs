@@ -41,6 +41,7 @@ const PURE: &[&str] = &[
     "controller/src/topology/",
     "kafka/src/registry/names.rs",
     "kafka/src/registry/plan.rs",
+    "kafka/src/registry/rate.rs",
     "kafka/src/registry/report.rs",
     "kafka/src/registry/response.rs",
     "kafka/src/registry/schema.rs",

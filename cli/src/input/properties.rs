@@ -21,7 +21,7 @@ pub struct PropertyArgs {
     bootstrap: Option<String>,
 
     /// Addresses of the cluster's schema registry, for routes with --schemas. Its credentials are the property
-    /// basic.auth.user.info or bearer.auth.token, and its certificates are schema.registry.ssl.*
+    /// basic.auth.user.info or bearer.auth.*, and its certificates are schema.registry.ssl.*
     #[arg(long, value_name = "URL,...")]
     schema_registry: Option<String>,
 

@@ -52,6 +52,9 @@ pub trait RegistryTransport: Send + Sync {
     /// # Errors
     /// If there is no response.
     fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error>;
+
+    /// Lets its requests give way to the others of this process, if they share a rate limit.
+    fn move_to_background(&mut self) {}
 }
 
 pub struct Response {

@@ -28,6 +28,7 @@ mod pairs;
 mod properties_test;
 mod reference;
 pub mod registry;
+mod registry_login;
 mod sasl;
 mod security;
 mod suggestion;
@@ -134,6 +135,9 @@ pub fn check_for_table(properties: &ClientProperties) -> Result<Vec<String>, Ref
         if key == registry::URL && holds_secret(key, value) {
             return registry::check_urls(value).err().and_then(|why| wrong(format!(": {why}")));
         }
+        if key == registry::RATE && !reference::is_reference(value) {
+            return registry::parse_rate(written::value(key, value)).err().map(|text| Refusal::new(key, text));
+        }
         holds_secret(key, value).then(|| wrong(" holds a secret: give it as ${file:PATH} or ${env:NAME}".to_owned()))?
     })
 }
@@ -148,7 +152,7 @@ pub fn holds_secret(key: &str, value: &str) -> bool {
                 secrets.all(|(_, secret)| reference::is_reference(secret))
             })
         }
-        registry::URL => registry::has_credentials(value),
+        _ if registry::is_address(key) => registry::has_credentials(value),
         _ => table::is_password(key) && !reference::is_reference(value),
     }
 }

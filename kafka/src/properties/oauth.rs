@@ -13,7 +13,7 @@ const HANDLER: &str = "OAuthBearerLoginCallbackHandler";
 const EXTENSION: &str = "extension_";
 
 /// The properties for the client: the name that it uses, other names, and the option in `sasl.jaas.config`.
-const SETTINGS: [(&str, &[&str], &str); 6] = [
+pub(super) const SETTINGS: [(&str, &[&str], &str); 6] = [
     ("sasl.oauthbearer.token.endpoint.url", &[], ""),
     ("sasl.oauthbearer.client.id", &["sasl.oauthbearer.client.credentials.client.id"], "clientId"),
     ("sasl.oauthbearer.client.secret", &["sasl.oauthbearer.client.credentials.client.secret"], "clientSecret"),
@@ -24,7 +24,7 @@ const SETTINGS: [(&str, &[&str], &str); 6] = [
 /// Other ways to get tokens.
 const OTHER_WAYS: [&str; 4] = ["assertion", "grant.type", "metadata.authentication", "jwt.retriever"];
 /// Certificates for the connection to the identity provider.
-const TRUST: [&str; 2] = ["https.ca.location", "https.ca.pem"];
+pub(super) const TRUST: [&str; 2] = ["https.ca.location", "https.ca.pem"];
 
 /// Adds the settings for tokens. `login` is the content of `sasl.jaas.config`.
 pub(super) fn translate(
@@ -118,7 +118,7 @@ pub(super) fn translate(
 }
 
 /// Whether the text is an address without a password, or a reference that was not followed.
-fn is_url(text: &str) -> bool {
+pub(super) fn is_url(text: &str) -> bool {
     let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
     let host = rest.map(|rest| rest.split(['/', '?']).next().unwrap_or_default());
     reference::is_reference(text) || host.is_some_and(|host| !host.is_empty() && !host.contains(['@', ' ']))

@@ -5,16 +5,18 @@
 
 use common::config::ClientProperties;
 
+use super::registry_login::{self, PREFIX, USER_INFO};
+pub use super::registry_login::{Credentials, ISSUER_URL};
 use super::{Given, Tls, reference, tls};
 
 /// The addresses of the registry, separated by commas.
 pub const URL: &str = "schema.registry.url";
-const PREFIX: &str = "schema.registry.";
-const USER_INFO: &str = "basic.auth.user.info";
-const TOKEN: &str = "bearer.auth.token";
-/// The properties that say where credentials come from, each with its supported value.
-const SOURCES: [(&str, &str); 2] =
-    [("basic.auth.credentials.source", "USER_INFO"), ("bearer.auth.credentials.source", "STATIC_TOKEN")];
+/// How many requests a process sends to the registry in a second. Confluent's clients have no such property.
+pub const RATE: &str = "schema.registry.max.requests.per.second";
+/// Two thirds of what Confluent Cloud allows for all clients together.
+const RATE_DEFAULT: usize = 50;
+/// The time of each request is kept for a second.
+const RATE_MAX: usize = 100_000;
 /// A request may wait for each of them.
 const URLS_MAX: usize = 10;
 
@@ -23,14 +25,12 @@ pub struct RegistryConfig {
     /// Without a slash at the end.
     pub urls: Vec<String>,
     pub credentials: Option<Credentials>,
+    /// Further HTTP headers of each request.
+    pub headers: Vec<(&'static str, String)>,
+    /// In requests per second.
+    pub rate: usize,
     pub tls: Tls,
     pub checks_host: bool,
-}
-
-pub enum Credentials {
-    /// `USER:PASSWORD`.
-    Basic(String),
-    Bearer(String),
 }
 
 impl RegistryConfig {
@@ -49,45 +49,35 @@ impl RegistryConfig {
             }
         }
         let algorithm = unprefixed.0.get("ssl.endpoint.identification.algorithm");
+        let credentials = registry_login::credentials(&given)?;
+        let headers = credentials.as_ref().map(|found| registry_login::headers(&given, found)).transpose()?;
         Ok(Self {
             urls,
-            credentials: credentials(&given)?,
+            credentials,
+            headers: headers.unwrap_or_default(),
+            rate: parse_rate(&given.value(RATE)?.unwrap_or_default())?,
             tls: tls::find(&Given { properties: &unprefixed, follows: false })?,
             checks_host: algorithm.is_none_or(|name| !["", "none"].contains(&name.trim())),
         })
     }
 }
 
-fn credentials(given: &Given<'_>) -> Result<Option<Credentials>, String> {
-    let value = |name: &str| match given.value(&format!("{PREFIX}{name}"))? {
-        None => given.value(name),
-        prefixed => Ok(prefixed),
-    };
-    match (value(USER_INFO)?, value(TOKEN)?) {
-        (Some(_), Some(_)) => Err(format!("properties {USER_INFO} and {TOKEN} exclude each other: keep one of them")),
-        (Some(user_info), None) if user_info.contains(':') => Ok(Some(Credentials::Basic(user_info))),
-        (Some(_), None) => Err(format!("property {USER_INFO}: its value must be USER:PASSWORD")),
-        (None, Some(token)) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            Ok(Some(Credentials::Bearer(token)))
-        }
-        (None, Some(_)) => Err(format!("property {TOKEN}: its value must be one word of ASCII characters")),
-        (None, None) => {
-            for (name, supported) in SOURCES {
-                // URL is the default of Java's client.
-                if value(name)?.is_some_and(|source| source != supported && source != "URL") {
-                    return Err(format!("property {name}: only {supported} is supported: set {USER_INFO} or {TOKEN}"));
-                }
-            }
-            Ok(None)
-        }
-    }
-}
-
 /// Whether the client of the registry reads this property.
 pub fn is_property(key: &str) -> bool {
-    let name = key.strip_prefix(PREFIX).unwrap_or(key);
-    let is_for_credentials = [USER_INFO, TOKEN].contains(&name) || SOURCES.iter().any(|(source, _)| name == *source);
-    key == URL || key.starts_with("schema.registry.ssl.") || is_for_credentials
+    [URL, RATE].contains(&key) || key.starts_with("schema.registry.ssl.") || registry_login::is_property(key)
+}
+
+/// Whether the value of this property is an address, which can contain a password.
+pub fn is_address(key: &str) -> bool {
+    key == URL || key.trim_start_matches(PREFIX) == ISSUER_URL
+}
+
+pub(super) fn parse_rate(text: &str) -> Result<usize, String> {
+    if text.is_empty() {
+        return Ok(RATE_DEFAULT);
+    }
+    let rate = text.parse::<usize>().ok().filter(|rate| (1..=RATE_MAX).contains(rate));
+    rate.ok_or_else(|| format!("property {RATE}: must be a whole number from 1 to {RATE_MAX}"))
 }
 
 /// The addresses for the user, without following references. `None` if the cluster has no registry.
@@ -175,11 +165,26 @@ mod tests {
     #[test]
     fn the_table_takes_references_and_no_secrets() {
         let check = |key, value| check_for_table(&[("bootstrap.servers", "b:1"), (key, value)].into_iter().collect());
-        for key in [URL, USER_INFO, "schema.registry.bearer.auth.token", "schema.registry.ssl.key.pem"] {
+        for key in [
+            URL,
+            USER_INFO,
+            ISSUER_URL,
+            "bearer.auth.client.secret",
+            "schema.registry.bearer.auth.token",
+            "schema.registry.ssl.key.pem",
+        ] {
             assert_eq!(check(key, "${env:A}"), Ok(Vec::new()), "{key}");
             assert!(!is_needless_secret(key, "${env:A}"), "{key}");
             assert!(!check(key, "http://u:canary@a").unwrap_err().to_string().contains("canary"), "{key}");
         }
         assert!(check(URL, "mock://scope").is_ok());
+    }
+
+    #[test]
+    fn the_table_takes_only_a_valid_rate() {
+        let is_valid =
+            |rate| check_for_table(&[("bootstrap.servers", "b:1"), (RATE, rate)].into_iter().collect()).is_ok();
+        assert_eq!(["1", "100000", "${env:A}"].map(is_valid), [true; 3]);
+        assert_eq!(["0", "-1", "1.5", "100001"].map(is_valid), [false; 4]);
     }
 }

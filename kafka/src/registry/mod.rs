@@ -5,7 +5,7 @@
 //!                                                ├──> replication ───┤
 //!   pass       all subjects, for the leader ─────┘         │         └─ register   an id of the target's choice
 //!                                                          v
-//!   pure: schema, names, plan, report                   reader ──> client ──> transport
+//!   pure: schema, names, plan, report                   reader ──> client ──> transport ──> limiter, session
 //! ```
 //!
 //! The registries have all state. Several processes may replicate a subject at once, and each may end between any two
@@ -20,11 +20,16 @@ mod import;
 mod key_subjects;
 mod keys;
 mod lag;
+#[cfg(feature = "librdkafka")]
+mod limiter;
 mod locate;
 mod modes;
 mod names;
+mod paging;
 mod pass;
 mod plan;
+#[cfg(feature = "librdkafka")]
+mod rate;
 mod reader;
 mod register;
 mod registries;
@@ -33,6 +38,8 @@ mod report;
 mod resolver;
 mod response;
 mod schema;
+#[cfg(feature = "librdkafka")]
+mod session;
 mod settings;
 mod subject_sync;
 mod threads;

@@ -164,7 +164,7 @@ impl FleetFile {
             // Earlier releases accepted these with secrets. `apply` leaves them out instead of refusing the file.
             properties
                 .0
-                .retain(|key, _| ![properties::registry::URL, "schema.registry.ssl.key.pem"].contains(&key.as_str()));
+                .retain(|key, _| !properties::registry::is_address(key) && key != "schema.registry.ssl.key.pem");
             wrong.extend(properties::check_for_table(&properties).err().map(|error| format!("{place}: {error}")));
         }
         for (name, route) in &file.routes {

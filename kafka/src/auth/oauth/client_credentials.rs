@@ -106,22 +106,29 @@ impl ClientCredentials {
         } else {
             format!("{}:{}", self.client_id, self.secret)
         };
+        let encoded = encode_block(credentials.as_bytes());
         let request = Request::post(&self.endpoint)
-            .header(AUTHORIZATION, format!("Basic {}", encode_block(credentials.as_bytes())))
+            .header(AUTHORIZATION, format!("Basic {encoded}"))
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json")
             .body(Bytes::from(body))
             .map_err(|error| failed(&error))?;
         let response = send(request, &self.tls().map_err(|why| failed(&why))?, REQUEST_TIMEOUT).await?;
-        parse_response(response.status(), response.body())
+        let secrets = [encoded, percent_encode(&self.secret), self.secret.clone()];
+        parse_response(response.status(), response.body(), &secrets)
     }
 }
 
-fn parse_response(status: StatusCode, body: &[u8]) -> Result<IssuedToken, Error> {
+/// The error contains none of the `secrets`, even if the provider repeats them.
+fn parse_response(status: StatusCode, body: &[u8], secrets: &[String]) -> Result<IssuedToken, Error> {
     if status != StatusCode::OK {
         let ErrorResponse { error, error_description } = serde_json::from_slice(body).unwrap_or_default();
         let kind = if status.is_client_error() { ErrorKind::Authentication } else { ErrorKind::Unreachable };
-        return Err(Error::new(kind, format!("it responds with {status} {error} {error_description}").trim_end()));
+        let mut reason = format!("{error} {error_description}");
+        for secret in secrets.iter().filter(|secret| !secret.is_empty()) {
+            reason = reason.replace(secret, "…");
+        }
+        return Err(Error::new(kind, format!("it responds with {status} {reason}").trim_end()));
     }
     let granted: TokenResponse = serde_json::from_slice(body)
         .map_err(|_| Error::new(ErrorKind::Unreachable, "its response contains no access_token"))?;
@@ -133,7 +140,7 @@ fn parse_response(status: StatusCode, body: &[u8]) -> Result<IssuedToken, Error>
 /// Handles bytes as the responses of a provider, for fuzzing.
 #[cfg(feature = "fuzz")]
 pub fn fuzz(body: &[u8]) {
-    let _ = [StatusCode::OK, StatusCode::UNAUTHORIZED].map(|status| parse_response(status, body));
+    let _ = [StatusCode::OK, StatusCode::UNAUTHORIZED].map(|status| parse_response(status, body, &[]));
 }
 
 #[cfg(test)]
@@ -145,7 +152,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::auth::oauth::Provider;
+    use crate::auth::oauth::{Provider, RETRY_BACKOFF};
 
     /// A provider that responds to each request in the same way, and the number of requests.
     async fn provider(response: &'static str) -> (Arc<Provider>, Arc<AtomicUsize>) {
@@ -187,8 +194,21 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_refused_token_is_replaced_unless_it_is_new() {
+        let (provider, count) =
+            provider("HTTP/1.1 200 OK\r\nContent-Length: 23\r\n\r\n{\"access_token\": \"abc\"}").await;
+        provider.token().await.unwrap();
+        for (age, requests) in [(Duration::ZERO, 1), (RETRY_BACKOFF, 2)] {
+            provider.cache.lock().await.as_mut().unwrap().received_at -= age;
+            provider.refresh_early();
+            provider.token().await.unwrap();
+            assert_eq!(count.load(Ordering::Relaxed), requests);
+        }
+    }
+
+    #[tokio::test]
     async fn a_refusal_is_reported_once_without_the_secret() {
-        let response = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 27\r\n\r\n{\"error\": \"invalid_client\"}";
+        let response = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 31\r\n\r\n{\"error\": \"invalid_client p:%\"}";
         let (provider, count) = provider(response).await;
         for _ in 0..3 {
             let Error { kind, text: error, .. } = provider.token().await.err().unwrap();

@@ -1,4 +1,4 @@
-//! Tokens for SASL/OAUTHBEARER.
+//! Tokens for SASL/OAUTHBEARER and for schema registries.
 //!
 //! ```text
 //! client_credentials   requests a token from an identity provider ──┐
@@ -53,6 +53,7 @@ pub struct IssuedToken {
 /// The result of the last token request.
 struct CachedResult {
     result: Result<Token, Error>,
+    received_at: Instant,
     refresh_at: Instant,
 }
 
@@ -160,8 +161,19 @@ impl Provider {
             let expires_ms = (SystemTime::now() + lifetime).duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
             Token { value, expires_ms: i64::try_from(expires_ms).unwrap_or(i64::MAX) }
         });
-        *cache = Some(CachedResult { result: result.clone(), refresh_at: Instant::now() + used_for });
+        let received_at = Instant::now();
+        *cache = Some(CachedResult { result: result.clone(), received_at, refresh_at: received_at + used_for });
         result
+    }
+
+    /// Handles a refused token, which may have been revoked.
+    pub fn refresh_early(&self) {
+        // If the cache is in use, the next refusal has the same effect.
+        if let Ok(mut cache) = self.cache.try_lock()
+            && let Some(cached) = cache.as_mut()
+        {
+            cached.refresh_at = cached.refresh_at.min(cached.received_at + RETRY_BACKOFF);
+        }
     }
 
     /// Like `token`, for threads without a runtime. Returns early when `closed` is notified.
