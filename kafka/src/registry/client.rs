@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use common::bug::{self, Bug};
 use common::ids::ClusterName;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::contexts::ForeignSubject;
 use super::modes;
+use super::paging::{self, List};
 use super::schema::{Schema, Version};
 use super::settings::Settings;
 use crate::client::schemas::{RegistryTransport, Response};
@@ -19,8 +21,8 @@ use crate::error::{Error, ErrorKind};
 use crate::percent::percent_encode;
 use crate::transform::SchemaId;
 
-/// Registries cut a list at a multiple of this length, and do not say so.
-const PAGE_LENGTH: usize = 1_000;
+/// For one subject, together with those that it references.
+pub const VERSIONS_MAX: usize = 20_000;
 /// Five times the limit of Confluent Cloud.
 pub const SUBJECTS_MAX: usize = 100_000;
 
@@ -35,7 +37,7 @@ pub struct Registry {
     transport: Box<dyn RegistryTransport>,
     /// The start of each subject's name, such as `:.west:`. Empty for the default context.
     context_prefix: String,
-    requests: AtomicU64,
+    responded_at: Mutex<Option<Instant>>,
 }
 
 pub(super) struct SubjectList {
@@ -89,7 +91,7 @@ struct WithLevel {
 
 impl Registry {
     pub fn new(cluster: ClusterName, transport: Box<dyn RegistryTransport>) -> Self {
-        Self { cluster, transport, context_prefix: String::new(), requests: AtomicU64::new(0) }
+        Self { cluster, transport, context_prefix: String::new(), responded_at: Mutex::default() }
     }
 
     /// Describes the registry without a write.
@@ -111,8 +113,12 @@ impl Registry {
         Self { context_prefix: context.map(|name| format!(":{name}:")).unwrap_or_default(), ..self }
     }
 
-    pub(super) fn requests(&self) -> u64 {
-        self.requests.load(Ordering::Relaxed)
+    pub(super) fn move_to_background(&mut self) {
+        self.transport.move_to_background();
+    }
+
+    pub(super) fn responded_at(&self) -> Option<Instant> {
+        *self.responded_at.lock()
     }
 
     /// A registry without contexts takes their names for parts of subjects, and mixes the ids.
@@ -127,37 +133,59 @@ impl Registry {
     /// With the soft-deleted ones.
     pub(super) fn subjects(&self) -> Result<SubjectList, Error> {
         let contexts = if self.context_prefix.is_empty() { "" } else { "&subjectPrefix=:*:" };
-        let mut all = BTreeSet::new();
-        let is_complete = loop {
-            let offset = all.len();
-            let paging = if offset == 0 { String::new() } else { format!("&offset={offset}") };
-            let response = self.send("GET", &format!("/subjects?deleted=true{contexts}{paging}"), None)?;
+        let path = format!("/subjects?deleted=true{contexts}");
+        let page_at = |offset| {
+            let response = self.send("GET", &paging::with_offset(&path, offset), None)?;
             if response.status == 404 {
                 let remedy = "check the path in schema.registry.url, such as /apis/ccompat/v6 for Apicurio";
                 return Err(Error::new(ErrorKind::Config, format_args!("{self} responds with HTTP 404; {remedy}")));
             }
-            let page: Vec<String> = self.decode(&response)?;
-            let length = page.len();
-            all.extend(page);
-            if all.len() > SUBJECTS_MAX {
-                return Err(Error::new(ErrorKind::Other, format_args!("{self} has more than {SUBJECTS_MAX} subjects")));
-            }
-            if length == 0 || !length.is_multiple_of(PAGE_LENGTH) {
-                break true;
-            }
-            if all.len() == offset {
-                // It ignores the offset.
-                break length > PAGE_LENGTH;
-            }
+            self.decode::<Vec<String>>(&response)
         };
+        let List { items: all, is_complete, .. } = paging::read(page_at, |all| all.len() > SUBJECTS_MAX)?;
+        if all.len() > SUBJECTS_MAX {
+            return Err(Error::new(ErrorKind::Other, format_args!("{self} has more than {SUBJECTS_MAX} subjects")));
+        }
         let names = all.iter().filter_map(|name| self.unqualified(name)).collect();
         let foreign = all.iter().filter(|name| self.unqualified(name).is_none()).map(|name| ForeignSubject::new(name));
         Ok(SubjectList { names, foreign: foreign.collect(), is_complete })
     }
 
     pub(super) fn version_numbers(&self, subject: &str, with_deleted: bool) -> Result<BTreeSet<i32>, Error> {
+        Ok(self.list_versions(subject, with_deleted, |_| false)?.items)
+    }
+
+    /// Soft-deleted ones count.
+    pub(super) fn has_versions(&self, subject: &str) -> Result<bool, Error> {
+        Ok(!self.list_versions(subject, true, |found| !found.is_empty())?.items.is_empty())
+    }
+
+    /// Those of these versions that are not soft-deleted.
+    pub(super) fn live_among(&self, subject: &str, numbers: &BTreeSet<i32>) -> Result<BTreeSet<i32>, Error> {
+        let list = || self.list_versions(subject, false, |found| found.is_superset(numbers));
+        let mut live = list()?;
+        // A deletion between two pages hides a live version.
+        if live.pages > 1 && !live.items.is_superset(numbers) {
+            live.items.extend(list()?.items);
+        }
+        Ok(numbers & &live.items)
+    }
+
+    fn list_versions(
+        &self,
+        subject: &str,
+        with_deleted: bool,
+        has_enough: impl Fn(&BTreeSet<i32>) -> bool,
+    ) -> Result<List<i32>, Error> {
         let query = if with_deleted { "?deleted=true" } else { "" };
-        Ok(self.get(&format!("/subjects/{}/versions{query}", self.encoded(subject)))?.unwrap_or_default())
+        let path = format!("/subjects/{}/versions{query}", self.encoded(subject));
+        let page_at = |offset| self.get::<Vec<i32>>(&paging::with_offset(&path, offset)).map(Option::unwrap_or_default);
+        let list = paging::read(page_at, |found| found.len() > VERSIONS_MAX || has_enough(found))?;
+        if list.items.len() > VERSIONS_MAX {
+            let text = format!("a subject in {self} has more than {VERSIONS_MAX} versions");
+            return Err(Error::new(ErrorKind::Other, text));
+        }
+        Ok(list)
     }
 
     /// Also finds a soft-deleted one.
@@ -351,9 +379,10 @@ impl Registry {
     }
 
     fn send(&self, method: &str, path: &str, body: Option<Value>) -> Result<Response, Error> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
         let body = body.map(|json| json.to_string().into()).unwrap_or_default();
-        self.transport.send(method, path, body).map_err(|error| error.context(self))
+        let response = self.transport.send(method, path, body).map_err(|error| error.context(self))?;
+        *self.responded_at.lock() = Some(Instant::now());
+        Ok(response)
     }
 
     fn decode<T: DeserializeOwned>(&self, response: &Response) -> Result<T, Error> {

@@ -86,7 +86,7 @@ impl Locator<'_, '_> {
             return Ok(self.found(&own_subject, version, false));
         }
 
-        let has_versions = !source.version_numbers(&own_subject, true)?.is_empty();
+        let has_versions = source.has_versions(&own_subject)?;
         let associated = self.associated_subjects()?;
         let has_own_subject = has_versions || associated.iter().any(|it| ForeignSubject::parse(it).is_none());
         if !bug::is(Bug::BareSchemaId) {

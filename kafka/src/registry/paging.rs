@@ -41,6 +41,11 @@ pub fn read<T: Ord>(
     Ok(list)
 }
 
+pub fn with_offset(path: &str, offset: usize) -> String {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    if offset == 0 { path.to_owned() } else { format!("{path}{separator}offset={offset}") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::client::Registry;
+use super::client::{Registry, VERSIONS_MAX};
 use super::plan::History;
 use super::schema::{Meaning, Schema, Version};
 use crate::error::{Error, ErrorKind};
 
 /// Ends a cycle of references. Real schemas have a few levels.
 pub const REFERENCE_DEPTH_MAX: usize = 100;
-/// The limits for a subject together with those that it references.
-const VERSIONS_MAX: usize = 20_000;
+/// The limit for a subject together with those that it references.
 const SCHEMA_BYTES_MAX: usize = 64 << 20;
 
 pub struct Reader<'a> {
@@ -35,7 +34,7 @@ impl<'a> Reader<'a> {
         // In this order, a version that is added in between does not look deleted.
         let all = self.registry.version_numbers(subject, true)?;
         if !all.is_empty() {
-            let live = self.registry.version_numbers(subject, false)?;
+            let live = self.registry.live_among(subject, &all)?;
             for number in all {
                 if let Some(version) = self.read_version(subject, number, 0)? {
                     history.push(Rc::new(Version { is_deleted: !live.contains(&number), ..version }));

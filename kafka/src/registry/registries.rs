@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use common::ids::ClusterName;
 use common::route_options::RouteOptions;
@@ -46,9 +47,17 @@ impl Registries {
         })
     }
 
-    /// How many requests both have got.
-    pub fn requests(&self) -> u64 {
-        self.source.requests() + self.target.requests()
+    /// For work that repeats. Its requests give way to those that somebody waits for.
+    #[must_use]
+    pub fn in_background(mut self) -> Self {
+        self.source.move_to_background();
+        self.target.move_to_background();
+        self
+    }
+
+    /// `None` before the first response of either.
+    pub fn time_since_response(&self) -> Option<Duration> {
+        self.source.responded_at().max(self.target.responded_at()).map(|at| at.elapsed())
     }
 
     pub(super) fn ignores(&self, id: i32) -> bool {

@@ -151,7 +151,7 @@ impl<'a> Replication<'a> {
         if meaning == version.meaning {
             return Ok(IdState::Same(found));
         }
-        let has_subject = !self.registries.target.version_numbers(&subject.target, true)?.is_empty();
+        let has_subject = self.registries.target.has_versions(&subject.target)?;
         if !has_subject
             || (meaning.references != version.meaning.references && !self.has_same_references(version, &found)?)
         {

@@ -20,10 +20,8 @@ use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::task_health::TaskName;
 use crate::leader::clusters::{ClusterAccess, Pools};
 
-/// The pause after a pass grows with its requests, so that a route averages 50 a second. Confluent Cloud allows 75.
-const PAUSE_PER_REQUEST: Duration = Duration::from_millis(20);
-const PAUSE_MIN: Duration = Duration::from_secs(3);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Between two passes. The rate limit of each registry spreads their requests.
+const PAUSE: Duration = Duration::from_secs(3);
 /// The table can change hundreds of times in a second.
 const VIEW_INTERVAL: Duration = Duration::from_millis(250);
 /// How many shared subjects one round checks for an IMPORT mode that a killed writer has left.
@@ -93,7 +91,6 @@ impl RouteTask for SchemasTask {
         }
         round.publish(self.result.clone());
 
-        let requests_before = registries.requests();
         let mut outcome = RoundOutcome::Incomplete;
         if view.is_surveyed
             && let Some(scope) = &view.scope
@@ -106,8 +103,7 @@ impl RouteTask for SchemasTask {
             }
             outcome = RoundOutcome::Complete(self.result.clone());
         }
-        let requests = u32::try_from(registries.requests() - requests_before).unwrap_or(u32::MAX);
-        Ok((outcome, Next::At(Instant::now() + (PAUSE_PER_REQUEST * requests).clamp(PAUSE_MIN, PAUSE_MAX))))
+        Ok((outcome, Next::At(Instant::now() + PAUSE)))
     }
 
     async fn changed(&mut self) {
@@ -137,7 +133,7 @@ impl SchemasTask {
         if let Some(registries) = &self.registries {
             return Ok(registries.clone());
         }
-        let registries = Arc::new(view.setup.registries(&*self.access)?);
+        let registries = Arc::new(view.setup.registries(&*self.access)?.in_background());
         Ok(self.registries.insert(registries).clone())
     }
 
@@ -241,7 +237,7 @@ impl SchemasTask {
             if attempt == LAST_ATTEMPTS_MAX {
                 warn!(route = %self.route, %error, "subjects stay in IMPORT mode; set them to READWRITE");
             }
-            sleep(PAUSE_MIN).await;
+            sleep(PAUSE).await;
         }
     }
 
