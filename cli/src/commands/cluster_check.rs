@@ -83,6 +83,8 @@ async fn check_here(cluster: ClusterConfig, topic: &TopicName) -> Result<CheckCl
     let mut signals = Signals::listen()?;
     ignore_hangup()?;
     output::note(format!("checking on the scratch topic {topic}"));
+    // There is only one cluster, and the user may not have named it.
+    let name_prefix = format!("cluster {}: ", cluster.name);
     let is_interrupted = Arc::new(AtomicBool::new(false));
     let mut checking = tokio::task::spawn_blocking({
         let topic = topic.clone();
@@ -101,7 +103,8 @@ async fn check_here(cluster: ClusterConfig, topic: &TopicName) -> Result<CheckCl
     let Ok(Ok(result)) = ended else { return Err(topic_left(topic.as_str())) };
     result.map_err(|error| {
         let exit = if error.kind == ErrorKind::Config { Exit::Usage } else { Exit::Failed };
-        Failure::new(exit, format!("the cluster cannot be checked: {error}"))
+        let text = error.to_string();
+        Failure::new(exit, format!("the cluster cannot be checked: {}", text.trim_start_matches(&name_prefix)))
     })
 }
 

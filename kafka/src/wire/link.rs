@@ -25,9 +25,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::connection::read_response;
 use super::connection_selector::FAR_ROUND_TRIP;
-use super::listener_errors;
 use super::messages::{self, Versioned, Versions};
 use super::settings::{Address, Settings};
+use super::{canonical_name, listener_errors};
 use crate::error::{Error, ErrorKind, Suspect};
 use crate::keepalive;
 
@@ -55,6 +55,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 pub(super) struct Link {
     pub stream: Box<dyn Stream>,
     pub address: Address,
+    /// The name that the broker must prove. It differs from that in `address` behind an alias.
+    host: String,
     pub versions: Versions,
     /// The round-trip time of the network.
     pub round_trip: Duration,
@@ -90,11 +92,19 @@ impl Link {
             // Without this, the kernel keeps sending the requests of a closed connection, and a batch or an offset
             // commit can arrive minutes late.
             socket.set_zero_linger().map_err(|error| unreachable(os_error_message(&error)))?;
-            let negotiation = negotiate(socket, address, deadline, settings);
+            let canonical = resolve_alias(address, &socket, deadline, settings).await?;
+            let negotiation = negotiate(socket, &canonical, deadline, settings);
             let negotiation = timeout_at(deadline.min(Instant::now() + settings.negotiation_timeout), negotiation);
             let (stream, versions) = negotiation.await.map_err(timed_out)??;
             settings.listener(address).on_response();
-            let mut link = Self { stream, address: address.clone(), versions, round_trip, reauthenticate_at: None };
+            let mut link = Self {
+                stream,
+                address: address.clone(),
+                host: canonical.host.clone(),
+                versions,
+                round_trip,
+                reauthenticate_at: None,
+            };
             timeout_at(deadline, link.authenticate(settings)).await.map_err(timed_out)??;
             Ok(link)
         };
@@ -186,7 +196,7 @@ impl Link {
             SaslHandshakeResult::NoSasl => return Err(listener_errors::has_no_sasl(settings)),
         }
         let version = self.versions.of::<SaslAuthenticateRequest>()?;
-        let (mut exchange, message) = sasl.begin(&self.address.host).await?;
+        let (mut exchange, message) = sasl.begin(&self.host).await?;
         let mut next = Some(message);
         while let Some(message) = next {
             let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
@@ -261,6 +271,23 @@ pub(super) async fn connect(
         };
     }
     Err(error)
+}
+
+/// The address with the name of the broker that has accepted the connection, if the settings ask for that and DNS has one.
+async fn resolve_alias(
+    address: &Address,
+    socket: &TcpStream,
+    deadline: Instant,
+    settings: &Settings,
+) -> Result<Address, Error> {
+    if !settings.resolves_aliases || !settings.bootstrap.contains(address) {
+        return Ok(address.clone());
+    }
+    let peer = socket.peer_addr().map_err(|error| unreachable(os_error_message(&error)))?;
+    match timeout_at(deadline, tokio::task::spawn_blocking(move || canonical_name::of(peer))).await {
+        Ok(Ok(name)) => Ok(Address { host: name.unwrap_or_else(|| address.host.clone()), port: address.port }),
+        _ => Err(unreachable("the reverse lookup for client.dns.lookup has got no response in time")),
+    }
 }
 
 /// The operating system's message for an error, without the prefix and the error code that the standard library adds.

@@ -15,6 +15,7 @@
 
 pub(crate) mod admin;
 mod broker;
+mod canonical_name;
 mod client;
 mod cluster;
 mod connection;

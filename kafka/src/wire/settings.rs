@@ -12,6 +12,7 @@ use super::sasl::SaslCredentials;
 use crate::auth::tls::Connector;
 use crate::budget::FetchSize;
 use crate::error::Error;
+use crate::properties::kerberos;
 use crate::reached::Listener;
 
 /// The default timeout for setting up a connection, including TLS and SASL.
@@ -22,6 +23,8 @@ const DEFAULT_PORT: u16 = 9092;
 #[derive(Debug)]
 pub(super) struct Settings {
     pub bootstrap: Vec<Address>,
+    /// Whether a bootstrap server must prove its canonical name instead of the given one, for Kerberos.
+    pub resolves_aliases: bool,
     pub client_id: String,
     pub tls: Option<Connector>,
     pub sasl: Option<SaslCredentials>,
@@ -73,6 +76,8 @@ impl Settings {
         let protocol = text("security.protocol").unwrap_or_default();
         Ok(Self {
             bootstrap: text("bootstrap.servers").unwrap_or_default().split(',').filter_map(Address::parse).collect(),
+            resolves_aliases: text("sasl.mechanisms") == Some(kerberos::MECHANISM)
+                && text("client.dns.lookup") == Some("resolve_canonical_bootstrap_servers_only"),
             client_id: text("client.id").unwrap_or("replisome").to_owned(),
             tls: if protocol.ends_with("ssl") { Some(Connector::new(values)?) } else { None },
             sasl: if protocol.starts_with("sasl") { SaslCredentials::read(values) } else { None },

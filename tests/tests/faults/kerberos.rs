@@ -88,7 +88,7 @@ fn each_mistake_is_named_with_a_remedy() {
     fs::copy(kdc.keytab("rotated"), &outdated).unwrap();
     kdc.rotate_key("rotated");
     for (principal, keytab, code, texts) in [
-        ("reader", "/no/such.keytab", 2, ["keytab /no/such.keytab cannot be read", "check the path"]),
+        ("reader", "/no/such.keytab", 2, ["checked: the keytab /no/such.keytab cannot be read", "check the path"]),
         ("reader", "/dev/zero", 2, ["more than 16 MiB", "check the path"]),
         ("reader", &WEST.write("base64.keytab", "BQIAAAA="), 2, ["has another format", "ktadd"]),
         ("rotated", &keytab, 1, ["no key for this principal", "klist -k"]),
@@ -143,6 +143,9 @@ fn librdkafkas_properties_reach_a_broker_under_an_alias_through_the_second_kdc()
         ("sasl.kerberos.keytab", &keytab),
     ];
     WEST.check(&changes, &[]).expect(1, &["kafka/localhost@WEST.TEST not found", "sasl.kerberos.domain.name"]);
+    // The broker's principal has its IP address, so the error shows that the canonical name was requested instead.
+    let canonical = [("client.dns.lookup", "resolve_canonical_bootstrap_servers_only")];
+    WEST.check(&canonical, &[]).expect(1, &["kafka/localhost", "not found"]);
     changes.push(("sasl.kerberos.domain.name", "127.0.0.1"));
     WEST.check(&changes, &[("KRB5_CONFIG", &config)]).expect(0, &[]);
 }
@@ -159,6 +162,21 @@ fn an_expired_ticket_cache_is_named_and_used_again_after_kinit() {
         .expect(0, &["expired", "get a new ticket with kinit"]);
     kdc.kinit("reader", "cache", "1h");
     wait::until_true("the login works", TIMEOUT, || fleet.cli(&["cluster", "check", "west"]).code == 0);
+}
+
+#[test]
+fn a_new_keytab_ends_the_backoff_after_a_wrong_key() {
+    let kdc = &WEST.kdc;
+    kdc.add_principal("renewed");
+    let keytab = WEST.write("renewed.keytab", "");
+    fs::copy(kdc.keytab("renewed"), &keytab).unwrap();
+    kdc.rotate_key("renewed");
+    let fleet = start_fleet(0, &kdc.config());
+    let file = WEST.write("renewed.properties", &WEST.lines("", &[(JAAS, &keytab_login("renewed", &keytab))]));
+    fleet.cli(&["cluster", "add", "west", "--properties", &file]).expect(0, &["wrong or outdated"]);
+    fs::copy(kdc.keytab("renewed"), &keytab).unwrap();
+    fleet.ok(&["cluster", "update", "west", "--properties", &file]);
+    wait::until_true("the new keytab is used", Duration::from_secs(5), || kdc.service_tickets("renewed") == 1);
 }
 
 #[test]

@@ -61,3 +61,24 @@ fn each_record_arrives_once_through_expired_tickets_new_keys_and_a_restart_of_th
     assert_eq!(fleet.json(&["verify", "--route", "r"])["equal"], records);
     assert!(tickets.iter().all(|count| (6..40).contains(count)), "tickets are renewed, and connections share them");
 }
+
+#[test]
+fn tickets_are_used_after_their_renewal_has_failed() {
+    let kdc = Kdc::start("RESERVE.TEST", TICKET_LIFETIME);
+    kdc.add_principal("reader");
+    let (_broker, address) = kdc.start_broker("SASL_PLAINTEXT", "reader", &[]);
+    let mut fleet = Fleet::prepare(1, 0).with_kerberos(&kdc.config());
+    fleet.start_all();
+    let login = format!("--property=sasl.jaas.config={}", kdc.login("reader"));
+    let protocol = "--property=security.protocol=SASL_PLAINTEXT";
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", &address, protocol, &login]);
+    wait::until_true("the controller has a ticket", TIMEOUT, || kdc.service_tickets("reader") == 1);
+    kdc.kill();
+    wait::until_true("a connection follows the failed renewal", TICKET_LIFETIME, || {
+        let has_failed = fleet.tail().contains("renewing Kerberos tickets failed");
+        // It connects anew, and has a note if that fails.
+        let output = fleet.cli(&["cluster", "update", "west", protocol]);
+        assert!(output.code == 0 && !output.to_string().contains("KDC"), "{output}");
+        has_failed
+    });
+}

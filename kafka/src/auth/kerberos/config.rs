@@ -1,7 +1,8 @@
 //! The Kerberos settings of a cluster, as `properties` has checked and translated them.
 
 use std::collections::BTreeMap;
-use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::{fmt, fs};
 
 use common::file::{self, VALUE_MIB_MAX};
 
@@ -63,6 +64,15 @@ impl Config {
 
     pub(super) fn has_keytab(&self) -> bool {
         matches!(self.source, Source::Keytab(_))
+    }
+
+    /// Changes when the keytab is replaced or touched. `None` without a readable one.
+    pub(super) fn keytab_version(&self) -> Option<u64> {
+        let Source::Keytab(path) = &self.source else { return None };
+        let mut hasher = DefaultHasher::new();
+        fs::metadata(path).ok()?.modified().ok().hash(&mut hasher);
+        file::read(path, VALUE_MIB_MAX).ok()?.hash(&mut hasher);
+        Some(hasher.finish())
     }
 
     /// The GSS-API name of the broker on this host.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::config::Config;
 use super::gssapi::Status;
+use super::schedule::Cause;
 use crate::error::{Error, ErrorKind, Suspect};
 
 // From krb5.h, without the prefixes. The numbers below 128 are those of RFC 4120, 7.5.9.
@@ -35,10 +36,19 @@ const CONFIG_NODEFREALM: i32 = BASE + 224;
 pub(super) const BROKER_REMEDY: &str = "the broker's log has the cause: check its clock, its keytab, its \
     sasl.kerberos.principal.to.local.rules, and that sasl.kerberos.service.name names its principal";
 
+pub(super) fn cause_of(status: &Status) -> Cause {
+    match status.code {
+        KDC_UNREACH | SVC_UNAVAILABLE | REALM_CANT_RESOLVE => Cause::Outage,
+        PREAUTH_FAILED | BAD_INTEGRITY => Cause::WrongKey,
+        S_PRINCIPAL_UNKNOWN => Cause::UnknownService,
+        _ => Cause::Refusal,
+    }
+}
+
 pub(super) fn explain(config: &Config, status: &Status) -> Error {
     let mut cause = status.message.as_str();
     let remedy = match status.code {
-        KDC_UNREACH | SVC_UNAVAILABLE | REALM_CANT_RESOLVE => {
+        _ if cause_of(status) == Cause::Outage => {
             return Error::new(ErrorKind::Unreachable, format_args!("{config}: {cause}")).with_suspect(Suspect::Kdc);
         }
         REALM_UNKNOWN | WRONG_REALM | CONFIG_NODEFREALM => {
@@ -47,7 +57,8 @@ pub(super) fn explain(config: &Config, status: &Status) -> Error {
         C_PRINCIPAL_UNKNOWN => "check the name and the realm of the principal",
         S_PRINCIPAL_UNKNOWN => {
             "the KDC does not know the broker by this name: check sasl.kerberos.service.name, use the host name in \
-             the broker's principal or set it in sasl.kerberos.domain.name, and check rdns and [domain_realm] in krb5.conf"
+             the broker's principal or set it in sasl.kerberos.domain.name, and check rdns and [domain_realm] in \
+             krb5.conf; for an alias, set client.dns.lookup=resolve_canonical_bootstrap_servers_only"
         }
         NAME_EXP | CLIENT_REVOKED | KEY_EXP => "the account is locked or has expired: have it enabled at the KDC",
         ETYPE_NOSUPP => "export a keytab with an encryption type that the KDC and krb5.conf permit, such as AES",

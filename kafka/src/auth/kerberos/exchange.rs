@@ -13,6 +13,7 @@
 use std::sync::Arc;
 
 use super::gssapi::Context;
+use super::schedule::Cause;
 use super::{Login, errors};
 use crate::error::{Error, ErrorKind};
 
@@ -54,7 +55,7 @@ impl Exchange {
     /// Handles a refusal by the broker, and returns the remedy.
     pub fn on_refused(&self) -> &'static str {
         // If the queue is full, the next refusal has the same effect.
-        let _ = self.login.queue(Box::new(|_, tickets| tickets.renew_early()));
+        let _ = self.login.queue(Box::new(|_, tickets| tickets.on_failure(Cause::Refusal)));
         errors::BROKER_REMEDY
     }
 }

@@ -2,8 +2,10 @@
 //!
 //! ```text
 //! exchange.rs   the messages of one authentication
-//! mod.rs        one Login for all connections to a cluster; runs the blocking calls
-//! tickets.rs    when tickets are replaced, and the backoff after a failure
+//! mod.rs        one Login for all connections to a cluster
+//! calls.rs      the thread for its blocking calls
+//! tickets.rs    requests and keeps the tickets
+//! schedule.rs   when tickets are replaced, and the backoff after a failure
 //! config.rs     the principal and its files
 //! errors.rs     the remedy for each failure
 //! gssapi.rs     the system's library
@@ -12,22 +14,23 @@
 //! A call of the library cannot be cancelled, and a silent KDC blocks it for half a minute or more. So each `Login` has
 //! one thread, which owns its tickets. It waits for no other cluster, and for no client that has stopped polling.
 
+mod calls;
 mod config;
 mod errors;
 mod exchange;
 mod gssapi;
+mod schedule;
 mod tickets;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
+use calls::{Call, Calls};
 pub use config::Config;
 pub use exchange::Exchange;
 use tickets::Tickets;
@@ -37,17 +40,12 @@ use tickets::Tickets;
 const KDC_TIMEOUT: Duration = Duration::from_secs(3);
 /// Logins outlive their clients, and with them the tickets and the backoff. At this number, the unused ones are dropped.
 const LOGINS_MAX: usize = 100;
-/// The maximum number of queued calls of a login. A connection makes one at a time.
-const CALLS_MAX: usize = 4_096;
 
 /// The Kerberos identity of this process at one cluster.
 pub struct Login {
     config: Config,
-    /// The queue of the thread, which starts with the first call and ends after the login is dropped.
-    calls: Mutex<Option<SyncSender<Call>>>,
+    calls: Mutex<Calls>,
 }
-
-type Call = Box<dyn FnOnce(&Config, &mut Tickets) + Send>;
 
 impl Login {
     /// The login that all clients with these settings share. `None` for other mechanisms.
@@ -85,24 +83,6 @@ impl Login {
     }
 
     fn queue(&self, call: Call) -> Result<(), Error> {
-        let mut calls = self.calls.lock();
-        let calls = match &mut *calls {
-            Some(calls) => calls,
-            unstarted => unstarted.insert(start_thread(self.config.clone())?),
-        };
-        // The queue fills only while a call is blocked.
-        calls.try_send(call).map_err(|_| errors::timed_out(&self.config, KDC_TIMEOUT))
+        self.calls.lock().queue(&self.config, call, Instant::now())
     }
-}
-
-fn start_thread(config: Config) -> Result<SyncSender<Call>, Error> {
-    let (sender, calls) = sync_channel::<Call>(CALLS_MAX);
-    let started = thread::Builder::new().name("kerberos".to_owned()).spawn(move || {
-        let mut tickets = Tickets::default();
-        for call in calls {
-            call(&config, &mut tickets);
-        }
-    });
-    started.map_err(|error| Error::new(ErrorKind::Other, error).context("cannot start a thread for Kerberos"))?;
-    Ok(sender)
 }

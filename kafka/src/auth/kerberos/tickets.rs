@@ -1,47 +1,45 @@
 //! The tickets of one login. Its calls block.
 //!
 //! Tickets are requested when a connection needs them. With a keytab, a new login replaces all of them shortly before
-//! they expire, and reads the keytab again. The library could do that itself, but it hides why a renewal has failed,
-//! and then waits 30 s. A ticket cache is opened again for each connection, because another program renews it.
+//! they expire, and reads the keytab again. It runs on a further thread, so that a silent KDC keeps nobody from the
+//! tickets that are still valid. The library could renew them itself, but it hides why that has failed.
+//!
+//! A ticket cache is opened again for each connection, because another program renews it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::thread::{self, JoinHandle};
+use std::time::Instant;
+
+use tracing::warn;
 
 use super::config::{Config, Source};
 use super::errors;
 use super::gssapi::{Context, Credential, Library};
+use super::schedule::{Cause, Phase, Retry, Validity};
 use crate::error::{Error, ErrorKind};
-
-/// The fraction of their lifetime for which tickets are used. Java's `sasl.kerberos.ticket.renew.window.factor`.
-const RENEWAL_LIFETIME_FRACTION: f64 = 0.8;
-/// The backoff after the KDC could not be reached.
-const OUTAGE_BACKOFF: Duration = Duration::from_secs(1);
-/// The backoff after a refusal, however many connections need a ticket. A KDC logs and counts failed logins.
-const REFUSAL_BACKOFF: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Tickets {
     current: Option<CachedCredential>,
-    /// The failures whose backoff has not passed.
-    failures: HashMap<Request, Failure>,
+    renewal: Option<JoinHandle<LoginResult>>,
+    login_failure: Option<Failure>,
+    /// By service, until their backoff has passed.
+    service_failures: HashMap<String, Failure>,
 }
 
+type LoginResult = Result<CachedCredential, Failure>;
+
+#[derive(Clone)]
 struct CachedCredential {
     credential: Arc<Credential>,
-    acquired_at: Instant,
-    renew_at: Instant,
+    validity: Validity,
 }
 
-#[derive(PartialEq, Eq, Hash)]
-enum Request {
-    Login,
-    ServiceTicket(String),
-}
-
+#[derive(Clone)]
 struct Failure {
     error: Error,
-    retry_at: Instant,
+    retry: Retry,
 }
 
 impl Tickets {
@@ -52,66 +50,109 @@ impl Tickets {
         credential: Arc<Credential>,
         service: &str,
     ) -> Result<(Context, Vec<u8>), Error> {
-        let started = self.with_backoff(Request::ServiceTicket(service.to_owned()), || {
-            let explain = |status| errors::explain(config, &status);
-            let mut context = Context::new(credential, service).map_err(explain)?;
-            let token = context.step(&[]).map_err(explain)?;
-            Ok((context, token))
-        });
-        if started.as_ref().is_err_and(|error| !error.is_retryable()) {
-            self.renew_early();
-        }
-        started
-    }
-
-    /// Handles a refused ticket. The key of the broker or of the KDC may have changed since it was issued.
-    pub fn renew_early(&mut self) {
-        if let Some(current) = &mut self.current {
-            current.renew_at = current.renew_at.min(current.acquired_at + REFUSAL_BACKOFF);
-        }
-    }
-
-    /// Returns the ticket-granting ticket, after a new login if that is due.
-    pub fn credential(&mut self, config: &Config) -> Result<Arc<Credential>, Error> {
-        if let Some(current) = self.current.as_ref().filter(|current| Instant::now() < current.renew_at) {
-            return Ok(current.credential.clone());
-        }
-        let credential = Arc::new(self.with_backoff(Request::Login, || log_in(config))?);
-        if config.has_keytab() {
-            let acquired_at = Instant::now();
-            let renew_at = acquired_at + credential.lifetime.mul_f64(RENEWAL_LIFETIME_FRACTION);
-            self.current = Some(CachedCredential { credential: credential.clone(), acquired_at, renew_at });
-        }
-        Ok(credential)
-    }
-
-    /// Sends a request, or repeats its last error until the backoff has passed.
-    fn with_backoff<T>(&mut self, request: Request, send: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
-        self.failures.retain(|_, failure| Instant::now() < failure.retry_at);
-        if let Some(failure) = self.failures.get(&request) {
+        self.service_failures.retain(|_, failure| !failure.retry.is_due(None, Instant::now()));
+        if let Some(failure) = self.service_failures.get(service) {
             return Err(failure.error.clone());
         }
-        let result = send();
-        if let Err(error) = &result {
-            let backoff = if error.is_retryable() { OUTAGE_BACKOFF } else { REFUSAL_BACKOFF };
-            self.failures.insert(request, Failure { error: error.clone(), retry_at: Instant::now() + backoff });
+        let started = Context::new(credential, service).and_then(|mut context| {
+            let token = context.step(&[])?;
+            Ok((context, token))
+        });
+        started.map_err(|status| {
+            let cause = errors::cause_of(&status);
+            let error = errors::explain(config, &status);
+            let retry = Retry::after(cause, None, None, Instant::now());
+            self.service_failures.insert(service.to_owned(), Failure { error: error.clone(), retry });
+            self.on_failure(cause);
+            error
+        })
+    }
+
+    /// Handles a failed use of the tickets.
+    pub fn on_failure(&mut self, cause: Cause) {
+        if let Some(current) = &mut self.current {
+            current.validity.on_failure(cause);
         }
-        result
+    }
+
+    /// Returns the ticket-granting ticket. It waits for a login only if there is no valid one.
+    pub fn credential(&mut self, config: &Config) -> Result<Arc<Credential>, Error> {
+        if let Some(renewal) = self.renewal.take_if(|renewal| renewal.is_finished())
+            && let Ok(result) = renewal.join()
+        {
+            self.on_login(config, result);
+        }
+        if let Some(CachedCredential { credential, validity }) = self.current.clone() {
+            match validity.phase(Instant::now()) {
+                Phase::Fresh => return Ok(credential),
+                Phase::Due => {
+                    self.start_renewal(config, validity);
+                    return Ok(credential);
+                }
+                // It may never end.
+                Phase::Expired => self.renewal = None,
+            }
+        }
+        let result = log_in(config, self.check_backoff(config)?);
+        self.on_login(config, result.clone());
+        result.map(|cached| cached.credential).map_err(|failure| failure.error)
+    }
+
+    fn start_renewal(&mut self, config: &Config, validity: Validity) {
+        if self.renewal.is_some() {
+            return;
+        }
+        let Ok(previous) = self.check_backoff(config) else { return };
+        let config = config.clone();
+        let known_error = self.login_failure.as_ref().map(|failure| failure.error.clone());
+        let renew = move || {
+            let result = log_in(&config, previous);
+            if let Err(Failure { error, .. }) = &result
+                && known_error.as_ref() != Some(error)
+            {
+                let seconds_left = validity.time_left(Instant::now()).as_secs();
+                warn!(%error, seconds_left, "renewing Kerberos tickets failed; they are used until they expire");
+            }
+            result
+        };
+        // If the system has no further thread, the next connection tries again.
+        self.renewal = thread::Builder::new().name("kerberos-renew".to_owned()).spawn(renew).ok();
+    }
+
+    /// Repeats the error of the last login until its backoff has passed. Then it returns that backoff.
+    fn check_backoff(&self, config: &Config) -> Result<Option<Retry>, Error> {
+        let Some(Failure { error, retry }) = &self.login_failure else { return Ok(None) };
+        if retry.is_due(config.keytab_version(), Instant::now()) { Ok(Some(*retry)) } else { Err(error.clone()) }
+    }
+
+    fn on_login(&mut self, config: &Config, result: LoginResult) {
+        match result {
+            Ok(cached) => {
+                self.current = config.has_keytab().then_some(cached);
+                self.login_failure = None;
+            }
+            Err(failure) => self.login_failure = Some(failure),
+        }
     }
 }
 
-fn log_in(config: &Config) -> Result<Credential, Error> {
-    let failed = |reason| Error::new(ErrorKind::Authentication, reason);
-    config.check().map_err(failed)?;
-    let library = Library::load().map_err(failed)?;
+fn log_in(config: &Config, previous: Option<Retry>) -> LoginResult {
+    // In this order, a keytab that is replaced during the login counts as new.
+    let keytab = config.keytab_version();
+    let failed = |cause, error| Failure { error, retry: Retry::after(cause, previous, keytab, Instant::now()) };
+    let unusable = |reason: String| failed(Cause::Refusal, Error::new(ErrorKind::Authentication, reason));
+    config.check().map_err(unusable)?;
+    let library = Library::load().map_err(unusable)?;
     let principal = config.principal.as_deref();
     let credential = match &config.source {
         Source::Keytab(path) => Credential::from_keytab(library, principal, path),
         Source::TicketCache(path) => Credential::from_cache(library, principal, path.as_deref()),
     };
-    let credential = credential.map_err(|status| errors::explain(config, &status))?;
+    let credential =
+        credential.map_err(|status| failed(errors::cause_of(&status), errors::explain(config, &status)))?;
     if credential.lifetime.is_zero() {
-        return Err(errors::expired(config));
+        return Err(failed(Cause::Refusal, errors::expired(config)));
     }
-    Ok(credential)
+    let validity = Validity::new(credential.lifetime, Instant::now());
+    Ok(CachedCredential { credential: Arc::new(credential), validity })
 }
