@@ -278,7 +278,7 @@ codes! {
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.
     SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Info).warns("schema-ids"),
     /// The keys of a compacted topic have other schema ids at the target, so producers could not replace or delete them.
-    TableKeys = "table-keys" => Rule::new(Routes, Warning).stops("schema-keys", Risk::StaleKeys).action("differs"),
+    TableKeys = "table-keys" => Rule::new(Routes, Warning).stops("schema-keys", Risk::MissingSchemas).action("differs"),
     /// Translated keys hash to other partitions than those with their copies.
     KeysMove = "keys-move" => Rule::at_switch(Routes).warns("schema-keys"),
     /// The reverse route would hold the records of a new schema.

@@ -24,6 +24,8 @@ mod lag;
 mod limiter;
 mod locate;
 mod modes;
+#[cfg(test)]
+mod modes_test;
 mod names;
 mod paging;
 mod pass;

@@ -3,10 +3,13 @@
 
 mod check;
 mod copy;
+mod failback;
 mod holds;
+mod modes;
 mod records;
 mod security;
 mod subjects;
+mod tables;
 mod translate;
 
 use replisome_tests::admin::Admin;

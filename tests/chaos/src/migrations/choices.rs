@@ -248,7 +248,11 @@ impl Choice {
             }
             // Two producers would give different schemas the same version of a subject.
             CopySchemas | CopyIntoContext => &[Provenance, EngineRecords, Aggregate],
-            TranslateValues | TranslateKeys | OtherSubject | Schemaless | IgnoreId => &[Identical, EngineRecords],
+            // A table needs the same ids in its keys.
+            TranslateKeys => {
+                &[Identical, EngineRecords, Compacted, Changelog, ShortTombstones, SmallRetention, EnableCompaction]
+            }
+            TranslateValues | OtherSubject | Schemaless | IgnoreId => &[Identical, EngineRecords],
             ShortenRetention => &[Compacted, Changelog, ShortTombstones, SmallRetention, ShortRetention],
             EnableCompaction => &[Compacted, Changelog, ShortTombstones, SmallRetention],
             // Kafka refuses that.

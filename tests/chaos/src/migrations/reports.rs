@@ -145,6 +145,11 @@ const MEANINGS: &[Meaning] = &[
     says("copying-failed", "out-of-range", |choices, _| choices.has(PurgeUncopied)),
     says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
     failed("topic-deleted", |choices, _| choices.has(DeletedTopic)),
+    // Schemas.
+    says(ANY_CODE, "producers send translated keys", |choices, _| choices.has(TranslateKeys)),
+    says(ANY_CODE, "the reverse route gets --schemas translate", keeps_schema_ids),
+    says(ANY_CODE, "it does not get --schemas translate", keeps_schema_ids),
+    says("note", "gets --schemas translate", keeps_schema_ids),
     // Topologies.
     failed("source-readers", |choices, report| choices.has(FanOut) && report.is_failover),
     says("refusal", "needs the topic for itself", |choices, _| choices.has(Aggregate) && choices.has(Identical)),
@@ -358,4 +363,9 @@ fn cannot_follow_purge(choices: &Choices, report: &Report) -> bool {
 /// Only a topic that has had producers needs the broker's time.
 fn restamps(choices: &Choices, _: &Report) -> bool {
     choices.has(LogAppendTime) && (choices.has(BothDirections) || !choices.has(Stay))
+}
+
+/// Other migrations have ids in the same registries.
+fn keeps_schema_ids(choices: &Choices, _: &Report) -> bool {
+    choices.has_any(&[CopySchemas, CopyIntoContext])
 }

@@ -165,6 +165,8 @@ fn a_new_leader_copies_schemas_and_fails_over_without_the_source_registry() {
     west.admin().commit(topic, topic, 1, 0, "");
     wait_for_offsets(fleet, [west.bootstrap, east.bootstrap], &[topic], &[topic.to_string()]);
     fleet.ok(&["route", "switch", topic, "--now"]);
+    // The lost site has given the next id to a schema of its own.
+    west.registry.occupy_ids(1);
     setup.evolve(east, "AfterTheFailover");
     west.registry.set_fault(None);
     west.wait_for_records(topic, 30);
