@@ -98,6 +98,9 @@ fn a_soft_deleted_version_of_the_target_is_neither_overwritten_nor_erased() {
     west.registry.occupy_ids(1);
     setup.evolve(west, "Ours");
     setup.wait_until_held(topic, 0, &[subject, "version 1"]);
+    let planned = setup.fleet.json(&["route", "plan", topic]);
+    let conflicts = planned.as_array().expect("rows").iter().filter(|row| row["code"] == "schema-conflict");
+    assert_eq!(conflicts.filter(|row| row.to_string().contains("use --schemas translate")).count(), 1, "{planned:#}");
     assert_eq!(describe(&east.registry, subject), before);
     assert_eq!(east.read(topic), []);
 }

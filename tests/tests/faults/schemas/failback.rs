@@ -41,4 +41,19 @@ fn new_schemas_return_although_the_first_source_has_their_ids() {
     setup.evolve(west, "BackHome");
     east.wait_for_records(topic, 40);
     setup.assert_same_meaning(topic);
+
+    foresees_that_karapace_cannot_import(fleet, keyed);
+}
+
+fn foresees_that_karapace_cannot_import(fleet: &Fleet, topic: &str) {
+    let karapace = FakeRegistry::start_as(Variant::Karapace);
+    fleet.ok(&["cluster", "update", "east", "--schema-registry", &karapace.url()]);
+    let plan = |source: &str, target: &str| {
+        let flags = ["--source", source, "--target", target, "--include", topic, "--schemas", "copy"];
+        fleet.json(&[&["route", "plan", "karapace"][..], &flags].concat()).to_string()
+    };
+    let checked = fleet.cli(&["cluster", "check", "east", "-o", "json"]).stdout;
+    for output in [plan("west", "east"), plan("east", "west"), checked] {
+        assert!(output.contains("no IMPORT mode"), "{output}");
+    }
 }

@@ -13,6 +13,7 @@ use crate::condition::{Code, Condition};
 pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -> Vec<Condition> {
     let for_conflict = match mode {
         Schemas::Translate => "correct the cause, or add --ignore-schema-id for a version that no record uses",
+        Schemas::Copy => "use --schemas translate, or a new --schema-context",
         _ => "use --schemas translate, or --schemas copy with a new --schema-context",
     };
     let kinds = [
@@ -49,9 +50,15 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
     let summary = |(kind, code, noun, state, remedy)| {
         let findings = report.findings(kind, topics);
         let headline = format!("{} {state}", counted_with(findings.len(), noun, ["is", "are"]));
-        (!findings.is_empty()).then(|| Condition::failed(code, headline, remedy).about(findings))
+        (!findings.is_empty())
+            .then(|| Condition::failed(code, headline, remedy).about(findings.iter().map(|it| without(remedy, it))))
     };
     kinds.into_iter().filter_map(summary).collect()
+}
+
+/// A refusal has its remedy, because a held partition shows it alone. A summary gives that once for all.
+fn without(remedy: &str, finding: &str) -> String {
+    Vec::from_iter(finding.split("; ").filter(|clause| !remedy.starts_with(*clause))).join("; ")
 }
 
 pub fn doubtful(why: &str) -> Condition {
