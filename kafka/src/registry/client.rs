@@ -94,7 +94,13 @@ impl Registry {
         Self { cluster, transport, context_prefix: String::new(), responded_at: Mutex::default() }
     }
 
-    /// Describes the registry without a write.
+    /// # Errors
+    /// If it does not list its subjects.
+    pub fn check_access(&self) -> Result<(), Error> {
+        self.subjects().map(drop)
+    }
+
+    /// Describes the registry without a change.
     ///
     /// # Errors
     /// If it does not list its subjects.

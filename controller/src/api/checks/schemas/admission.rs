@@ -206,7 +206,7 @@ pub async fn note_on_registry(api: &Api, cluster: &ClusterConfig) -> Option<Stri
     registry::shown_url(&cluster.properties)?;
     let asked = cluster.clone();
     let error =
-        api.probes.ask_registry(&cluster.name, move |access| access.registry(&asked)?.describe()).await.err()?;
+        api.probes.ask_registry(&cluster.name, move |access| access.registry(&asked)?.check_access()).await.err()?;
     Some(format!("routes with --schemas cannot use this cluster yet: {error}"))
 }
 
