@@ -46,6 +46,7 @@ const PURE: &[&str] = &[
     "kafka/src/registry/report.rs",
     "kafka/src/registry/response.rs",
     "kafka/src/registry/schema.rs",
+    "kafka/src/registry/settings.rs",
     "kafka/src/transform/",
     "worker/src/batches/",
     "worker/src/engine/layout.rs",

@@ -271,8 +271,16 @@ codes! {
     SubjectsNotFound = "subjects-not-found" => Rule::at_switch(Routes).warns("schemas"),
     /// The schema ids in keys are not translated.
     SchemaKeys = "schema-keys" => Rule::new(Routes, Warning).warns("schema-keys").action("differs"),
-    /// A setting of a subject is different at the target.
-    SchemaSettings = "schema-settings" => Rule::new(Routes, Info).warns("schema-settings").action("differs"),
+    /// A setting, an alias, an association, the rules or the latest version of a subject are different at the target.
+    SchemaSettings = "schema-settings" =>
+        Rule::new(Routes, Warning).stops("schema-settings", Risk::MissingSchemas).action("differs"),
+    /// A subject differs in a way that few applications notice, such as its metadata or the number of a version.
+    SchemaDetails = "schema-details" => Rule::new(Routes, Info).warns("schema-settings").action("differs"),
+    /// A rule of a schema encrypts, and the target's registry lacks its data keys.
+    EncryptionKeys = "encryption-keys" =>
+        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks"),
+    /// A schema has another GUID at the target, so `--schemas copy` holds records that have the GUID in a header.
+    SchemaGuids = "schema-guids" => Rule::new(Routes, Info).warns("schemas").action("differs"),
     /// Copies from before `--schemas translate` have the ids of the source.
     SchemaIds = "schema-ids" => Rule::at_switch(Routes).warns("schema-ids"),
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.

@@ -1,6 +1,6 @@
 //! The calls of Confluent's API for one context of one registry. Callers name subjects without the context.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Instant;
 
@@ -25,6 +25,8 @@ use crate::transform::SchemaId;
 pub const VERSIONS_MAX: usize = 20_000;
 /// Five times the limit of Confluent Cloud.
 pub const SUBJECTS_MAX: usize = 100_000;
+/// A daily rotation for 27 years.
+const KEY_VERSIONS_MAX: usize = 10_000;
 
 /// Whether an error concerns the whole registry, and not only one request.
 pub fn is_outage(error: &Error) -> bool {
@@ -51,13 +53,22 @@ pub(super) struct SubjectList {
 /// Ties the keys or the values of a topic to a subject of any name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
 pub(super) struct Association {
-    #[serde(rename = "resourceName", default)]
-    pub topic: String,
     /// `key` or `value`.
     #[serde(rename = "associationType")]
     pub field: String,
     /// It begins with `:.` if it is in another context.
     pub subject: String,
+}
+
+/// Which version a registration requests.
+#[derive(Clone, Copy)]
+pub(super) enum Placement<'a> {
+    /// A new one, unless the subject has the schema.
+    Any,
+    /// A new one, unless the latest version has the schema.
+    Latest,
+    /// The id and the number of this one.
+    Like(&'a Version),
 }
 
 /// The response to a new version.
@@ -85,8 +96,13 @@ struct WithMode {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct WithLevel {
-    compatibility_level: Option<String>,
+struct DataKey {
+    encrypted_key_material: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Compatibility {
+    is_compatible: bool,
 }
 
 impl Registry {
@@ -270,17 +286,35 @@ impl Registry {
         Ok(self.is_in_context(&version).then_some(version.number))
     }
 
-    /// With `original`, it requests the id and the number of that version.
+    /// Whether the registry refuses even to look for this schema. Writes nothing.
+    pub(super) fn is_invalid(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
+        let response = self.send("POST", &format!("/subjects/{}", self.encoded(subject)), Some(json!(schema)))?;
+        Ok(response.is_refusal() && !response.is_absence())
+    }
+
+    /// Whether the registry says that this schema cannot follow the latest version. Writes nothing.
+    pub(super) fn is_incompatible(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
+        let path = format!("/compatibility/subjects/{}/versions/latest", self.encoded(subject));
+        match self.decode::<Compatibility>(&self.send("POST", &path, Some(json!(schema)))?) {
+            Err(error) if is_outage(&error) => Err(error),
+            result => Ok(result.is_ok_and(|found| !found.is_compatible)),
+        }
+    }
+
     pub(super) fn register(
         &self,
         subject: &str,
         schema: &Schema,
-        original: Option<&Version>,
+        placement: Placement<'_>,
     ) -> Result<Registration, Error> {
         let mut body = json!(schema);
-        if let Some(original) = original {
-            body["id"] = original.id.into();
-            body["version"] = original.number.into();
+        match placement {
+            Placement::Any => {}
+            Placement::Latest => body["version"] = json!(-1),
+            Placement::Like(original) => {
+                body["id"] = original.id.into();
+                body["version"] = original.number.into();
+            }
         }
         let response = self.send("POST", &format!("/subjects/{}/versions", self.encoded(subject)), Some(body))?;
         Ok(match response.status {
@@ -347,19 +381,42 @@ impl Registry {
         self.unqualified(subject).unwrap_or_else(|| subject.to_owned())
     }
 
-    pub(super) fn default_level(&self) -> Result<Option<String>, Error> {
-        Ok(self.get_if_supported("/config")?.and_then(|found: WithLevel| found.compatibility_level))
+    /// What a subject without settings gets. A named context does not inherit from the default one.
+    pub(super) fn default_settings(&self) -> Result<Settings, Error> {
+        let separator = if self.context_prefix.is_empty() { "" } else { "/" };
+        let path = format!("/config{separator}{}?defaultToGlobal=true", self.context_prefix);
+        Ok(self.get_if_supported(&path)?.unwrap_or_default())
     }
 
-    /// The subject's compatibility level.
-    pub(super) fn level(&self, subject: &str) -> Result<Option<String>, Error> {
-        let found: Option<WithLevel> = self.get(&format!("/config/{}", self.encoded(subject)))?;
-        Ok(found.and_then(|found| found.compatibility_level))
+    /// Leaves other settings as they are. The response lacks those that the registry does not know.
+    pub(super) fn put_settings(&self, subject: &str, settings: &Settings) -> Result<Settings, Error> {
+        self.decode(&self.send("PUT", &format!("/config/{}", self.encoded(subject)), Some(json!(settings.0)))?)
     }
 
-    pub(super) fn set_level(&self, subject: &str, level: Option<&str>) -> Result<(), Error> {
-        let body = level.map(|level| json!({ "compatibility": level }));
-        self.change(&format!("/config/{}", self.encoded(subject)), body)
+    pub(super) fn delete_settings(&self, subject: &str) -> Result<(), Error> {
+        self.change(&format!("/config/{}", self.encoded(subject)), None)
+    }
+
+    /// The encrypted form of each version of a data key. Consumers also use the soft-deleted ones.
+    pub(super) fn data_keys(&self, subject: &str, kek: &str, algorithm: &str) -> Result<BTreeMap<i32, String>, Error> {
+        let path = format!("/dek-registry/v1/keks/{}/deks/{}", percent_encode(kek), self.encoded(subject));
+        let query = format!("?algorithm={}&deleted=true", percent_encode(algorithm));
+        let listed: Option<Vec<i32>> = self.get_if_supported(&format!("{path}/versions{query}"))?;
+        // Releases without rotation have one key, and no paths for versions.
+        let numbers = listed.unwrap_or_else(|| vec![1]);
+        if numbers.len() > KEY_VERSIONS_MAX {
+            return Err(Error::new(
+                ErrorKind::Other,
+                format_args!("{self} has over {KEY_VERSIONS_MAX} versions of a key"),
+            ));
+        }
+        let mut keys = BTreeMap::new();
+        for number in numbers {
+            let version = if number == 1 { String::new() } else { format!("/versions/{number}") };
+            let key: Option<DataKey> = self.get_if_supported(&format!("{path}{version}{query}"))?;
+            keys.extend(key.and_then(|key| key.encrypted_key_material).map(|material| (number, material)));
+        }
+        Ok(keys)
     }
 
     /// Puts a value, or deletes it.

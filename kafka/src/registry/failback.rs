@@ -124,7 +124,7 @@ fn against_translate(
     report: &Report,
     mut subjects: BTreeSet<String>,
 ) -> Option<String> {
-    let reported = report.subjects.iter().filter(|(_, found)| found.has_versions);
+    let reported = report.subjects.iter().filter(|(_, found)| found.has_versions || !found.used.is_empty());
     subjects.extend(reported.map(|(subject, _)| subject.target.clone()));
     let referenced = BTreeSet::from_iter(report.subjects.values().flat_map(|found| &found.references));
     let has_record_names = !registries.options.subjects.is_empty()

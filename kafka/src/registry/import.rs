@@ -1,9 +1,11 @@
 //! Writes a version with the id and the number that it has at the source.
 
-use super::client::Registration;
+use std::rc::Rc;
+
+use super::client::{Placement, Registration, Registry};
 use super::modes;
 use super::names::{SubjectPair, topic_of};
-use super::replication::{IdState, Outcome, Replication, WRITE_ATTEMPTS_MAX};
+use super::replication::{IF_ERASED, IdState, Outcome, Replication, WRITE_ATTEMPTS_MAX};
 use super::schema::{Schema, Version};
 use crate::error::{Error, ErrorKind};
 
@@ -22,8 +24,12 @@ impl Replication<'_> {
         }
         // The later version has erased this one, and would do so again.
         let later = history.into_iter().find(|copy| copy.id == version.id && copy.number > version.number);
-        if let Some(later) = later.filter(|_| version.is_deleted) {
+        if let Some(later) = later.filter(|later| version.is_deleted || !later.is_deleted) {
             return Ok(Outcome::Present(later));
+        }
+        let was_sent = self.registries.sent_repeats.lock().contains(&(subject.source.clone(), version.number));
+        if was_sent && let Some(earlier) = self.live_version_with(subject, version.id)? {
+            return Ok(Outcome::Present(earlier));
         }
         let schema = match self.replicate_references(&version.schema)? {
             // A further subject gets an id only with the very same schema.
@@ -94,13 +100,18 @@ impl Replication<'_> {
         if let Some(why) = registries.import_failure.get() {
             return Ok(Outcome::Refused(why.clone()));
         }
-        match target.register(&subject.target, schema, Some(version))? {
+        match target.register(&subject.target, schema, Placement::Like(version))? {
             Registration::Id(id) if id == version.id => {}
             Registration::Id(id) => return stop(format!("it has assigned id {id} instead of {}", version.id)),
-            Registration::Incompatible(why) | Registration::Refused(why) => return Ok(Outcome::Refused(why)),
+            Registration::Incompatible(why) | Registration::Refused(why) => return Ok(Outcome::refusal(schema, &why)),
         }
         drop(write_guard);
-        match self.read_back(subject, version)? {
+        // Up to 7.6.0, Confluent's registry stores no second version with the id of a live one.
+        if let Some(earlier) = self.live_version_with(subject, version.id)? {
+            registries.sent_repeats.lock().insert((subject.source.clone(), version.number));
+            return Ok(self.read_back(subject, version)?.unwrap_or(Outcome::Present(earlier)));
+        }
+        match Registry::read_after_write(|| self.read_back(subject, version), Option::is_some)? {
             Some(Outcome::IdTaken | Outcome::Refused(_)) => stop(format!("id {} was not stored as sent", version.id)),
             Some(outcome) => Ok(outcome),
             None if matches!(self.id_state(subject, version)?, IdState::Same(_)) => {
@@ -110,16 +121,21 @@ impl Replication<'_> {
         }
     }
 
+    fn live_version_with(&mut self, subject: &SubjectPair, id: i32) -> Result<Option<Rc<Version>>, Error> {
+        Ok(self.target.history(&subject.target)?.into_iter().rfind(|copy| copy.id == id && !copy.is_deleted))
+    }
+
     /// Reads the version by its number and by its id. `None` if the number is free.
     fn read_back(&mut self, subject: &SubjectPair, version: &Version) -> Result<Option<Outcome>, Error> {
         let Some(copy) = self.target.version(&subject.target, version.number)? else { return Ok(None) };
         if copy.id != version.id {
             return Ok(Some(Outcome::Refused(format!(
-                "this version has id {} at the target; use --schemas translate, or a new --schema-context",
+                "this version has id {} at the target; use --schemas translate, or a new --schema-context; \
+                 {IF_ERASED}, so translate needs the compatibility level NONE there",
                 copy.id
             ))));
         }
-        match self.id_state(subject, version)? {
+        match Registry::read_after_write(|| self.id_state(subject, version), |state| !matches!(state, IdState::Free))? {
             IdState::Same(_) => Ok(Some(Outcome::Present(copy))),
             IdState::Other => Ok(Some(Outcome::IdTaken)),
             IdState::Free => Err(self.unconfirmed(version.id)),

@@ -10,11 +10,13 @@
 //!
 //! The registries have all state. Several processes may replicate a subject at once, and each may end between any two
 //! requests. So a write follows a read that shows it to be missing, can be repeated, and counts only once it is read
-//! back. No version, id or compatibility level of the target is replaced, and the source is only read.
+//! back. No version, id or own setting of the target is replaced, and the source is only read.
 
+mod aliases;
+mod associations;
 mod client;
-mod compatibility;
 mod contexts;
+mod encryption;
 mod failback;
 mod import;
 mod key_subjects;
@@ -37,12 +39,14 @@ mod register;
 mod registries;
 mod replication;
 mod report;
+mod reprints;
 mod resolver;
 mod response;
 mod schema;
 #[cfg(feature = "librdkafka")]
 mod session;
 mod settings;
+mod settings_sync;
 mod subject_sync;
 mod threads;
 #[cfg(feature = "librdkafka")]
@@ -56,7 +60,7 @@ pub use modes::{
     check_import, end_left_imports, foresee_import, make_writable, registration_obstacle, shared_subjects, try_import,
 };
 pub use names::{Contexts, NamePatterns, check_options};
-pub use pass::{Pass, Scope};
+pub use pass::{Pass, Role, Scope};
 pub use registries::Registries;
 pub use report::{Finding, FindingKind, Report};
 pub use resolver::Resolver;

@@ -1,7 +1,8 @@
 //! One pass over all subjects of a route: those of its topics, those of `--subjects`, and all that these reference.
 //!
 //! A subject costs one request if its latest version is as in the previous pass. Other changes, such as an edit at the
-//! target, are found because each pass also reads those subjects in full that have waited longest.
+//! target, are found because each pass also reads those subjects in full that have waited longest. A name
+//! that the source does not list can be an alias. It costs a request only when its turn has come.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -15,8 +16,9 @@ use super::names::{NamePatterns, SubjectPair, is_key_or_value, topic_of};
 use super::registries::Registries;
 use super::replication::Replication;
 use super::report::{Finding, FindingKind, Report, SubjectReport};
-use super::subject_sync::SubjectSync;
-use super::{modes, threads};
+use super::settings::Defaults;
+use super::subject_sync::{Reason, SubjectSync};
+use super::{modes, settings_sync, threads};
 use crate::client::schemas::TopicPair;
 use crate::error::{Error, ErrorKind};
 use crate::transform::SchemaId;
@@ -25,6 +27,8 @@ use crate::transform::SchemaId;
 const ROTATION_MIN: usize = 20;
 /// Each subject is read in full within this many passes.
 const ROTATION_PASSES_MAX: usize = 20;
+/// With more unlisted names, even a full pass reads only the new ones and those whose turn it is.
+const UNLISTED_IN_FULL_MAX: usize = 400;
 
 /// The topics of a pass.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -34,6 +38,18 @@ pub struct Scope {
     pub writable: BTreeSet<TopicPair>,
     /// Whether the subjects of `--subjects` may be written.
     pub writes_selected: bool,
+    pub role: Role,
+}
+
+/// How a route relates to others that write the same subjects.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub enum Role {
+    #[default]
+    Only,
+    /// Versions come from several sites, so the registries can have them in another order.
+    OneOfSeveral,
+    /// As before, and its target has the originals.
+    Reverse,
 }
 
 impl Scope {
@@ -63,11 +79,13 @@ struct Job<'a> {
     /// The topic through which it was found.
     topics: Option<&'a TopicPair>,
     writes: bool,
+    reason: Reason,
 }
 
 impl<'a> Pass<'a> {
     pub fn run(&self) -> Report {
-        let mut report = Report { pass: self.previous.pass + 1, ..Report::default() };
+        let mut report =
+            Report { pass: self.previous.pass + 1, defaults: self.previous.defaults.clone(), ..Report::default() };
         if let Err(error) = self.sync_all(&mut report) {
             report.error = Some(error);
             for (subject, known) in &self.previous.subjects {
@@ -89,12 +107,27 @@ impl<'a> Pass<'a> {
             let text = format!("{source} lists only its first subjects, so --subjects may match more");
             report.findings.push(Finding::new(FindingKind::Unknown, &text));
         }
-        let rotation = self.rotation();
-        let may_skip = |subject: &SubjectPair| {
-            let is_at_target = !at_target.is_complete || at_target.names.contains(&subject.target);
-            !self.is_full && is_at_target && !rotation.contains(subject)
+        let defaults = match settings_sync::defaults(self.registries) {
+            Err(error) if error.kind == ErrorKind::ClusterDenied => {
+                report
+                    .findings
+                    .push(Finding::new(FindingKind::Detail, &format!("the default settings may differ: {error}")));
+                Defaults::default()
+            }
+            result => result?,
         };
         let mut jobs = self.first_jobs(at_source);
+        let unlisted = jobs.iter().filter(|job| job.reason == Reason::Unlisted).count();
+        let rotation = &self.rotation(true) | &self.rotation(false);
+        let may_skip = |job: &Job<'_>| {
+            let is_due = if job.reason == Reason::Unlisted {
+                self.is_full && unlisted <= UNLISTED_IN_FULL_MAX
+            } else {
+                let is_missing = at_target.is_complete && !at_target.names.contains(&job.subject.target);
+                self.is_full || is_missing || defaults != self.previous.defaults
+            };
+            !is_due && !rotation.contains(&job.subject)
+        };
         let mut seen = BTreeSet::from_iter(jobs.iter().map(|job| job.subject.clone()));
         let outage = OnceLock::new();
         while !jobs.is_empty() {
@@ -104,7 +137,7 @@ impl<'a> Pass<'a> {
                 if outage.get().is_some() {
                     return None;
                 }
-                match self.sync(job, may_skip(&job.subject)) {
+                match self.sync(job, &defaults, may_skip(job)) {
                     Ok(found) => Some((job.clone(), found)),
                     Err(error) => {
                         outage.get_or_init(|| error);
@@ -114,21 +147,18 @@ impl<'a> Pass<'a> {
             });
             let mut results = Vec::from_iter(results.into_iter().flatten());
             results.sort_by_key(|(job, _)| (!job.writes, job.topics));
-            jobs.clear();
-            for (job, found) in results {
-                for referenced in &found.references {
-                    let subject = SubjectPair::new(referenced, job.topics);
-                    if seen.insert(subject.clone()) {
-                        jobs.push(Job { subject, ..job });
-                    }
-                }
-                report.subjects.insert(job.subject, found);
-            }
+            jobs = next_jobs(&results);
+            jobs.retain(|job| seen.insert(job.subject.clone()));
+            report.subjects.extend(results.into_iter().map(|(job, found)| (job.subject, found)));
             if seen.len() > SUBJECTS_MAX {
                 return Err(Error::new(ErrorKind::Other, format_args!("the route has over {SUBJECTS_MAX} subjects")));
             }
         }
-        outage.into_inner().map_or_else(|| self.soft_delete(report), Err)
+        if let Some(error) = outage.into_inner() {
+            return Err(error);
+        }
+        report.defaults = defaults;
+        self.soft_delete(report)
     }
 
     fn ambiguous_topics(&self, list: &SubjectList) -> Vec<TopicName> {
@@ -147,57 +177,61 @@ impl<'a> Pass<'a> {
         self.scope.topics.iter().map(|pair| &pair.source).filter(|topic| !is_clear(topic.as_str())).cloned().collect()
     }
 
-    fn first_jobs(&self, mut list: SubjectList) -> Vec<Job<'a>> {
+    fn first_jobs(&self, list: SubjectList) -> Vec<Job<'a>> {
         let Scope { topics, writable, .. } = self.scope;
         let by_name = BTreeMap::from_iter(topics.iter().map(|pair| (pair.source.as_str(), pair)));
-        if !list.is_complete {
-            list.names.extend(by_name.keys().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]));
-        }
+        let of_topics = by_name.keys().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]);
+        let unlisted = Vec::from_iter(of_topics.filter(|name| !list.names.contains(name)));
         let job = |name: &String| match topic_of(name).and_then(|topic| by_name.get(topic).copied()) {
             Some(pair) => Some(Job {
                 subject: SubjectPair::new(name, Some(pair)),
                 topics: Some(pair),
                 writes: writable.contains(pair),
+                reason: if list.is_complete && !list.names.contains(name) { Reason::Unlisted } else { Reason::Used },
             }),
             // Any topic shows how the route renames the subjects that this one references.
             None if self.registries.patterns.matches(name) => Some(Job {
                 subject: SubjectPair::new(name, None),
                 topics: topics.first(),
                 writes: self.scope.writes_selected,
+                reason: Reason::Used,
             }),
             None => None,
         };
-        list.names.iter().filter_map(job).collect()
+        list.names.iter().chain(&unlisted).filter_map(job).collect()
     }
 
     /// The subjects whose last full reading is longest ago.
-    fn rotation(&self) -> BTreeSet<&SubjectPair> {
-        let mut known = Vec::from_iter(&self.previous.subjects);
+    fn rotation(&self, has_versions: bool) -> BTreeSet<&SubjectPair> {
+        let mut known = Vec::from_iter(self.previous.subjects.iter().filter(|(_, it)| it.has_versions == has_versions));
         known.sort_by_key(|(_, report)| report.compared_in_pass);
         known.truncate(known.len().div_ceil(ROTATION_PASSES_MAX).max(ROTATION_MIN));
         known.into_iter().map(|(subject, _)| subject).collect()
     }
 
     /// An error ends the pass.
-    fn sync(&self, job: &Job<'_>, may_skip: bool) -> Result<SubjectReport, Error> {
+    fn sync(&self, job: &Job<'_>, defaults: &Defaults, may_skip: bool) -> Result<SubjectReport, Error> {
         self.check_cancelled()?;
-        let Job { subject, topics, writes } = job;
+        let Job { subject, topics, writes, reason } = job;
         let known = self.previous.subjects.get(subject);
-        if let Some(known) = known.filter(|known| may_skip && known.is_settled())
-            && self.registries.source.latest(&subject.source) == Ok(known.latest)
-        {
+        let is_unchanged = |known: &SubjectReport| match reason {
+            Reason::Unlisted => !known.has_versions,
+            _ => self.registries.source.latest(&subject.source) == Ok(known.latest),
+        };
+        if let Some(known) = known.filter(|known| may_skip && known.is_settled() && is_unchanged(known)) {
             return Ok(known.clone());
         }
         let mut report = SubjectReport {
             topic: topics.map(|pair| pair.source.clone()).filter(|it| topic_of(&subject.source) == Some(it.as_str())),
-            agreed_level: known.and_then(|known| known.agreed_level.clone()),
+            agreed: known.map(|known| known.agreed.clone()).unwrap_or_default(),
             compared_in_pass: self.previous.pass + 1,
             ..SubjectReport::default()
         };
         let mode = if self.registries.options.schemas == Schemas::Translate { IdMode::Translate } else { IdMode::Keep };
-        let may_write = || *writes && !(self.is_cancelled)();
+        let may_write = || *writes && self.registries.options.schemas != Schemas::Check && !(self.is_cancelled)();
         let replication = Replication::new(self.registries, mode, *topics, &may_write);
-        let sync = SubjectSync { replication, subject, report: &mut report };
+        let sync =
+            SubjectSync { replication, subject, report: &mut report, defaults, role: self.scope.role, reason: *reason };
         match sync.run() {
             Ok(()) => {}
             Err(error) if is_outage(&error) => return Err(error),
@@ -213,7 +247,7 @@ impl<'a> Pass<'a> {
         Ok(report)
     }
 
-    /// Comes last, because nothing can be imported that references a deleted version. A schema is younger than its
+    /// Comes last, because not every registry imports a reference to a deleted version. A schema is younger than its
     /// references, so falling ids delete it before them.
     fn soft_delete(&self, report: &mut Report) -> Result<(), Error> {
         let target = &self.registries.target;
@@ -249,4 +283,18 @@ impl<'a> Pass<'a> {
         }
         Ok(())
     }
+}
+
+/// The subjects to which these lead, those that applications use first.
+fn next_jobs<'a>(results: &[(Job<'a>, SubjectReport)]) -> Vec<Job<'a>> {
+    let mut jobs = Vec::new();
+    for reason in [Reason::Used, Reason::Referenced] {
+        for (job, found) in results {
+            let names = if reason == Reason::Used { &found.used } else { &found.references };
+            for name in names.iter().filter(|name| !name.starts_with(":.")) {
+                jobs.push(Job { subject: SubjectPair::new(name, job.topics), reason, ..*job });
+            }
+        }
+    }
+    jobs
 }

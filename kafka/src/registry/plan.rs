@@ -1,4 +1,4 @@
-//! Compares the versions and settings of a subject in both registries, and decides what to write. Pure.
+//! Compares the versions of a subject in both registries, and decides what to write. Pure.
 
 use std::rc::Rc;
 
@@ -22,6 +22,10 @@ impl Histories {
         let mut equivalent = self.target.iter().filter(|copy| copy.meaning == original.meaning);
         if self.mode == IdMode::Keep {
             return equivalent.find(|copy| copy.id == original.id && copy.number == original.number).cloned();
+        }
+        let repetition = self.repetition(original);
+        if repetition > 0 {
+            return occurrences(&self.target, original).into_iter().nth(repetition);
         }
         // Versions that differ only in layout or metadata keep separate ids, which the reverse route maps back.
         let is_taken = |copy: &Version| self.before(original).any(|earlier| is_verbatim(earlier, copy));
@@ -50,29 +54,48 @@ impl Histories {
         self.target.iter().any(|version| !version.is_deleted && !is_copy(version))
     }
 
-    fn before(&self, version: &Version) -> impl Iterator<Item = &Rc<Version>> {
+    /// The target's versions that the source does not have in that form.
+    pub fn only_at_target(&self) -> History {
+        let is_at_source = |copy: &Version| self.source.iter().any(|original| is_equivalent(original, copy));
+        self.target.iter().filter(|copy| !is_at_source(copy)).cloned().collect()
+    }
+
+    /// Whether `original` repeats an earlier version, whose `copy` the target has not repeated as often.
+    pub fn lacks_repetition(&self, original: &Version, copy: &Version) -> bool {
+        occurrences(&self.target, copy).len() <= self.repetition(original)
+            && latest(&self.target).is_some_and(|latest| !is_equivalent(latest, copy))
+    }
+
+    /// How many earlier versions differ from this one only by the version number in their metadata.
+    fn repetition(&self, version: &Version) -> usize {
+        let all = occurrences(&self.source, version);
+        all.iter().position(|other| other.schema.metadata == version.schema.metadata).unwrap_or(0)
+    }
+
+    pub fn before(&self, version: &Version) -> impl Iterator<Item = &Rc<Version>> {
         self.source.iter().take_while(move |earlier| earlier.number < version.number)
     }
 }
 
+/// The last live version.
+pub fn latest(history: &[Rc<Version>]) -> Option<&Rc<Version>> {
+    history.iter().rfind(|version| !version.is_deleted)
+}
+
+/// Whether an application can take one for the other.
+pub fn is_equivalent(one: &Version, other: &Version) -> bool {
+    one.meaning == other.meaning && one.schema.has_contract_of(&other.schema)
+}
+
 fn is_verbatim(original: &Version, copy: &Version) -> bool {
-    original.meaning == copy.meaning
-        && original.schema.text == copy.schema.text
-        && copy.schema.has_contract_of(&original.schema)
+    is_equivalent(original, copy) && original.schema.text == copy.schema.text
 }
 
-/// The compatibility levels of a subject. With `None`, the registry's default applies.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Levels {
-    pub source: Option<String>,
-    pub target: Option<String>,
-}
-
-impl Levels {
-    /// Whether the target's level may be replaced: it has none, or still the one that both had when they last agreed.
-    pub fn is_replaceable(&self, agreed: Option<&str>) -> bool {
-        self.target.is_none() || self.target.as_deref() == agreed
-    }
+/// The first version with this schema, and its repetitions.
+fn occurrences(history: &[Rc<Version>], version: &Version) -> History {
+    let mut found = History::from_iter(history.iter().filter(|other| is_verbatim(version, other)).cloned());
+    found.dedup_by(|one, other| one.schema.metadata == other.schema.metadata);
+    found
 }
 
 #[cfg(test)]
@@ -116,6 +139,20 @@ mod tests {
     fn versions_with_another_layout_keep_separate_ids() {
         assert_eq!(target_ids(&translating(&["1", " 1"], &["1"])), [Some(11), None]);
         assert_eq!(target_ids(&translating(&["1", " 1"], &["1", " 1"])), [Some(11), Some(12)]);
+    }
+
+    #[test]
+    fn a_repeated_version_has_a_copy_of_its_own() {
+        let mut histories = translating(&["1", "2", "1"], &["9", "1", "2", "1"]);
+        for history in [&mut histories.source, &mut histories.target] {
+            let last = Rc::make_mut(history.last_mut().unwrap());
+            last.schema.metadata = Some(serde_json::json!({"properties": {"confluent:version": last.number}}));
+        }
+        assert_eq!(target_ids(&histories), [Some(12), Some(13), Some(14)]);
+        assert!(!histories.lacks_repetition(&histories.source[2], &histories.target[1]));
+        histories.target.pop();
+        assert!(histories.lacks_repetition(&histories.source[2], &histories.target[1]));
+        assert!(!histories.lacks_repetition(&histories.source[0], &histories.target[1]));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The two registries of a route, and what all threads that use them share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -24,6 +24,10 @@ pub struct Registries {
     pub(super) shared_mode_lock: Mutex<()>,
     /// Why nothing more is imported: the target has assigned an id of its own.
     pub(super) import_failure: OnceLock<String>,
+    /// The names of settings that the target has accepted without storing them. They are not sent again.
+    pub(super) ignored_settings: Mutex<BTreeSet<String>>,
+    /// By source subject, the versions that repeat an earlier one and were sent. Not every registry stores them.
+    pub(super) sent_repeats: Mutex<BTreeSet<(String, i32)>>,
 }
 
 impl Registries {
@@ -44,6 +48,8 @@ impl Registries {
             write_lock,
             shared_mode_lock: Mutex::default(),
             import_failure: OnceLock::new(),
+            ignored_settings: Mutex::default(),
+            sent_repeats: Mutex::default(),
         })
     }
 

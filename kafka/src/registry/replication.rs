@@ -20,6 +20,10 @@ use crate::transform::SchemaId;
 /// How often a refused version is sent. Another writer may have changed the subject or its settings meanwhile.
 pub const WRITE_ATTEMPTS_MAX: usize = 3;
 
+/// A subject that begins again at the source looks just like one of the target's own.
+pub const IF_ERASED: &str =
+    "if the subject was permanently deleted at the source, the target still has its old versions";
+
 /// It reads each subject once, so it serves for one subject or id only.
 pub struct Replication<'a> {
     pub registries: &'a Registries,
@@ -28,6 +32,8 @@ pub struct Replication<'a> {
     /// The topic that needs the schemas.
     pub topics: Option<&'a TopicPair>,
     pub may_write: &'a dyn Fn() -> bool,
+    /// By source subject and the number of a version at the target: the version that the source takes it for.
+    pub source_reprints: BTreeMap<(String, i32), Option<i32>>,
     mode: IdMode,
     /// By source subject and version number.
     outcomes: BTreeMap<(String, i32), Outcome>,
@@ -54,6 +60,15 @@ pub enum IdState {
     Free,
 }
 
+impl Outcome {
+    /// For a schema that the target has refused with this message.
+    pub fn refusal(schema: &Schema, why: &str) -> Self {
+        let hint =
+            if schema.has_contract() { "; it has metadata or rules, which not every registry takes" } else { "" };
+        Self::Refused(format!("{why}{hint}"))
+    }
+}
+
 impl<'a> Replication<'a> {
     pub fn new(
         registries: &'a Registries,
@@ -68,6 +83,7 @@ impl<'a> Replication<'a> {
             topics,
             may_write,
             mode,
+            source_reprints: BTreeMap::new(),
             outcomes: BTreeMap::new(),
             depth: 0,
         }
@@ -151,15 +167,18 @@ impl<'a> Replication<'a> {
         if meaning == version.meaning {
             return Ok(IdState::Same(found));
         }
-        let has_subject = self.registries.target.has_versions(&subject.target)?;
-        if !has_subject
-            || (meaning.references != version.meaning.references && !self.has_same_references(version, &found)?)
-        {
+        if meaning.references != version.meaning.references && !self.has_same_references(version, &found)? {
             return Ok(IdState::Other);
         }
-        let schema = Schema { references: found.references.clone(), ..version.schema.clone() };
-        let is_reprint = self.look_up(subject, &schema)?.is_some_and(|copy| copy.id == version.id);
-        Ok(if is_reprint { IdState::Same(found) } else { IdState::Other })
+        Ok(if self.is_reprint(subject, version, &found)? { IdState::Same(found) } else { IdState::Other })
+    }
+
+    /// The target's version for one of the source, also if this replication has found it with another text.
+    pub fn known_copy(&mut self, subject: &SubjectPair, version: &Version) -> Result<Option<Rc<Version>>, Error> {
+        if let Some(Outcome::Present(copy)) = self.outcomes.get(&(subject.source.clone(), version.number)) {
+            return Ok(Some(copy.clone()));
+        }
+        Ok(self.histories(subject)?.copy_of(version))
     }
 
     /// Whether the references of `copy` have the ids of the original's references, and these ids mean the same.

@@ -7,6 +7,7 @@ use common::printable;
 
 use super::names::SubjectPair;
 use super::schema::Version;
+use super::settings::{Defaults, Settings};
 use crate::error::Error;
 
 /// A registry does not limit the names of subjects.
@@ -17,6 +18,7 @@ pub struct Report {
     pub(super) subjects: BTreeMap<SubjectPair, SubjectReport>,
     /// Those that concern no single subject.
     pub(super) findings: Vec<Finding>,
+    pub(super) defaults: Defaults,
     /// The number of the pass.
     pub(super) pass: u64,
     /// Whether the source lists only some of its subjects. `TOPIC-key` and `TOPIC-value` are found anyway.
@@ -39,8 +41,12 @@ pub(super) struct SubjectReport {
     pub latest: Option<(i32, i32)>,
     /// The source subjects that its versions reference.
     pub references: BTreeSet<String>,
-    /// The compatibility level that both registries had when they last agreed.
-    pub agreed_level: Option<String>,
+    /// The source subjects that applications use in its place, through an alias or an association.
+    pub used: BTreeSet<String>,
+    /// The value that each setting had in both registries when they last agreed.
+    pub agreed: Settings,
+    /// Whether it can change without a new version: data keys rotate, and settings wait for a permission to write.
+    pub is_volatile: bool,
     /// The id and the number of each version that is soft-deleted only at the source.
     pub deletions: Vec<(i32, i32)>,
     /// The last pass that has read all versions.
@@ -65,8 +71,18 @@ pub enum FindingKind {
     Unknown,
     /// Keys keep an id that means something else at the target, or nothing.
     KeyId,
-    /// A difference that keeps no record from being decoded.
+    /// Applications would fail or behave differently: a setting, an alias, an association, rules or the latest version.
     Setting,
+    /// A difference that applications are not known to notice.
+    Detail,
+    /// The target lacks the keys of a rule that encrypts.
+    Encryption,
+    /// A version has another GUID at the target, or can get one.
+    Guid,
+}
+
+impl FindingKind {
+    pub const STOPPING_A_SWITCH: [Self; 4] = [Self::Conflict, Self::Missing, Self::Setting, Self::Encryption];
 }
 
 impl Finding {
@@ -76,10 +92,11 @@ impl Finding {
 }
 
 impl SubjectReport {
-    /// Whether no write is outstanding.
+    /// Whether no write is outstanding, of the route or of an operator.
     pub fn is_settled(&self) -> bool {
-        let is_lasting = |finding: &Finding| matches!(finding.kind, FindingKind::KeyId | FindingKind::Setting);
-        self.deletions.is_empty() && self.findings.iter().all(is_lasting)
+        let is_lasting =
+            |finding: &Finding| matches!(finding.kind, FindingKind::KeyId | FindingKind::Detail | FindingKind::Guid);
+        !self.is_volatile && self.deletions.is_empty() && self.findings.iter().all(is_lasting)
     }
 }
 
@@ -115,7 +132,8 @@ impl Report {
     /// Its name at the target.
     pub(super) fn first_pending_subject(&self) -> Option<&str> {
         let is_pending = |finding: &Finding| finding.kind == FindingKind::Pending;
-        let (subject, _) = self.subjects.iter().find(|(_, report)| report.findings.iter().any(is_pending))?;
+        let (subject, _) =
+            self.subjects.iter().find(|(_, report)| report.has_versions && report.findings.iter().any(is_pending))?;
         Some(&subject.target)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An id has a meaning only together with its topic and field, so each key of a cache has these.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -40,6 +40,8 @@ pub struct Resolver {
     source_hashes: BTreeMap<(TopicName, SchemaUse), u64>,
     /// The source topics whose keys have no schemas, and when that was last checked.
     schemaless_keys: BTreeMap<TopicName, Instant>,
+    /// The fields whose alias is copied, or that have none. The leader follows later changes.
+    checked_aliases: BTreeSet<(TopicPair, Field)>,
 }
 
 #[derive(Clone)]
@@ -77,6 +79,7 @@ impl Resolver {
             cache: BTreeMap::new(),
             source_hashes: BTreeMap::new(),
             schemaless_keys: BTreeMap::new(),
+            checked_aliases: BTreeSet::new(),
         }
     }
 
@@ -150,6 +153,16 @@ impl Resolver {
             ),
         };
         Ok(Resolution::Impossible(why))
+    }
+
+    fn copy_alias(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<(), Error> {
+        let key = (topics.clone(), used.field);
+        if !self.checked_aliases.contains(&key) {
+            Replication::new(&self.registries, used.mode, Some(topics), &|| true)
+                .replicate_alias_of(topics, used.field)?;
+            self.checked_aliases.insert(key);
+        }
+        Ok(())
     }
 
     fn remember(
@@ -284,7 +297,10 @@ impl SchemaResolver for Resolver {
             resolution = result?;
         }
         match resolution {
-            Resolution::Present(id, _) => Ok(Resolved::Id(id)),
+            Resolution::Present(id, _) => {
+                self.copy_alias(topics, used)?;
+                Ok(Resolved::Id(id))
+            }
             Resolution::NoSchema if self.schemaless_keys.contains_key(&topics.source) => Ok(Resolved::BinaryKeys),
             Resolution::NoSchema => Ok(Resolved::Id(used.id)),
             Resolution::Impossible(why) => Err(Error::new(ErrorKind::InvalidRecord, printable::line(&why))),

@@ -1,10 +1,18 @@
 //! Schemas and their versions, and when two of them mean the same. Pure.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
+
+/// A message like those that Protobuf generates for a map, but without their option.
+static PLAIN_MAP_ENTRY: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(message\s+\w+Entry\s*\{)([\w.\s]+\skey\s*=\s*1\s*;[\w.\s]+\svalue\s*=\s*2\s*;\s*\})")
+        .expect("the pattern is valid")
+});
 
 /// A schema, as the API sends and takes it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -82,16 +90,70 @@ impl Schema {
         (!is_base64(&self.text)).then(|| Self { text: format!("{}\n{bits}", self.text), ..self.clone() })
     }
 
-    /// Whether both have the same metadata and rules.
-    pub fn has_contract_of(&self, other: &Self) -> bool {
-        self.metadata == other.metadata && self.rule_set == other.rule_set
+    /// Without empty metadata and rules, and without the version number that Confluent's registry keeps in the
+    /// metadata. Another registry would take that as a demand.
+    pub fn portable(&self) -> Self {
+        Self {
+            metadata: self.portable_metadata(),
+            rule_set: without_empty_parts(self.rule_set.clone()),
+            ..self.clone()
+        }
     }
 
-    /// Whether this copy has lost the metadata or the rules of its original.
-    pub fn lacks_contract_of(&self, original: &Self) -> bool {
-        (original.metadata.is_some() && self.metadata.is_none())
-            || (original.rule_set.is_some() && self.rule_set.is_none())
+    /// Whether it has metadata or rules.
+    pub fn has_contract(&self) -> bool {
+        self.has_metadata() || self.has_rules()
     }
+
+    pub fn has_metadata(&self) -> bool {
+        self.portable_metadata().is_some()
+    }
+
+    pub fn has_rules(&self) -> bool {
+        without_empty_parts(self.rule_set.clone()).is_some()
+    }
+
+    /// Whether both have the same metadata and rules.
+    pub fn has_contract_of(&self, other: &Self) -> bool {
+        self.portable_metadata() == other.portable_metadata()
+            && without_empty_parts(self.rule_set.clone()) == without_empty_parts(other.rule_set.clone())
+    }
+
+    pub fn is_protobuf(&self) -> bool {
+        self.schema_type.as_deref() == Some("PROTOBUF")
+    }
+
+    pub fn has_maps(&self) -> bool {
+        self.is_protobuf()
+            && protobuf_tokens(&self.text).windows(2).any(|pair| matches!(pair, ["map", "<"] | ["map_entry", "="]))
+    }
+
+    /// Karapace drops the option that makes a message the entry of a map. `None` if no message looks like that.
+    pub fn with_restored_maps(&self) -> Option<Self> {
+        if !self.is_protobuf() || !PLAIN_MAP_ENTRY.is_match(&self.text) {
+            return None;
+        }
+        let text = PLAIN_MAP_ENTRY.replace_all(&self.text, "${1} option map_entry = true;${2}").into_owned();
+        Some(Self { text, ..self.clone() })
+    }
+
+    fn portable_metadata(&self) -> Option<Value> {
+        let mut metadata = self.metadata.clone()?;
+        if let Some(properties) = metadata.get_mut("properties").and_then(Value::as_object_mut) {
+            properties.remove("confluent:version");
+        }
+        without_empty_parts(Some(metadata))
+    }
+}
+
+fn without_empty_parts(object: Option<Value>) -> Option<Value> {
+    let Some(Value::Object(mut parts)) = object else { return None };
+    parts.retain(|_, part| match part {
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
+        other => !other.is_null(),
+    });
+    (!parts.is_empty()).then_some(Value::Object(parts))
 }
 
 /// The words, strings and signs of a text, without comments.
@@ -169,6 +231,21 @@ mod tests {
         ] {
             assert_eq!(schema(one).text_hash() == schema(other).text_hash(), is_same, "{one} and {other}");
         }
+    }
+
+    #[test]
+    fn metadata_with_only_a_version_number_is_not_sent() {
+        let metadata = Some(serde_json::json!({"properties": {"confluent:version": "4"}, "sensitive": []}));
+        assert_eq!(Schema { metadata, ..schema("1") }.portable(), schema("1"));
+    }
+
+    #[test]
+    fn a_map_entry_gets_its_option_back() {
+        let text = "message A { repeated .A.TagsEntry tags = 1; message TagsEntry { string key = 1; .B value = 2; } }";
+        let stored = Schema { schema_type: Some("PROTOBUF".to_owned()), ..schema(text) };
+        let restored = stored.with_restored_maps().unwrap();
+        assert!(restored.has_maps() && !stored.has_maps());
+        assert_eq!(restored.with_restored_maps(), None);
     }
 
     #[test]

@@ -1,13 +1,23 @@
-//! Compares or replicates one whole subject: its versions, their soft deletions and its compatibility level.
+//! Compares or replicates one whole subject: its versions, and then all else that applications get from it.
+//!
+//! The settings follow the versions, because some of them would change a version that the source got before them.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use common::route_options::Schemas;
 
-use super::compatibility;
+use super::aliases::AliasState;
+use super::client::is_outage;
 use super::names::SubjectPair;
+use super::pass::Role;
+use super::plan::{is_equivalent, latest};
 use super::replication::{IdState, Outcome, Replication};
 use super::report::{Finding, FindingKind, SubjectReport, describe};
-use super::schema::Version;
-use crate::error::Error;
+use super::schema::{Schema, Version};
+use super::settings::{ALIAS, Defaults, Settings, SettingsPair};
+use super::{associations, encryption, settings_sync};
+use crate::error::{Error, ErrorKind};
 use crate::transform::is_schemaless;
 
 const IS_MISSING: &str = "is missing at the target";
@@ -17,19 +27,80 @@ pub struct SubjectSync<'a> {
     pub replication: Replication<'a>,
     pub subject: &'a SubjectPair,
     pub report: &'a mut SubjectReport,
+    pub defaults: &'a Defaults,
+    pub role: Role,
+    pub reason: Reason,
+}
+
+/// Why a pass reads a subject.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Reason {
+    /// Applications of the route use it.
+    Used,
+    /// Only other schemas need it.
+    Referenced,
+    /// The source does not list this name of a topic's subject. It lists no alias either.
+    Unlisted,
 }
 
 impl SubjectSync<'_> {
     pub fn run(mut self) -> Result<(), Error> {
         let registries = self.replication.registries;
+        let subject = self.subject;
+        let is_for_keys = subject.source.ends_with("-key");
+        let own = self.if_permitted(settings_sync::own(&registries.source, &subject.source))?;
+        let has_alias = own.iter().flatten().any(|own| own.alias().is_some());
+        if has_alias && let Some(alias) = registries.source.alias(&subject.source)? {
+            self.sync_alias(&alias)?;
+            if is_for_keys {
+                self.compare_key_ids(&alias)?;
+            }
+        } else if self.reason != Reason::Unlisted {
+            self.sync_versions()?;
+            if is_for_keys {
+                self.compare_key_ids(&subject.source)?;
+            }
+            self.compare_latest()?;
+            if let Some(own) = own {
+                let synced = self.sync_settings(own);
+                self.if_permitted(synced)?;
+            }
+            self.compare_data_keys()?;
+        }
+        if let Some(topics) = self.replication.topics.filter(|it| subject.source == format!("{}-value", it.source)) {
+            let compared = associations::compare(registries, topics, self.report);
+            for association in self.if_permitted(compared)?.iter().flatten().filter(|it| it.field == "key") {
+                self.compare_key_ids(&association.subject)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn sync_alias(&mut self, alias: &str) -> Result<(), Error> {
+        let aliased = SubjectPair::new(alias, self.replication.topics);
+        self.report.used.insert(alias.to_owned());
+        let (kind, why) = match self.replication.replicate_alias(self.subject, &aliased, self.report.agreed.alias())? {
+            AliasState::Present => {
+                self.report.agreed = Settings::default().with(ALIAS, &aliased.target);
+                return Ok(());
+            }
+            AliasState::Missing if self.mode() != Schemas::Check => (FindingKind::Pending, IS_MISSING.to_owned()),
+            AliasState::Missing => (FindingKind::Setting, IS_MISSING.to_owned()),
+            AliasState::Refused(why) => (FindingKind::Setting, why),
+        };
+        self.note_subject(kind, &format!("is an alias of {} at the source, but {why}", aliased.target));
+        Ok(())
+    }
+
+    fn sync_versions(&mut self) -> Result<(), Error> {
+        let registries = self.replication.registries;
         let options = &registries.options;
         let mut versions = self.replication.source.history(&self.subject.source)?;
         self.report.has_versions = !versions.is_empty();
-        self.report.latest = versions.iter().rfind(|it| !it.is_deleted).map(|latest| (latest.number, latest.id));
+        self.report.latest = latest(&versions).map(|latest| (latest.number, latest.id));
         versions.retain(|version| !registries.ignores(version.id));
         let references = versions.iter().flat_map(|version| &version.schema.references);
-        let referenced = references.map(|reference| reference.subject.clone());
-        self.report.references = referenced.filter(|subject| !subject.starts_with(":.")).collect();
+        self.report.references = references.map(|reference| reference.subject.clone()).collect();
         if options.schemas == Schemas::Check || versions.is_empty() {
             return versions.iter().try_for_each(|version| self.compare_id(version));
         }
@@ -38,26 +109,33 @@ impl SubjectSync<'_> {
                 self.replicate(version)?;
             }
         }
-        if options.schemas == Schemas::Translate && self.subject.source.ends_with("-key") {
-            versions.iter().try_for_each(|version| self.compare_key_id(version))?;
-        }
         if !self.report.deletions.is_empty() && !self.replication.is_replica(self.subject)? {
             self.report.deletions.clear();
         }
-        self.sync_level()
+        Ok(())
     }
 
     fn compare_id(&mut self, version: &Version) -> Result<(), Error> {
         match self.replication.id_state(self.subject, version)? {
-            IdState::Same(_) => {}
+            IdState::Same(copy) => self.compare_contract(version, &copy),
             IdState::Other => self.note(FindingKind::Conflict, version, MEANS_OTHER),
             IdState::Free => self.note(FindingKind::Missing, version, IS_MISSING),
         }
         Ok(())
     }
 
-    fn compare_key_id(&mut self, version: &Version) -> Result<(), Error> {
-        let what = match self.replication.id_state(self.subject, version)? {
+    fn compare_key_ids(&mut self, source_subject: &str) -> Result<(), Error> {
+        if self.mode() != Schemas::Translate || source_subject.starts_with(":.") {
+            return Ok(());
+        }
+        let subject = SubjectPair::new(source_subject, self.replication.topics);
+        let mut versions = self.replication.source.history(source_subject)?;
+        versions.retain(|version| !self.replication.registries.ignores(version.id));
+        versions.iter().try_for_each(|version| self.compare_key_id(&subject, version))
+    }
+
+    fn compare_key_id(&mut self, subject: &SubjectPair, version: &Version) -> Result<(), Error> {
+        let what = match self.replication.id_state(subject, version)? {
             IdState::Same(_) => return Ok(()),
             IdState::Other => MEANS_OTHER,
             IdState::Free => IS_MISSING,
@@ -66,14 +144,16 @@ impl SubjectSync<'_> {
         let has_no_ids = self.report.topic.as_ref().is_some_and(|it| matches!(is_schemaless(options, it), Ok(true)));
         self.report.has_other_key_ids = !has_no_ids;
         if !options.translate_keys {
-            self.note(FindingKind::KeyId, version, what);
+            self.report
+                .findings
+                .push(Finding::new(FindingKind::KeyId, &format!("{} {what}", describe(subject, version))));
         }
         Ok(())
     }
 
     fn replicate(&mut self, version: &Version) -> Result<(), Error> {
         match self.replication.replicate_next(self.subject, version)? {
-            Outcome::Present(copy) => self.compare_copy(version, &copy),
+            Outcome::Present(copy) => self.compare_copy(version, &copy)?,
             Outcome::Missing => self.note(FindingKind::Pending, version, IS_MISSING),
             Outcome::IdTaken => self.note(FindingKind::Conflict, version, MEANS_OTHER),
             Outcome::Refused(why) => self.note(FindingKind::Conflict, version, &format!("cannot be copied: {why}")),
@@ -81,50 +161,189 @@ impl SubjectSync<'_> {
         Ok(())
     }
 
-    fn compare_copy(&mut self, original: &Version, copy: &Version) {
-        if copy.schema.lacks_contract_of(&original.schema) {
-            self.note(FindingKind::Setting, original, "lacks its metadata or rules at the target");
-        }
+    fn compare_copy(&mut self, original: &Version, copy: &Version) -> Result<(), Error> {
+        self.compare_contract(original, &copy.schema);
         if copy.is_deleted && !original.is_deleted {
-            self.note(FindingKind::Setting, original, "is soft-deleted only at the target");
+            let history = self.replication.target.history(&self.subject.target)?;
+            if !history.iter().any(|other| !other.is_deleted && is_equivalent(other, copy)) {
+                // `translate` has revived such a version at the source of its reverse route.
+                let kind = if self.role == Role::Reverse { FindingKind::Detail } else { self.setting_kind() };
+                self.note(kind, original, "is soft-deleted only at the target");
+            }
         }
         // A registry without IMPORT mode may forget the id of a deleted version, so `translate` deletes nothing.
-        let is_import = self.replication.registries.options.schemas == Schemas::Copy && copy.number == original.number;
-        if is_import && original.is_deleted && !copy.is_deleted {
+        if self.mode() != Schemas::Copy {
+            return Ok(());
+        }
+        if copy.number == original.number && original.is_deleted && !copy.is_deleted {
             self.report.deletions.push((copy.id, copy.number));
+        }
+        if copy.number < original.number {
+            self.note(FindingKind::Detail, original, &format!("is version {} at the target", copy.number));
+        }
+        if original.guid.zip(copy.guid).is_some_and(|(ours, theirs)| ours != theirs) {
+            self.note(FindingKind::Guid, original, "has another GUID at the target");
+        }
+        Ok(())
+    }
+
+    fn compare_contract(&mut self, original: &Version, copy: &Schema) {
+        if original.schema.has_rules() && !copy.has_rules() {
+            self.note(self.setting_kind(), original, "lacks its rules at the target");
+        } else if original.schema.has_metadata() && !copy.has_metadata() {
+            self.note(FindingKind::Detail, original, "lacks its metadata at the target");
         }
     }
 
-    fn sync_level(&mut self) -> Result<(), Error> {
+    /// Applications with `use.latest.version` write and read with that version.
+    fn compare_latest(&mut self) -> Result<(), Error> {
+        let Some([original, copy]) = self.latest_with_copy()? else { return Ok(()) };
+        let mut histories = self.replication.histories(self.subject)?;
+        histories.target.retain(|version| !self.report.deletions.contains(&(version.id, version.number)));
+        let Some(found) = latest(&histories.target).filter(|found| !is_equivalent(found, &copy)) else { return Ok(()) };
+        // A worker may have copied a version that is newer than this reading of the source.
+        if self.replication.registries.source.latest(&self.subject.source)? != self.report.latest {
+            return Ok(());
+        }
+        let at_source = histories.source.iter().rfind(|version| version.meaning == found.meaning);
+        let is_deleted = at_source.is_some_and(|version| version.is_deleted);
+        let kind = if is_deleted || self.role == Role::Only { self.setting_kind() } else { FindingKind::Detail };
+        let cause = if is_deleted { ", which is soft-deleted only at the source" } else { "" };
+        let what =
+            format!("is the latest at the source, but the target's latest is its version {}{cause}", found.number);
+        self.note(kind, &original, &what);
+        Ok(())
+    }
+
+    fn latest_with_copy(&mut self) -> Result<Option<[Rc<Version>; 2]>, Error> {
+        let histories = self.replication.histories(self.subject)?;
+        let Some(original) = latest(&histories.source) else { return Ok(None) };
+        let copy = if self.mode() == Schemas::Check {
+            histories.target.iter().rfind(|copy| copy.id == original.id && copy.meaning == original.meaning).cloned()
+        } else {
+            self.replication.known_copy(self.subject, original)?
+        };
+        Ok(copy.map(|copy| [original.clone(), copy]))
+    }
+
+    fn sync_settings(&mut self, source: Option<Settings>) -> Result<(), Error> {
+        if self.report.latest.is_none() {
+            return Ok(());
+        }
         let registries = self.replication.registries;
         let subject = self.subject;
-        let has_live_copy = self.replication.target.history(&subject.target)?.iter().any(|copy| !copy.is_deleted);
-        if self.report.latest.is_none() || !has_live_copy {
+        let mut pair = SettingsPair { source, target: None, defaults: self.defaults };
+        settings_sync::read_target(&registries.target, &subject.target, &mut pair)?;
+        let is_alias = pair.at_target().alias().is_some();
+        if is_alias && let Some(alias) = registries.target.alias(&subject.target)? {
+            settings_sync::read_target(&registries.target, &alias, &mut pair)?;
+        }
+        self.foresee_guids(&pair)?;
+        if latest(&self.replication.target.history(&subject.target)?).is_none() {
             return Ok(());
         }
-        let mut levels = compatibility::read(registries, subject)?;
-        let is_replaceable = levels.is_replaceable(self.report.agreed_level.as_deref());
-        if levels.source != levels.target && is_replaceable && self.replication.is_replica(subject)? {
+        let is_reverse = self.role == Role::Reverse;
+        let may_follow = self.mode() != Schemas::Check && !is_alias && self.replication.is_replica(subject)?;
+        let mut refusal = String::new();
+        if may_follow && let Some(change) = pair.change(&self.report.agreed, is_reverse) {
             if !(self.replication.may_write)() {
+                self.report.is_volatile = true;
                 return Ok(());
             }
-            compatibility::write(&registries.target, &subject.target, levels.source.as_deref())?;
-            levels = compatibility::read(registries, subject)?;
+            match settings_sync::write(registries, &subject.target, &mut pair, change) {
+                Ok(()) => {}
+                Err(error) if is_outage(&error) => return Err(error),
+                Err(error) => refusal = format!(": {error}"),
+            }
         }
-        if levels.source == levels.target {
-            self.report.agreed_level = levels.source;
+        self.report.agreed = pair.agreed(&self.report.agreed);
+        for name in pair.missing(is_reverse) {
+            self.note_subject(self.setting_kind(), &format!("has {}{refusal}", pair.describe(name)));
+        }
+        for name in pair.additional() {
+            self.note_subject(FindingKind::Detail, &format!("has {}", pair.describe(name)));
+        }
+        if is_reverse { Ok(()) } else { self.try_as_producer(&pair) }
+    }
+
+    /// A GUID is a hash of the stored text, the references, the metadata and the rules.
+    fn foresee_guids(&mut self, pair: &SettingsPair<'_>) -> Result<(), Error> {
+        if self.mode() != Schemas::Copy {
             return Ok(());
         }
-        let source_level = if levels.source.is_some() { levels.source } else { registries.source.default_level()? };
-        let target_level = if levels.target.is_some() { levels.target } else { registries.target.default_level()? };
-        if let Some((source, target)) = source_level.zip(target_level).filter(|(source, target)| source != target) {
-            let text = format!(
-                "subject {} has compatibility {target} at the target, and {source} at the source",
-                subject.target
-            );
-            self.report.findings.push(Finding::new(FindingKind::Setting, &text));
+        let topics = self.replication.topics;
+        for version in self.replication.source.history(&self.subject.source)? {
+            if version.guid.is_none() || self.replication.known_copy(self.subject, &version)?.is_some() {
+                continue;
+            }
+            if version.schema.references.iter().any(|it| SubjectPair::new(&it.subject, topics).target != it.subject) {
+                self.note(FindingKind::Guid, &version, "gets another GUID, because a reference is renamed");
+            } else if pair.at_target().normalizes() && !pair.at_source().normalizes() {
+                self.note(FindingKind::Guid, &version, "can get another GUID, because only the target has normalize");
+            }
         }
         Ok(())
+    }
+
+    /// Tries the latest version, if a registry has changed its text or would do so.
+    fn try_as_producer(&mut self, pair: &SettingsPair<'_>) -> Result<(), Error> {
+        let Some([original, copy]) = self.latest_with_copy()? else { return Ok(()) };
+        let is_rewritten = original.meaning.text != copy.meaning.text || pair.at_target().normalizes();
+        if is_rewritten && self.replication.is_found_only_at_source(self.subject, &original, &copy)? {
+            let what = "is stored in a form that producers do not find at the target; compare the setting normalize";
+            self.note(self.setting_kind(), &original, what);
+        }
+        if self.replication.has_lost_maps(self.subject, &original, &copy)? {
+            let what = "has lost the option map_entry in the source's registry, so the target refuses producers with \
+                        that map as incompatible; register their schema there under the level NONE";
+            self.note(self.setting_kind(), &original, what);
+        }
+        Ok(())
+    }
+
+    /// Serializers apply no rule of a schema that is only referenced.
+    fn compare_data_keys(&mut self) -> Result<(), Error> {
+        if self.reason == Reason::Referenced {
+            return Ok(());
+        }
+        let registries = self.replication.registries;
+        let mut versions = self.replication.source.history(&self.subject.source)?;
+        versions.retain(|version| !registries.ignores(version.id));
+        for key in BTreeSet::from_iter(versions.iter().flat_map(|version| encryption::keys_of(&version.schema))) {
+            self.report.is_volatile = true;
+            if let Some(why) = encryption::obstacle(registries, self.subject, &key)? {
+                self.note_subject(FindingKind::Encryption, &format!("encrypts, and {why}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// A user may be allowed only the versions of the subjects that exist.
+    fn if_permitted<T>(&mut self, result: Result<T, Error>) -> Result<Option<T>, Error> {
+        match result {
+            Err(error) if error.kind == ErrorKind::ClusterDenied => {
+                if self.reason != Reason::Unlisted {
+                    self.note_subject(
+                        FindingKind::Detail,
+                        &format!("may have other settings or associations: {error}"),
+                    );
+                }
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    fn mode(&self) -> Schemas {
+        self.replication.registries.options.schemas
+    }
+
+    fn setting_kind(&self) -> FindingKind {
+        if self.reason == Reason::Referenced { FindingKind::Detail } else { FindingKind::Setting }
+    }
+
+    fn note_subject(&mut self, kind: FindingKind, what: &str) {
+        self.report.findings.push(Finding::new(kind, &format!("subject {} {what}", self.subject.target)));
     }
 
     fn note(&mut self, kind: FindingKind, version: &Version, what: &str) {

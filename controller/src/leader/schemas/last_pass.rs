@@ -71,10 +71,10 @@ impl LastPass {
 
 async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous: Arc<Report>) -> LastPassResult {
     // The other topics stay in the scope. Otherwise their subjects could count as shared ones, whose IMPORT mode ends.
-    let Scope { topics, writable, .. } = view.scope.unwrap_or_default();
+    let Scope { topics, writable, role, .. } = view.scope.unwrap_or_default();
     let moving = BTreeSet::from_iter(topics.iter().filter(|pair| plan.covers(&pair.source)).cloned());
     let targets = moving.iter().map(|pair| pair.target.clone()).collect();
-    let scope = Scope { writable: &writable | &moving, topics: topics.clone(), writes_selected: true };
+    let scope = Scope { writable: &writable | &moving, topics: topics.clone(), writes_selected: true, role };
     let passing = pass(access, &view.setup, scope, previous.clone());
     let report = match &previous.error {
         Some(error) if plan.now => Err(error.clone()),
@@ -85,9 +85,8 @@ async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous
         _ => passing.await,
     };
     let report = Arc::new(report.unwrap_or_else(Report::failed));
-    let lacking = [FindingKind::Conflict, FindingKind::Missing];
     let is_clean = report.doubt(&plan.topics).is_none()
-        && lacking.iter().all(|kind| report.findings(*kind, &plan.topics).is_empty());
+        && FindingKind::STOPPING_A_SWITCH.iter().all(|kind| report.findings(*kind, &plan.topics).is_empty());
     let mut writable = None;
     let mut failback = None;
     if is_clean || plan.now || plan.accepted.contains(&Risk::MissingSchemas) {

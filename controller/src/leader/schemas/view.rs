@@ -7,7 +7,7 @@ use common::ids::{RouteName, TopicName};
 use common::route_options::{RouteOptions, Schemas};
 use kafka::client::schemas::TopicPair;
 use kafka::error::Error;
-use kafka::registry::{Contexts, Registries, Scope};
+use kafka::registry::{Contexts, Registries, Role, Scope};
 
 use crate::leader::clusters::ClusterAccess;
 use crate::state::{Route, State};
@@ -48,7 +48,7 @@ impl View {
             options: route.settings.options.clone(),
         };
         let has_ended = route.switched || route.leaving;
-        let mut scope = Scope { writes_selected: !route.paused, ..Scope::default() };
+        let mut scope = Scope { writes_selected: !route.paused, role: role_of(state, name, route), ..Scope::default() };
         let mut importing = BTreeSet::new();
         let mut handed_over = BTreeSet::new();
         for (source, topic) in state.topics_of(name) {
@@ -70,6 +70,27 @@ impl View {
         }
         Some(Self { setup, scope: (!has_ended).then_some(scope), is_surveyed: route.surveyed, importing, handed_over })
     }
+}
+
+/// Of two routes in opposite directions, the later one is the reverse route.
+fn role_of(state: &State, name: &RouteName, route: &Route) -> Role {
+    if route.has_outlived_original {
+        return Role::Reverse;
+    }
+    let mut role = Role::Only;
+    for (_, other) in state.routes().iter().filter(|(other_name, other)| *other_name != name && has_schemas(other)) {
+        let is_written = |topic: &TopicName| other.sources.contains_key(topic);
+        let is_opposite = other.settings.source == route.settings.target
+            && other.settings.target == route.settings.source
+            && route.sources.values().any(is_written);
+        if is_opposite && other.offsets_since < route.offsets_since {
+            return Role::Reverse;
+        }
+        if is_opposite || (other.settings.target == route.settings.target && route.sources.keys().any(is_written)) {
+            role = Role::OneOfSeveral;
+        }
+    }
+    role
 }
 
 impl Setup {

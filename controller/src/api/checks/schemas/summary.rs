@@ -26,6 +26,13 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             "import them, or use --schemas copy or translate",
         ),
         (
+            FindingKind::Encryption,
+            Code::EncryptionKeys,
+            "encryption key",
+            "not in the target's registry, so consumers there cannot decrypt the copies",
+            "copy the keys under /dek-registry to the target before a producer starts there",
+        ),
+        (
             FindingKind::Pending,
             Code::SchemasPending,
             "schema",
@@ -45,6 +52,20 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             "schema setting",
             "different at the target",
             "unless that is intended, change it there",
+        ),
+        (
+            FindingKind::Guid,
+            Code::SchemaGuids,
+            "schema GUID",
+            "not kept, so records with such a GUID in a header are held",
+            "if producers write GUIDs into headers, use --schemas translate",
+        ),
+        (
+            FindingKind::Detail,
+            Code::SchemaDetails,
+            "schema detail",
+            "different at the target",
+            "if applications depend on it, change it there",
         ),
     ];
     let summary = |(kind, code, noun, state, remedy)| {

@@ -59,7 +59,7 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
 fn checks(report: &Report, mode: Schemas, moving: &BTreeSet<TopicName>) -> Vec<Condition> {
     let mut checks = Vec::from_iter(report.doubt(moving).map(doubtful));
     checks.extend(summaries(report, mode, moving));
-    if checks.iter().all(|check| matches!(check.code, Code::SchemaKeys | Code::SchemaSettings)) {
+    if checks.iter().all(|check| matches!(check.code, Code::SchemaKeys | Code::SchemaSettings | Code::SchemaDetails)) {
         checks.push(match report.subject_count() {
             0 => Condition::unknown(
                 Code::SubjectsNotFound,
