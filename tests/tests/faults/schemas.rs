@@ -2,11 +2,13 @@
 //! registries and Confluent's serializers.
 
 mod check;
+mod contexts;
 mod copy;
 mod failback;
 mod holds;
 mod modes;
 mod records;
+mod resolution;
 mod security;
 mod subjects;
 mod tables;

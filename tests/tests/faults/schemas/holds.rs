@@ -94,11 +94,12 @@ fn numbers_keep_their_values_beside_subjects_of_record_names() {
     }
 
     // Neither the remedy for another topic nor a named subject makes an id of a number.
-    let update = ["route", "update", topic, "--translate-keys", "off", "--schemaless-topics", &pairs];
+    let update = ["route", "update", topic, "--translate-keys", "off"];
     fleet.ok(&[&update[..], &["--schema-topics", &buyers, "--subjects", "shop.*"]].concat());
     east.wait_for_records(&buyers, 1);
     setup.wait_until_held(&counts, 0, &remedies);
-    fleet.ok(&[&update[..], &["--schemaless-topics", &counts]].concat());
+    setup.wait_until_held(&pairs, 0, &remedies);
+    fleet.ok(&[&update[..], &["--schemaless-topics", &counts, "--schemaless-topics", &pairs]].concat());
     setup.wait_until_copied();
     for name in [&counts, &pairs] {
         assert_equal(&west.read(name), &east.read(name));

@@ -80,8 +80,8 @@ fn a_dead_letter_topic_uses_the_subject_of_another_topic_once_that_is_named() {
     let id = west.registry.register("payments-value", &avro("Payment"));
     west.send(topic, &records(0, &[id]));
     setup.add_route("translate", &[]);
-    setup.wait_until_held(topic, 0, &["--subjects", "payments-value"]);
-    fleet.ok(&["route", "update", topic, "--subjects", "payments-value"]);
+    setup.wait_until_held(topic, 0, &["--subjects", "payments-value", "--schema-topics"]);
+    fleet.ok(&["route", "update", topic, "--subjects", "payments-value", "--schema-topics", topic]);
     setup.wait_until_copied();
     setup.assert_same_meaning(topic);
 }

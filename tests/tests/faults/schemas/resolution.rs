@@ -1,0 +1,250 @@
+//! What the transform step and the resolver of a worker make of a record. These tests need no Kafka.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use common::config::ClusterConfig;
+use common::ids::{ClusterName, TopicName};
+use common::record_rules::RuleHistory;
+use common::route_options::{RouteOptions, Schemas};
+use kafka::batch::RawRecord;
+use kafka::client::Clients;
+use kafka::client::schemas::{Resolved, SchemaResolver, TopicPair};
+use kafka::clients::KafkaClients;
+use kafka::record::Record;
+use kafka::transform::{Outcome, SchemaUse, Transform, rules_of};
+use replisome_tests::random::Random;
+use replisome_tests::schema_registry::{FakeRegistry, avro, framed};
+use serde_json::json;
+
+const TOPIC: &str = "pay";
+const ROUNDS: usize = 24;
+const RECORDS_PER_ROUND: usize = 20;
+/// None of them is a subject of the topic.
+const OTHER_SUBJECTS: [&str; 8] =
+    ["shop.Buyer", "Buyer", "pay", "pay-common", "pay-eu-value", "sales-value", "sales-key", ":.team:sales-value"];
+
+#[test]
+fn random_data_without_schemas_is_never_changed_and_each_remedy_releases_it() {
+    let mut random = Random::for_test();
+    let mut holds = 0;
+    for round in 0..ROUNDS {
+        let sites = Sites::start();
+        for number in 0..=random.below(5) {
+            let subject = pick(&mut random, &OTHER_SUBJECTS);
+            sites.west.ok("PUT", &format!("/config/{subject}"), &json!({"compatibility": "NONE"}));
+            sites.west.register(subject, &avro(&format!("Record{number}")));
+        }
+        sites.east.occupy_ids(random.below(4) as usize);
+        let schemas = [Schemas::Copy, Schemas::Translate, Schemas::Translate, Schemas::Check][round % 4];
+        let options = RouteOptions {
+            translate_keys: schemas == Schemas::Translate && random.one_in(2),
+            subjects: vec![pick(&mut random, &["none", "shop.*", ".*"]).to_owned()],
+            schema_topics: vec!["sales".to_owned()],
+            ..mode(schemas)
+        };
+        let mut worker = sites.worker(&options);
+        for _ in 0..RECORDS_PER_ROUND {
+            let original = body(&random_data(&mut random), &random_data(&mut random));
+            // The remedies apply to this record only, or the first one would hide all later records.
+            let mut remedied = options.clone();
+            let mut result = worker.copy(&original);
+            while let Err(reason) = &result {
+                holds += 1;
+                remedied = with_remedy(&remedied, reason);
+                result = sites.worker(&remedied).copy(&original);
+            }
+            assert_eq!(result, Ok(original), "round {round} with {remedied:?}");
+        }
+    }
+    assert!(holds > 0, "no data looked like an id");
+}
+
+fn random_data(random: &mut Random) -> Vec<u8> {
+    let id = 1 + random.below(6);
+    let length = random.below(20) as usize;
+    match random.below(6) {
+        0 => (random.below(1_000) as u32).to_be_bytes().to_vec(),
+        1 => (random.next_u64() >> random.below(64)).to_be_bytes().to_vec(),
+        2 => ((id << 24) + random.below(1 << 24)).to_be_bytes().to_vec(),
+        3 => framed(id as i32, &random.bytes(length)),
+        _ => random.bytes(length),
+    }
+}
+
+fn pick(random: &mut Random, choices: &[&'static str]) -> &'static str {
+    choices[random.below(choices.len() as u64) as usize]
+}
+
+/// Follows the narrowest remedy that a reason has for data without schemas.
+fn with_remedy(options: &RouteOptions, reason: &str) -> RouteOptions {
+    let mut remedied = options.clone();
+    if let Some((_, rest)) = reason.split_once("--ignore-schema-id ") {
+        let id: String = rest.chars().take_while(char::is_ascii_digit).collect();
+        if !remedied.ignore_schema_id.contains(&id) {
+            remedied.ignore_schema_id.push(id);
+        }
+    } else if reason.contains("--translate-keys off") {
+        remedied.translate_keys = false;
+    } else if reason.contains("--schemaless-topics") {
+        remedied.schemaless_topics = vec![TOPIC.to_owned()];
+    }
+    assert_ne!(&remedied, options, "no remedy, or one that has not worked: {reason}");
+    remedied
+}
+
+#[test]
+fn an_id_of_another_context_is_held_whatever_the_default_context_has() {
+    for other_subject in [None, Some("refunds-value"), Some("shop.Refund")] {
+        let sites = Sites::start();
+        let id = sites.west.register(":.team:pay-value", &avro("Payment"));
+        if let Some(subject) = other_subject {
+            assert_eq!(sites.west.register(subject, &avro("Refund")), id);
+            sites.west.register("pay-value", &avro("Later"));
+        }
+        for options in [mode(Schemas::Copy), mode(Schemas::Translate), mode(Schemas::Translate).assuming_schemas()] {
+            let reason = sites.worker(&options).copy(&with_value(id)).unwrap_err();
+            assert!(reason.contains("--schema-context .team:.team") && !reason.contains("--subjects"), "{reason}");
+        }
+        assert_eq!(sites.east.writes(), [""; 0]);
+    }
+}
+
+#[test]
+fn a_route_for_a_context_holds_a_topic_of_the_default_one() {
+    let sites = Sites::start();
+    let id = sites.west.register("pay-value", &avro("Payment"));
+    assert_eq!(sites.west.register(":.team:refunds-value", &avro("Refund")), id);
+    let options = RouteOptions { schema_context: ".team:.team".to_owned(), ..mode(Schemas::Copy) };
+    let reason = sites.worker(&options).copy(&with_value(id)).unwrap_err();
+    assert!(reason.contains("the default context"), "{reason}");
+}
+
+#[test]
+fn a_context_of_the_target_that_shadows_an_id_holds_it_until_its_subject_is_deleted() {
+    for schemas in [Schemas::Copy, Schemas::Translate] {
+        let sites = Sites::start();
+        let options = mode(schemas).assuming_schemas();
+        let id = sites.west.register("shop.Payment", &avro("Payment"));
+        assert_eq!(sites.east.register(":.old:pay-value", &avro("Refund")), id);
+        let reason = sites.worker(&options).copy(&with_value(id)).unwrap_err();
+        assert!(reason.contains("subject pay-value of another context"), "{reason}");
+
+        for query in ["", "?permanent=true"] {
+            sites.east.ok("DELETE", &format!("/subjects/:.old:pay-value/versions/1{query}"), &json!(null));
+        }
+        assert_eq!(sites.worker(&options).copy(&with_value(id)), Ok(with_value(id)));
+    }
+}
+
+#[test]
+fn a_topic_has_schemas_by_an_alias_by_a_record_name_or_by_the_flag() {
+    let selecting = RouteOptions { subjects: vec!["shop.*".to_owned()], ..mode(Schemas::Translate) };
+    let sites = Sites::start();
+    sites.east.occupy_ids(5);
+    let of_topic = with_value(sites.west.register("pay-shop.Payment", &avro("Payment")));
+    assert_eq!(sites.worker(&selecting).copy(&of_topic), Ok(with_value(6)));
+
+    let sale = with_value(sites.west.register("shop.Sale", &avro("Sale")));
+    let reason = sites.worker(&selecting).copy(&sale).unwrap_err();
+    assert!(reason.contains("--schema-topics") && reason.contains("--schemaless-topics"), "{reason}");
+    let naming = RouteOptions { schema_topics: vec![TOPIC.to_owned()], ..selecting };
+    assert_eq!(sites.worker(&naming).copy(&sale), Ok(with_value(7)));
+
+    sites.west.ok("PUT", "/config/pay-value", &json!({"alias": "shop.Sale"}));
+    assert_eq!(sites.worker(&mode(Schemas::Translate)).copy(&sale), Ok(with_value(7)));
+    assert!(!sites.east.get("/subjects").unwrap().to_string().contains("pay-value"));
+}
+
+#[test]
+fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_key() {
+    let sites = Sites::start();
+    let with_key = |id| body(&framed(id, b"key"), b"text");
+    let id = sites.west.register("shop.Key", &avro("Key"));
+    let mut worker = sites.worker(&mode(Schemas::Copy));
+    assert_eq!(worker.copy(&with_key(id)), Ok(with_key(id)));
+    assert_eq!(sites.east.schema(id), sites.west.schema(id));
+
+    let requests = sites.west.request_count();
+    for false_id in 100..1_100 {
+        assert_eq!(worker.copy(&with_key(false_id)), Ok(with_key(false_id)));
+    }
+    assert!(sites.west.request_count() - requests < 20);
+
+    // In a named topic, a false id says nothing about the next key.
+    let later = sites.west.register("shop.LaterKey", &avro("LaterKey"));
+    let mut worker = sites.worker(&mode(Schemas::Copy).assuming_schemas());
+    for id in [100, later] {
+        assert_eq!(worker.copy(&with_key(id)), Ok(with_key(id)));
+    }
+    assert_eq!(sites.east.schema(later), sites.west.schema(later));
+}
+
+struct Sites {
+    west: FakeRegistry,
+    east: FakeRegistry,
+}
+
+/// The parts of a worker that decide on schema ids.
+struct Worker {
+    topics: TopicPair,
+    transform: Transform,
+    resolver: Box<dyn SchemaResolver>,
+}
+
+impl Sites {
+    fn start() -> Self {
+        Self { west: FakeRegistry::start(), east: FakeRegistry::start() }
+    }
+
+    fn worker(&self, options: &RouteOptions) -> Worker {
+        let [source, target] = [("west", self.west.url()), ("east", self.east.url())].map(|(name, url)| {
+            let properties = [("schema.registry.url", url.as_str())].into_iter().collect();
+            ClusterConfig { name: ClusterName::new(name).expect("a name"), properties }
+        });
+        let topic = TopicName::new(TOPIC).expect("a name");
+        let rules = RuleHistory::constant(rules_of(options, &topic).expect("valid options"));
+        Worker {
+            topics: TopicPair { source: topic.clone(), target: topic },
+            transform: Transform::new(None, &rules).expect("valid rules"),
+            resolver: KafkaClients.schema_resolver(&source, &target, options).expect("a resolver"),
+        }
+    }
+}
+
+impl Worker {
+    /// The body of the copy, or why the record is held.
+    fn copy(&mut self, body: &[u8]) -> Result<Vec<u8>, String> {
+        let record = RawRecord { offset: 0, timestamp_ms: 0, body };
+        let mut ids = BTreeMap::new();
+        let mut buffer = BytesMut::new();
+        loop {
+            let outcome = self.transform.apply(&record, &|used: SchemaUse| ids.get(&used).copied(), &mut buffer);
+            let used = match outcome.expect("a valid record") {
+                Outcome::Unchanged => return Ok(body.to_vec()),
+                Outcome::Changed(copy) => return Ok(copy.body.to_vec()),
+                Outcome::Unresolved(used) => used,
+                Outcome::Skipped | Outcome::Dropped => unreachable!("the route has no filter"),
+            };
+            let id = match self.resolver.resolve(&self.topics, used).map_err(|error| error.to_string())? {
+                Resolved::Id(id) => id,
+                Resolved::BinaryKeys => used.id,
+            };
+            ids.insert(used, id);
+        }
+    }
+}
+
+fn mode(schemas: Schemas) -> RouteOptions {
+    RouteOptions { schemas, ..RouteOptions::default() }
+}
+
+fn with_value(id: i32) -> Vec<u8> {
+    body(b"key", &framed(id, b"a longer value"))
+}
+
+fn body(key: &[u8], value: &[u8]) -> Vec<u8> {
+    let record =
+        Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: Some(key), value: Some(value), headers: &[] };
+    kafka::batch::body(&record).to_vec()
+}
