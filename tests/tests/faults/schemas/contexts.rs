@@ -1,5 +1,7 @@
 //! An id means what the consumers of its topic get, also where a registry has contexts.
 
+use replisome_tests::fleet::run_cli;
+
 use super::*;
 
 const TEAM: &str = "--schema-context .team:.team";
@@ -48,8 +50,8 @@ fn verify_finds_the_copies_of_a_worker_that_looks_ids_up_without_their_subject()
 
     // It finds them even if its own process has the bug.
     let controllers = fleet.addresses().join(",");
-    let environment = [("REPLISOME_BUG", "bare-schema-id"), ("REPLISOME_CONTROLLERS", controllers.as_str())];
-    let verified = replisome_tests::fleet::run(&["verify", "--route", topic, "--output", "json"], &environment);
+    let verify = ["verify", "--route", topic, "-o", "json", "--controllers", &controllers];
+    let verified = run_cli(&verify, &[("REPLISOME_BUG", "bare-schema-id")]);
     assert_eq!(verified.code, 1, "{verified}");
     assert!(verified.json()["differences"].to_string().contains(topic), "{verified}");
 }
