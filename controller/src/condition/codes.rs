@@ -262,6 +262,11 @@ codes! {
     /// A schema is in conflict with the target's registry.
     SchemaConflict = "schema-conflict" =>
         Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs"),
+    /// The subject of a topic is in another context of the source's registry than the one that the route reads.
+    SubjectInOtherContext = "subject-in-other-context" =>
+        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("lacks"),
+    /// Because of a context, the consumers of a topic may get no schema at the target, or another one.
+    SchemaContext = "schema-context" => Rule::new(Routes, Warning).warns("schemas").action("differs"),
     /// The target's registry lacks schemas.
     SchemasMissing = "schemas-missing" =>
         Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks"),

@@ -12,6 +12,7 @@ use common::record_rules::IdMode;
 use common::route_options::Schemas;
 
 use super::client::{SUBJECTS_MAX, SubjectList, is_outage};
+use super::contexts::ContextCheck;
 use super::names::{NamePatterns, SubjectPair, is_key_or_value, topic_of};
 use super::registries::Registries;
 use super::replication::Replication;
@@ -84,8 +85,12 @@ struct Job<'a> {
 
 impl<'a> Pass<'a> {
     pub fn run(&self) -> Report {
-        let mut report =
-            Report { pass: self.previous.pass + 1, defaults: self.previous.defaults.clone(), ..Report::default() };
+        let mut report = Report {
+            pass: self.previous.pass + 1,
+            defaults: self.previous.defaults.clone(),
+            topic_findings: self.previous.topic_findings.clone(),
+            ..Report::default()
+        };
         if let Err(error) = self.sync_all(&mut report) {
             report.error = Some(error);
             for (subject, known) in &self.previous.subjects {
@@ -116,7 +121,7 @@ impl<'a> Pass<'a> {
             }
             result => result?,
         };
-        let mut jobs = self.first_jobs(at_source);
+        let mut jobs = self.first_jobs(&at_source);
         let unlisted = jobs.iter().filter(|job| job.reason == Reason::Unlisted).count();
         let rotation = &self.rotation(true) | &self.rotation(false);
         let may_skip = |job: &Job<'_>| {
@@ -154,11 +159,23 @@ impl<'a> Pass<'a> {
                 return Err(Error::new(ErrorKind::Other, format_args!("the route has over {SUBJECTS_MAX} subjects")));
             }
         }
+        let linked = &self.linked_names(report);
+        let schema_topics = &self.registries.schema_topics;
+        let contexts = ContextCheck { options, schema_topics, at_source: &at_source, at_target: &at_target, linked };
+        report.topic_findings = contexts.findings(&self.scope.topics);
         if let Some(error) = outage.into_inner() {
             return Err(error);
         }
         report.defaults = defaults;
         self.soft_delete(report)
+    }
+
+    /// The source's names that an alias or an association ties to another subject.
+    fn linked_names(&self, report: &Report) -> BTreeSet<String> {
+        let unread = self.previous.subjects.iter().filter(|(subject, _)| !report.subjects.contains_key(*subject));
+        let is_linked = |found: &SubjectReport| found.used.iter().any(|subject| !subject.starts_with(":."));
+        let linked = report.subjects.iter().chain(unread).filter(|(_, found)| is_linked(found));
+        linked.map(|(subject, _)| subject.source.clone()).collect()
     }
 
     fn ambiguous_topics(&self, list: &SubjectList) -> Vec<TopicName> {
@@ -177,7 +194,7 @@ impl<'a> Pass<'a> {
         self.scope.topics.iter().map(|pair| &pair.source).filter(|topic| !is_clear(topic.as_str())).cloned().collect()
     }
 
-    fn first_jobs(&self, list: SubjectList) -> Vec<Job<'a>> {
+    fn first_jobs(&self, list: &SubjectList) -> Vec<Job<'a>> {
         let Scope { topics, writable, .. } = self.scope;
         let by_name = BTreeMap::from_iter(topics.iter().map(|pair| (pair.source.as_str(), pair)));
         let of_topics = by_name.keys().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]);

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use common::record_rules::IdMode;
 
-use super::names::SubjectPair;
+use super::names::{SubjectPair, is_key_or_value};
 use super::plan::Histories;
 use super::reader::{REFERENCE_DEPTH_MAX, Reader};
 use super::registries::Registries;
@@ -171,6 +171,19 @@ impl<'a> Replication<'a> {
             return Ok(IdState::Other);
         }
         Ok(if self.is_reprint(subject, version, &found)? { IdState::Same(found) } else { IdState::Other })
+    }
+
+    /// As `id_state`, for the consumers of the subject's topic. They can get the id from another context, or not at all.
+    pub fn id_state_for_consumers(&mut self, subject: &SubjectPair, version: &Version) -> Result<IdState, Error> {
+        let copy = match self.id_state(subject, version)? {
+            IdState::Same(copy) if is_key_or_value(&subject.target) => copy,
+            state => return Ok(state),
+        };
+        Ok(match self.registries.target.schema(SchemaId::Number(version.id), Some(&subject.target))? {
+            Some(found) if found.text_hash() == copy.text_hash() => IdState::Same(copy),
+            Some(_) => IdState::Other,
+            None => IdState::Free,
+        })
     }
 
     /// The target's version for one of the source, also if this replication has found it with another text.

@@ -18,6 +18,8 @@ pub struct Report {
     pub(super) subjects: BTreeMap<SubjectPair, SubjectReport>,
     /// Those that concern no single subject.
     pub(super) findings: Vec<Finding>,
+    /// Those that concern a source topic, and none of the route's subjects.
+    pub(super) topic_findings: Vec<(TopicName, Finding)>,
     pub(super) defaults: Defaults,
     /// The number of the pass.
     pub(super) pass: u64,
@@ -79,10 +81,15 @@ pub enum FindingKind {
     Encryption,
     /// A version has another GUID at the target, or can get one.
     Guid,
+    /// The subject of a topic is in another context of the source.
+    OtherContext,
+    /// Because of a context, the consumers of a topic may get no schema at the target, or another one.
+    ContextLookup,
 }
 
 impl FindingKind {
-    pub const STOPPING_A_SWITCH: [Self; 4] = [Self::Conflict, Self::Missing, Self::Setting, Self::Encryption];
+    pub const STOPPING_A_SWITCH: [Self; 5] =
+        [Self::OtherContext, Self::Conflict, Self::Missing, Self::Setting, Self::Encryption];
 }
 
 impl Finding {
@@ -113,7 +120,8 @@ impl Report {
     pub fn findings(&self, kind: FindingKind, topics: &BTreeSet<TopicName>) -> Vec<&str> {
         let is_meant = |topic: &TopicName| topics.is_empty() || topics.contains(topic);
         let subjects = self.subjects.values().filter(|subject| subject.topic.as_ref().is_none_or(is_meant));
-        let all = subjects.flat_map(|subject| &subject.findings).chain(&self.findings);
+        let of_topics = self.topic_findings.iter().filter(|(topic, _)| is_meant(topic)).map(|(_, finding)| finding);
+        let all = subjects.flat_map(|subject| &subject.findings).chain(of_topics).chain(&self.findings);
         all.filter(|finding| finding.kind == kind).map(|finding| finding.text.as_str()).collect()
     }
 

@@ -116,7 +116,7 @@ impl SubjectSync<'_> {
     }
 
     fn compare_id(&mut self, version: &Version) -> Result<(), Error> {
-        match self.replication.id_state(self.subject, version)? {
+        match self.replication.id_state_for_consumers(self.subject, version)? {
             IdState::Same(copy) => self.compare_contract(version, &copy),
             IdState::Other => self.note(FindingKind::Conflict, version, MEANS_OTHER),
             IdState::Free => self.note(FindingKind::Missing, version, IS_MISSING),
@@ -135,7 +135,7 @@ impl SubjectSync<'_> {
     }
 
     fn compare_key_id(&mut self, subject: &SubjectPair, version: &Version) -> Result<(), Error> {
-        let what = match self.replication.id_state(subject, version)? {
+        let what = match self.replication.id_state_for_consumers(subject, version)? {
             IdState::Same(_) => return Ok(()),
             IdState::Other => MEANS_OTHER,
             IdState::Free => IS_MISSING,

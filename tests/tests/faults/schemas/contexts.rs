@@ -57,7 +57,7 @@ fn verify_finds_the_copies_of_a_worker_that_looks_ids_up_without_their_subject()
 }
 
 #[test]
-fn a_topic_without_its_own_subject_gets_a_warning_for_a_context_at_the_target() {
+fn contexts_of_the_target_that_mislead_consumers_are_reported() {
     let setup = Setup::start("schemas-strategy");
     let Setup { topic, subject, west, east, .. } = &setup;
     let id = west.registry.register("shop.Click", &avro("Click"));
@@ -71,6 +71,15 @@ fn a_topic_without_its_own_subject_gets_a_warning_for_a_context_at_the_target() 
     let as_consumer = |subject: &str| east.registry.get(&format!("/contexts/.west/schemas/ids/{id}?subject={subject}"));
     assert_eq!(as_consumer(subject), None);
     assert!(as_consumer("shop.Click").is_some());
+
+    // The bare id is right at the target, but consumers would get the one of another context.
+    let shadowed = "schemas-shadowed";
+    west.admin().create_topic(shadowed, 1, &[]);
+    assert_eq!(west.registry.register(&format!("{shadowed}-value"), &avro("Click")), id);
+    assert_eq!(east.registry.register("clicks-value", &avro("Click")), id);
+    assert_eq!(east.registry.register(&format!(":.old:{shadowed}-value"), &avro("Refund")), id);
+    let plan = ["route", "plan", shadowed, "--source", "west", "--target", "east", "--include", shadowed];
+    setup.wait_for_output(&[&plan[..], &["--schemas", "check"]].concat(), &["means another schema"]);
 }
 
 /// Writes a record whose schema is in a context. The default context has another schema under the same id.

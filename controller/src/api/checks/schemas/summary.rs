@@ -19,6 +19,14 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
     let kinds = [
         (FindingKind::Conflict, Code::SchemaConflict, "schema", "in conflict with the target's registry", for_conflict),
         (
+            FindingKind::OtherContext,
+            Code::SubjectInOtherContext,
+            "topic",
+            "outside the route's schema context",
+            "give each context its own route; if that subject is unrelated, name the topic in --schema-topics or \
+             --schemaless-topics",
+        ),
+        (
             FindingKind::Missing,
             Code::SchemasMissing,
             "schema",
@@ -38,6 +46,13 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             "schema",
             "not copied yet",
             "the route copies them while it runs, and at a switch",
+        ),
+        (
+            FindingKind::ContextLookup,
+            Code::SchemaContext,
+            "topic",
+            "not known to be readable at the target, because of a schema context",
+            "do that before the switch, or name topics without schemas in --schemaless-topics",
         ),
         (
             FindingKind::KeyId,
