@@ -19,7 +19,7 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::reader::{Budget, Reader};
 use kafka::error::{Error, ErrorKind};
-use kafka::transform::{IdComparison, SchemaId, SchemaUse};
+use kafka::transform::{ComparableId, IdComparison, Transform};
 
 use super::filtered::FilterCounts;
 use super::key_table::{Entry, KeyTable, Last, Origin};
@@ -40,8 +40,8 @@ pub struct KeyComparison<'a> {
     /// Both are `growing` logs.
     pub source: Log<'a>,
     pub target: Log<'a>,
-    /// The schema ids that copies must have. Without it, ids are ignored.
-    pub target_ids: Option<Box<dyn Fn(SchemaUse) -> Option<SchemaId> + 'a>>,
+    /// Without it, translated schema ids are ignored.
+    pub comparable_id: Option<Box<ComparableId<'a>>>,
     /// Whether the target's record of this producer at this offset is known to be no copy of the route.
     pub is_foreign: Box<dyn Fn(i64, i64) -> bool + 'a>,
     /// Whether such a record of a side was stranded by a switch, and is not expected at the other one.
@@ -180,15 +180,17 @@ impl<'a> KeyComparison<'a> {
         for side in self.sides() {
             let records = suspects.values_mut().filter_map(|entry| entry.side_mut(side).take());
             let offsets = BTreeSet::from_iter(records.map(|last| last.offset));
-            let mut visit = |batch: &Batch| {
+            let mut visit = |batch: &Batch| -> Result<(), Error> {
+                let mut unnamed = BTreeMap::new();
                 self.each_record(side, batch, |key, last| {
                     let hash = key_hash(key);
                     let Some(entry) = suspects.get_mut(&hash) else { return };
                     entry.set(side.into(), last);
-                    if names.len() < DIFFERENCES_MAX {
-                        names.entry(hash).or_insert_with(|| key[..key.len().min(KEY_BYTES_MAX)].to_vec());
+                    if names.len() < DIFFERENCES_MAX && !names.contains_key(&hash) {
+                        unnamed.insert(last.offset, hash);
                     }
-                })
+                })?;
+                add_names(batch, &unnamed, &mut names).map_err(damaged)
             };
             let read_offsets = read_until[side as usize] - self.log(side).offsets.start;
             let nearby = nearby_offsets(read_offsets, read_bytes[side as usize]);
@@ -246,14 +248,12 @@ impl<'a> KeyComparison<'a> {
             })
             .map_err(damaged)
         };
+        let ids = IdComparison::of(self.comparable_id.as_deref());
         // Records that are not copied replace values too. The copied ones are then visited a second time.
         if transform.has_provenance() || (side == Side::Source && transform.has_filter()) {
-            visit_all(batch, false)?;
+            let all = Transform::default().copies_in(side, batch, ids).map_err(damaged)?;
+            visit_all(all.as_ref().unwrap_or(batch), false)?;
         }
-        let ids = match &self.target_ids {
-            Some(target_ids) => IdComparison::Expect(&**target_ids),
-            None => IdComparison::Ignore,
-        };
         transform.copies_in(side, batch, ids).map_err(damaged)?.map_or(Ok(()), |copies| visit_all(&copies, true))
     }
 
@@ -385,6 +385,20 @@ async fn each_batch_at(
         }
     }
     Ok(())
+}
+
+/// Takes the keys at these offsets as they are stored, because a comparison can replace their schema ids.
+fn add_names(batch: &Batch, hashes: &BTreeMap<i64, u64>, names: &mut BTreeMap<u64, Vec<u8>>) -> Result<(), Damaged> {
+    if hashes.is_empty() {
+        return Ok(());
+    }
+    each_keyed_record(batch, |key, last| {
+        if let Some(hash) = hashes.get(&last.offset)
+            && names.len() < DIFFERENCES_MAX
+        {
+            names.entry(*hash).or_insert_with(|| key[..key.len().min(KEY_BYTES_MAX)].to_vec());
+        }
+    })
 }
 
 fn value_offset(last: Option<Last>) -> Option<i64> {

@@ -14,7 +14,9 @@ pub mod key_table;
 pub mod keys;
 mod log;
 mod partition;
+mod times;
 pub mod transactions;
 
 pub use log::Log;
 pub use partition::{CopiedPartition, RouteCopies, readable_offsets};
+pub use times::{TimeLookup, time_lookup};

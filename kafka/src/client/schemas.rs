@@ -23,12 +23,6 @@ pub trait SchemaResolver: Send {
     /// # Errors
     /// If the result is unknown.
     fn has_other_key_ids(&self, topics: &TopicPair) -> Result<bool, Error>;
-
-    /// Like `resolve`, but it writes nothing. Returns `None` if a registry responds that it lacks the schema.
-    ///
-    /// # Errors
-    /// If the result is unknown.
-    fn find(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Option<SchemaId>, Error>;
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,17 +8,21 @@
 //!   pure: schema, names, plan, report                   reader ──> client ──> transport ──> limiter, session
 //! ```
 //!
+//! `judge` checks the result for `verify` and the leader. It uses only `client`, and the pure `canonical`.
+//!
 //! The registries have all state. Several processes may replicate a subject at once, and each may end between any two
 //! requests. So a write follows a read that shows it to be missing, can be repeated, and counts only once it is read
 //! back. No version, id or own setting of the target is replaced, and the source is only read.
 
 mod aliases;
 mod associations;
+mod canonical;
 mod client;
 mod contexts;
 mod encryption;
 mod failback;
 mod import;
+mod judge;
 mod key_subjects;
 mod keys;
 mod lag;
@@ -54,6 +58,7 @@ mod transport;
 
 pub use client::Registry;
 pub use failback::Failback;
+pub use judge::{Judge, Verdict};
 pub use key_subjects::topics_with_key_subjects;
 pub use keys::KeyedTopic;
 pub use modes::{

@@ -311,12 +311,4 @@ impl SchemaResolver for Resolver {
     fn has_other_key_ids(&self, topics: &TopicPair) -> Result<bool, Error> {
         keys::has_other_ids(&self.registries, topics)
     }
-
-    fn find(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Option<SchemaId>, Error> {
-        Ok(match self.look_up(topics, used)? {
-            Resolution::Present(id, _) => Some(id),
-            Resolution::NoSchema => Some(used.id),
-            Resolution::Missing | Resolution::Impossible(_) => None,
-        })
-    }
 }

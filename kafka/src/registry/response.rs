@@ -91,7 +91,9 @@ pub fn fuzz(bytes: &[u8]) {
         let response = Response { status, body: bytes.to_vec().into() };
         let _ = response.decode::<Version>().map(|version| version.schema.meaning(&[None]));
     }
-    Schema { text: String::from_utf8_lossy(bytes).into_owned(), ..Schema::default() }.text_hash();
+    let schema = Schema { text: String::from_utf8_lossy(bytes).into_owned(), ..Schema::default() };
+    schema.text_hash();
+    super::canonical::text_fingerprint(&schema);
 }
 
 #[cfg(test)]

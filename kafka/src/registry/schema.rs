@@ -157,7 +157,7 @@ fn without_empty_parts(object: Option<Value>) -> Option<Value> {
 }
 
 /// The words, strings and signs of a text, without comments.
-fn protobuf_tokens(text: &str) -> Vec<&str> {
+pub fn protobuf_tokens(text: &str) -> Vec<&str> {
     // There, two slashes begin no comment.
     if is_base64(text) {
         return vec![text];
@@ -183,7 +183,7 @@ fn protobuf_tokens(text: &str) -> Vec<&str> {
 }
 
 /// Some clients register a Protobuf descriptor in Base64.
-fn is_base64(text: &str) -> bool {
+pub fn is_base64(text: &str) -> bool {
     text.chars().all(|c| c.is_ascii_alphanumeric() || "+/=".contains(c))
 }
 
@@ -201,7 +201,7 @@ fn string_length(text: &str, quote: char) -> Option<usize> {
     None
 }
 
-fn hash(value: impl Hash) -> u64 {
+pub fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()

@@ -12,6 +12,7 @@
 
 mod body;
 mod filter;
+mod found_id;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod options;
@@ -33,12 +34,13 @@ use body::Body;
 use filter::Filter;
 pub use filter::InvalidRule;
 pub(crate) use filter::whole_match;
+pub use found_id::{FoundId, RecordIds};
 pub use options::{check_options, is_schemaless, rules_of};
 pub use provenance::{Provenance, ProvenanceHeader};
 pub use schema_id::{Field, SchemaId, SchemaUse};
 
 /// One in 256 random keys begins like a schema id, and each would cost a request. Registries do not count this far.
-const KEPT_KEY_ID_MAX: i32 = 1 << 24;
+pub(crate) const KEPT_KEY_ID_MAX: i32 = 1 << 24;
 
 /// The transform step of one partition. The default changes nothing.
 #[derive(Clone, Debug, Default)]
@@ -70,13 +72,25 @@ pub enum Outcome<'a> {
 /// Returns the id of a schema at the target, if it is known.
 pub type TargetIds<'a> = &'a dyn Fn(SchemaUse) -> Option<SchemaId>;
 
-/// How a comparison of records treats translated schema ids.
+/// Returns an id that is equal on both sides if consumers get the same schema.
+pub type ComparableId<'a> = dyn Fn(Side, FoundId) -> SchemaId + 'a;
+
+/// How a comparison of records treats schema ids.
 #[derive(Clone, Copy)]
 pub enum IdComparison<'a> {
-    /// They are blanked on both sides, so the comparison works without a registry.
+    /// Translated ones are blanked on both sides, so the comparison works without a registry.
     Ignore,
-    /// A copy must have this id.
-    Expect(TargetIds<'a>),
+    /// All are replaced, whatever the rules of the partition are.
+    Replace(&'a ComparableId<'a>),
+}
+
+impl<'a> IdComparison<'a> {
+    pub fn of(comparable_id: Option<&'a ComparableId<'_>>) -> Self {
+        match comparable_id {
+            Some(comparable_id) => Self::Replace(comparable_id),
+            None => Self::Ignore,
+        }
+    }
 }
 
 /// Copying.
@@ -205,19 +219,13 @@ impl Transform {
         ids: IdComparison<'_>,
         buffer: &'a mut BytesMut,
     ) -> Result<Option<RawRecord<'a>>, Damaged> {
-        if self.is_inactive_from(0) {
+        if self.is_inactive_from(0) && matches!(ids, IdComparison::Ignore) {
             return Ok(Some(*record));
         }
-        let expected_id = |schema: SchemaUse| match (ids, schema.mode) {
-            // No copy is correct if the target lacks the schema.
-            (IdComparison::Expect(target_ids), IdMode::Translate) => target_ids(schema).or(Some(schema.id.blank())),
-            _ => Some(schema.id),
-        };
+        let same_id = |schema: SchemaUse| Some(schema.id);
         buffer.clear();
         let is_copied = match (side, &self.provenance) {
-            (Side::Source, _) => {
-                !matches!(self.apply(record, &expected_id, buffer)?, Outcome::Skipped | Outcome::Dropped)
-            }
+            (Side::Source, _) => !matches!(self.apply(record, &same_id, buffer)?, Outcome::Skipped | Outcome::Dropped),
             (Side::Target, Some(provenance)) => provenance.is_copy_from_source(&Body::of(record)?),
             (Side::Target, None) => true,
         };
@@ -225,8 +233,14 @@ impl Transform {
             return Ok(None);
         }
         for field in [Field::Key, Field::Value] {
-            if matches!(ids, IdComparison::Ignore) && self.translates(field) {
-                replace_id(record, field, SchemaId::blank, buffer)?;
+            match ids {
+                IdComparison::Ignore if self.translates(field) => replace_id(record, field, SchemaId::blank, buffer)?,
+                IdComparison::Ignore => {}
+                IdComparison::Replace(comparable_id) => {
+                    if let (Some(found), _) = found_id::split(&Body::of(record)?, field) {
+                        replace_id(record, field, |_| comparable_id(side, found), buffer)?;
+                    }
+                }
             }
         }
         Ok(Some(if buffer.is_empty() { *record } else { RawRecord { body: buffer, ..*record } }))
@@ -252,7 +266,8 @@ impl Transform {
     /// # Errors
     /// If the batch cannot be read.
     pub fn copies_in(&self, side: Side, batch: &Batch, ids: IdComparison<'_>) -> Result<Option<Batch>, Damaged> {
-        if !self.has_provenance() && !self.has_filter() && !self.translates(Field::Value) {
+        let changes_ids = self.translates(Field::Value) || matches!(ids, IdComparison::Replace(_));
+        if !self.has_provenance() && !self.has_filter() && !changes_ids {
             return Ok(Some(batch.clone()));
         }
         batch.check()?;

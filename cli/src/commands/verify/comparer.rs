@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use common::ids::{ClusterName, TopicPartition};
+use common::ids::ClusterName;
 use common::offset_syncs::is_computed;
 use common::offsets::StartPosition;
 use common::reason::Side;
@@ -12,12 +12,11 @@ use controller::compare::deleted::{Counter, Deleted};
 use controller::compare::filtered::FilterCounts;
 use controller::compare::key_table::KeyTable;
 use controller::compare::keys::KeyComparison;
-use controller::compare::{CopiedPartition, Log};
+use controller::compare::{CopiedPartition, Log, TimeLookup};
 use controller::leader::topics::comparison::Comparison;
 use controller::leader::topics::intent::{Intent, shorter_retention};
 use futures_util::future::try_join;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{Lookup, Reader};
+use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::IdComparison;
 
@@ -26,7 +25,7 @@ use super::feed::{Sides, Span};
 use super::job::{Extent, Job, Outcome, TopicSettings};
 use super::plan::Plan;
 use super::progress::VerifyProgress;
-use super::schemas::ExpectedIds;
+use super::schemas::SchemaComparison;
 use crate::output;
 
 /// How much is read of each side to count deleted records.
@@ -39,7 +38,7 @@ pub struct Comparer<'a> {
     pub reader: &'a Reader,
     pub source_times: TimeLookup<'a>,
     pub target_times: TimeLookup<'a>,
-    pub expected_ids: &'a ExpectedIds,
+    pub schemas: &'a SchemaComparison,
     pub progress: &'a RefCell<VerifyProgress>,
     /// The sources of other routes that can be read.
     pub other_clusters: BTreeSet<ClusterName>,
@@ -215,12 +214,12 @@ impl<'a> Comparer<'a> {
         };
         let source = self.log(Side::Source, job, extent);
         let target = self.log(Side::Target, job, extent);
-        let target_ids = |schema| self.expected_ids.get(self.plan, partition, schema);
+        let comparable_id = self.schemas.of(self.plan, partition);
         let mut sides = Sides {
             source: Span::new(&source),
             target: Span::new(&target),
             transform: &partition.transform,
-            schema_ids: IdComparison::Expect(&target_ids),
+            schema_ids: IdComparison::of(comparable_id.as_deref()),
             stranded: self.plan.stranded(&partition.source),
             keys: keys.map(|(comparison, table)| (&*comparison, table)),
             memory: self.reader.hold(0),
@@ -237,7 +236,7 @@ impl<'a> Comparer<'a> {
     }
 
     fn key_comparison(&self, job: &'a Job, extent: &Extent) -> KeyComparison<'a> {
-        let Self { plan, expected_ids, .. } = *self;
+        let Self { plan, schemas, .. } = *self;
         let partition = &job.partition;
         let topic = partition.source.topic.as_str();
         let mut others = plan.other_sources.get(topic).into_iter().flatten();
@@ -255,7 +254,7 @@ impl<'a> Comparer<'a> {
             partition,
             source: self.log(Side::Source, job, extent),
             target: self.log(Side::Target, job, extent),
-            target_ids: Some(Box::new(move |schema| expected_ids.get(plan, partition, schema))),
+            comparable_id: schemas.of(plan, partition),
             is_foreign: Box::new(is_foreign),
             is_stranded: Box::new(move |side, producer, offset| stranded.contains(side, producer, offset)),
             source_alone_until: if is_partial || extent.may_lack.target { i64::MAX } else { 0 },
@@ -289,16 +288,4 @@ fn skip_to_first_copy(partition: &CopiedPartition, deleted: Deleted, extent: &mu
     extent.source.start =
         before.max(deleted.until).max(late_offset_syncs.map_or(0, |offset_syncs| offset_syncs.first().source));
     extent.source.start.abs_diff(before)
-}
-
-/// Finds the offset of a timestamp in a partition.
-type TimeLookup<'a> = Lookup<'a, (TopicPartition, i64), i64>;
-
-pub fn time_lookup<'a>(reader: &'a Reader, cluster: &'a ClusterName, admin: &'a dyn ClusterAdmin) -> TimeLookup<'a> {
-    Lookup::new(reader, move |keys: &[(TopicPartition, i64)]| {
-        let queries = Vec::from_iter(keys.iter().map(|(partition, ms)| (partition.clone(), OffsetQuery::Time(*ms))));
-        let named = |error: Error| error.context(format_args!("cluster {cluster}"));
-        let results = admin.chunked_offsets(&queries).map_err(named)?;
-        Ok(results.into_iter().map(|result| result.map(|offset| offset.0).map_err(named)).collect())
-    })
 }

@@ -63,6 +63,8 @@ pub struct Report {
     /// Notes on the partitions with more differences than are described.
     #[serde(skip)]
     pub cut: Vec<String>,
+    #[serde(skip)]
+    pub schema_notes: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -175,6 +177,10 @@ impl Report {
         });
     }
 
+    pub fn differs_in(&self, topic: &str) -> bool {
+        self.differences.iter().any(|row| row.topic == topic)
+    }
+
     /// Fails if there are differences, if copies cannot be read yet, or with `is_nothing`.
     pub fn print(&self, format: Format, is_nothing: bool) -> Result<(), Failure> {
         self.print_notes();
@@ -240,6 +246,7 @@ impl Report {
 
     fn print_notes(&self) {
         print_first_notes(self.cut.iter().cloned());
+        print_first_notes(self.schema_notes.iter().cloned());
         print_first_notes(self.left_out.iter().map(|(topic, why)| format!("topic {topic} was not compared: {why}")));
         let emptied = self.filtered.iter().filter(|(_, counts)| counts.drops_all());
         print_first_notes(emptied.map(|(topic, counts)| {

@@ -1,100 +1,131 @@
-//! Asks the registries which schema ids the copies must have. It writes nothing. Blocks.
+//! Replaces the schema ids in compared records by what they mean to consumers. Blocks.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use common::config::ClusterConfig;
 use common::ids::TopicName;
-use common::route_options::RouteOptions;
+use common::plural::listed;
+use common::reason::Side;
+use common::route_options::Schemas;
 use controller::compare::CopiedPartition;
 use kafka::client::Clients;
-use kafka::client::schemas::{SchemaResolver, TopicPair};
+use kafka::client::schemas::TopicPair;
 use kafka::clients::KafkaClients;
 use kafka::error::Error;
-use kafka::transform::{SchemaId, SchemaUse, is_schemaless};
+use kafka::registry::{Judge, Registries, Registry, Verdict};
+use kafka::transform::{ComparableId, Field, FoundId, SchemaId};
 
 use super::plan::Plan;
-use crate::output;
-
-/// With more ids, all are forgotten.
-const KNOWN_MAX: usize = 100_000;
 
 #[derive(Default)]
-pub struct ExpectedIds(RefCell<State>);
+pub struct SchemaComparison(RefCell<State>);
 
 #[derive(Default)]
 struct State {
-    /// Only a translated id needs them.
-    resolvers: Option<Resolvers>,
-    /// The topics with a note on ambiguous ids.
-    noted_topics: BTreeSet<TopicName>,
-    known: BTreeMap<(SchemaUse, TopicName), Option<SchemaId>>,
+    /// Only a record with an id needs them.
+    registries: Option<Arc<Registries>>,
+    /// By source topic: for its keys and for its values.
+    judges: BTreeMap<TopicName, [Judge; 2]>,
     error: Option<Error>,
 }
 
-struct Resolvers {
-    /// Finds ids only in topics that are known to have schemas.
-    strict: Box<dyn SchemaResolver>,
-    /// Finds what a route of 0.3.0 takes for an id.
-    assuming: Box<dyn SchemaResolver>,
-}
+const FIELDS: [Field; 2] = [Field::Key, Field::Value];
 
-impl ExpectedIds {
-    /// `None` if a registry lacks the schema, or after an error.
-    pub fn get(&self, plan: &Plan, partition: &CopiedPartition, schema: SchemaUse) -> Option<SchemaId> {
-        let mut state = self.0.borrow_mut();
-        let key = (schema, partition.source.topic.clone());
-        if state.error.is_none() && !state.known.contains_key(&key) {
-            let error = state.look_up(plan, partition, schema).err();
-            state.error =
-                error.map(|error| error.context("its schema ids cannot be compared").context(&partition.source));
+impl SchemaComparison {
+    /// `None` if the route has never looked at schemas.
+    pub fn of<'a>(&'a self, plan: &'a Plan, partition: &'a CopiedPartition) -> Option<Box<ComparableId<'a>>> {
+        if plan.options.schemas == Schemas::None && !partition.transform.translates(Field::Value) {
+            return None;
         }
-        state.known.get(&key).copied().flatten()
+        Some(Box::new(move |side: Side, found: FoundId| {
+            let mut state = self.0.borrow_mut();
+            if state.error.is_none() {
+                match state.comparable_id(plan, partition, side, found) {
+                    Ok(id) => return id,
+                    Err(error) => {
+                        state.error =
+                            Some(error.context("its schema ids cannot be compared").context(&partition.source));
+                    }
+                }
+            }
+            found.id
+        }))
     }
 
     /// Fails if a lookup has failed, because the comparisons then mean nothing.
     pub fn check(&self) -> Result<(), Error> {
         self.0.borrow().error.clone().map_or(Ok(()), Err)
     }
+
+    pub fn notes(&self, has_differences: impl Fn(&TopicName) -> bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        for (topic, judges) in &self.0.borrow().judges {
+            for (field, judge) in FIELDS.iter().zip(judges) {
+                let unmatched = judge.unmatched_target_ids();
+                if judge.has_ambiguous_translation() {
+                    notes.push(format!(
+                        "topic {topic} has no subject, but {field}s that look like schema ids; if it has schemas, give \
+                         it to the route's --schema-topics; otherwise, copies with a translated id are damaged"
+                    ));
+                } else if !unmatched.is_empty() && has_differences(topic) {
+                    notes.push(format!(
+                        "topic {topic}: at the target, consumers get another schema or none for these ids of {field}s: {}",
+                        listed(&unmatched)
+                    ));
+                }
+                if judge.may_have_missed_schemas() {
+                    notes.push(format!(
+                        "topic {topic} has no subject, and many {field}s with unknown schema ids, so further ids were \
+                         compared as bytes; to look all up, give it to the route's --schema-topics"
+                    ));
+                }
+            }
+        }
+        notes
+    }
 }
 
 impl State {
-    fn look_up(&mut self, plan: &Plan, partition: &CopiedPartition, schema: SchemaUse) -> Result<(), Error> {
-        let topics = TopicPair { source: partition.source.topic.clone(), target: partition.target.topic.clone() };
-        let was_ignored = plan.ids_ignored_before_switch.contains(&schema.id.to_string());
-        let target_id = self.find(plan, &topics, schema)?.or(was_ignored.then_some(schema.id));
-        if self.known.len() >= KNOWN_MAX {
-            self.known.clear();
+    fn comparable_id(
+        &mut self,
+        plan: &Plan,
+        partition: &CopiedPartition,
+        side: Side,
+        found: FoundId,
+    ) -> Result<SchemaId, Error> {
+        let judge = self.judge(plan, partition, found.field)?;
+        // The switched route has copied this id unchanged, so its originals count like their copies.
+        let was_ignored =
+            plan.ids_ignored_before_switch.iter().any(|id| id.parse().map(SchemaId::Number) == Ok(found.id));
+        if found.field == Field::Value || partition.transform.translates(Field::Key) {
+            return judge.comparable_id(if was_ignored { Side::Source } else { side }, found);
         }
-        self.known.insert((schema, topics.source), target_id);
-        Ok(())
+        // Other keys must keep their bytes, because those identify them in a table.
+        let is_wrong = side == Side::Source && !was_ignored && judge.compare(found, found.id)? == Verdict::Wrong;
+        if is_wrong { judge.comparable_id(side, found) } else { Ok(found.id) }
     }
 
-    fn find(&mut self, plan: &Plan, topics: &TopicPair, schema: SchemaUse) -> Result<Option<SchemaId>, Error> {
-        let resolver = |options: &RouteOptions| KafkaClients.schema_resolver(&plan.source, &plan.target, options);
-        let resolvers = match &mut self.resolvers {
-            Some(resolvers) => resolvers,
-            none => none.insert(Resolvers {
-                strict: resolver(&plan.options)?,
-                assuming: resolver(&plan.options.clone().assuming_schemas())?,
-            }),
+    fn judge(&mut self, plan: &Plan, partition: &CopiedPartition, field: Field) -> Result<&mut Judge, Error> {
+        let topic = &partition.source.topic;
+        if !self.judges.contains_key(topic) {
+            let registries = self.registries(plan)?;
+            let topics = TopicPair { source: topic.clone(), target: partition.target.topic.clone() };
+            self.judges
+                .insert(topic.clone(), FIELDS.map(|field| Judge::new(registries.clone(), topics.clone(), field)));
+        }
+        Ok(&mut self.judges.get_mut(topic).expect("just inserted")[field as usize])
+    }
+
+    fn registries(&mut self, plan: &Plan) -> Result<Arc<Registries>, Error> {
+        if let Some(registries) = &self.registries {
+            return Ok(registries.clone());
+        }
+        let registry = |cluster: &ClusterConfig| {
+            KafkaClients.registry_transport(cluster).map(|transport| Registry::new(cluster.name.clone(), transport))
         };
-        if let Some(id) = resolvers.strict.find(topics, schema)? {
-            return Ok(Some(id));
-        }
-        let Some(assumed) = resolvers.assuming.find(topics, schema)? else { return Ok(None) };
-        let topic = &topics.source;
-        if assumed != schema.id && !self.noted_topics.contains(topic) {
-            output::note(format!(
-                "note: topic {topic} has no subject, but data that looks like schema ids; if it has schemas, give it to \
-                 the route's --schema-topics; otherwise, copies with a translated id are damaged"
-            ));
-            self.noted_topics.insert(topic.clone());
-        }
-        Ok(Some(if must_stay_equal(&plan.options, topic) { schema.id } else { assumed }))
+        let registries = Registries::new(registry(&plan.source)?, registry(&plan.target)?, &plan.options)?;
+        Ok(self.registries.insert(Arc::new(registries)).clone())
     }
-}
-
-/// Whether an ambiguous id counts as data: the options say that the topic has no schemas.
-fn must_stay_equal(options: &RouteOptions, topic: &TopicName) -> bool {
-    !options.schema_topics.is_empty() || is_schemaless(options, topic).unwrap_or(true)
 }

@@ -13,8 +13,8 @@ use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::reason::Side;
 use common::record_rules::RuleHistory;
-use controller::compare::CopiedPartition;
 use controller::compare::keys::read_other_sources;
+use controller::compare::{CopiedPartition, time_lookup};
 use controller::leader::topics::configs::is_compacted;
 use futures_util::future::join_all;
 use kafka::client::Clients;
@@ -28,12 +28,12 @@ use proto::v1::Assignment;
 
 use super::blocked::{Blocked, copied_before, list_offsets, may_have_copies_from, report_blocked, stable_offsets};
 use super::compare::MayLack;
-use super::comparer::{Comparer, Started, time_lookup};
+use super::comparer::{Comparer, Started};
 use super::job::{Extent, Job, Outcome, TopicSettings};
 use super::plan::Plan;
 use super::progress::VerifyProgress;
 use super::report::Report;
-use super::schemas::ExpectedIds;
+use super::schemas::SchemaComparison;
 use super::waves;
 use crate::output;
 use crate::output::failure::Failure;
@@ -57,7 +57,7 @@ pub struct Verifier<'a> {
     source_configs: Configs,
     target_configs: Configs,
     reader: Reader,
-    expected_ids: ExpectedIds,
+    schemas: SchemaComparison,
     /// The sources of other routes into compacted topics, as far as they can be read.
     other_clusters: BTreeMap<ClusterName, OtherCluster>,
 }
@@ -103,7 +103,7 @@ impl<'a> Verifier<'a> {
             source_configs: source_configs.map_err(|error| on(&plan.source, error))?,
             target_configs: target_configs.map_err(|error| on(&plan.target, error))?,
             reader,
-            expected_ids: ExpectedIds::default(),
+            schemas: SchemaComparison::default(),
             other_clusters: BTreeMap::new(),
         })
     }
@@ -137,6 +137,7 @@ impl<'a> Verifier<'a> {
         }
         report_blocked(&plan.source.name, &*self.source, &source_blocked, &mut report)?;
         report_blocked(&plan.target.name, &*self.target, &target_blocked, &mut report)?;
+        report.schema_notes = self.schemas.notes(|topic| report.differs_in(topic.as_str()));
         report.bytes = self.reader.fetched_bytes();
         Ok(report)
     }
@@ -298,7 +299,7 @@ impl<'a> Verifier<'a> {
             reader: &self.reader,
             source_times: time_lookup(&self.reader, &self.plan.source.name, &*self.source),
             target_times: time_lookup(&self.reader, &self.plan.target.name, &*self.target),
-            expected_ids: &self.expected_ids,
+            schemas: &self.schemas,
             progress,
             other_clusters: self.other_clusters.keys().cloned().collect(),
             table_bytes: waves::table_bytes(jobs.iter().filter(|job| job.settings.is_compacted).count()),
@@ -327,7 +328,7 @@ impl<'a> Verifier<'a> {
         let budget = &self.budget();
         let searches = jobs.iter().zip(searches).map(|(job, search)| async move {
             let result = search.await.map_err(|error| in_partition(&job.partition.source, error));
-            let result = self.expected_ids.check().and(result);
+            let result = self.schemas.check().and(result);
             if result.is_err() {
                 budget.cancellation.cancel();
             }

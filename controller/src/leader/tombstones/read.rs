@@ -135,7 +135,7 @@ impl Reads<'_> {
                 target_alone_until: partition.target_bound(source.start),
                 source: Log::growing(reader, Side::Source, &partition.source, source),
                 target: Log::growing(reader, Side::Target, &partition.target, target?),
-                target_ids: None,
+                comparable_id: None,
                 is_foreign: Box::new(move |producer, offset| self.is_foreign(job, producer, offset)),
                 is_stranded: Box::new(|_, _, _| false),
             };
