@@ -34,6 +34,7 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "CheckRoute",
             "RecoverStranded",
             "DismissStranded",
+            "DismissSchemaIds",
             "AddTopic",
             "RemoveTopic",
             "PauseTopic",

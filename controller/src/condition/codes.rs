@@ -286,7 +286,10 @@ codes! {
         Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks"),
     /// A schema has another GUID at the target, so `--schemas copy` holds records that have the GUID in a header.
     SchemaGuids = "schema-guids" => Rule::new(Routes, Info).warns("schemas").action("differs"),
-    /// Copies from before `--schemas translate` have the ids of the source.
+    /// Copies have schema ids for which consumers at the target get another schema than at the source, or none.
+    WrongSchemaIds = "wrong-schema-ids" =>
+        Rule::new(Topics, Critical).stops("schema-ids", Risk::MissingSchemas).if_unknown(Effect::Warn),
+    /// Copies from before `--schemas translate` have the ids of the source, and the leader could not check them.
     SchemaIds = "schema-ids" => Rule::at_switch(Routes).warns("schema-ids"),
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.
     SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Info).warns("schema-ids"),

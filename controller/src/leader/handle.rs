@@ -25,6 +25,7 @@ use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
 use super::purges;
+use super::schema_ids;
 use super::schemas;
 use super::stranded;
 use super::tombstones;
@@ -55,6 +56,7 @@ pub struct LeaderHandle {
     pub(super) groups: Arc<groups::Results>,
     pub(super) lags: Arc<Lags>,
     pub(super) purges: Arc<purges::Results>,
+    pub(super) schema_ids: schema_ids::Results,
     pub(super) schemas: schemas::Results,
     pub(super) imports: schemas::ImportErrors,
     pub(super) stranded: stranded::Reports,
@@ -70,6 +72,7 @@ impl LeaderHandle {
             work: context.table_work(),
             purges: Arc::default(),
             transactions: Arc::default(),
+            schema_ids: schema_ids::Results::default(),
             schemas: schemas::Results::default(),
             imports: schemas::ImportErrors::default(),
             stranded: stranded::Reports::default(),
@@ -310,6 +313,10 @@ impl LeaderHandle {
     /// The last pass over the schemas of each route.
     pub fn schemas(&self) -> &schemas::Results {
         &self.schemas
+    }
+
+    pub fn schema_ids(&self) -> &schema_ids::Results {
+        &self.schema_ids
     }
 
     /// The topics whose tombstones were not copied in time.

@@ -14,6 +14,7 @@
 //!  lag          reads the lag of partitions that no worker reports
 //!  purges       deletes or reports the copies of records that a source has deleted
 //!  retire       deletes the offsets of removed routes
+//!  schema_ids   finds copies whose schema ids are wrong at the target
 //!  schemas      replicates or compares the subjects of schema registries
 //!  stranded     counts the records that switches have left behind
 //!  tombstones   finds keys whose tombstones a source has removed before they were copied
@@ -43,6 +44,7 @@ pub mod observed;
 mod operators_test;
 pub(crate) mod purges;
 mod retire;
+pub mod schema_ids;
 pub mod schemas;
 mod sessions;
 pub mod stranded;
@@ -116,6 +118,12 @@ impl Leader {
                 kafka.pools(),
                 handle.topics.errors.clone(),
                 handle.purges.clone(),
+            ));
+            tasks.spawn(schema_ids::run(
+                context.clone(),
+                kafka.pools(),
+                handle.schemas.clone(),
+                handle.schema_ids.clone(),
             ));
         }
         tasks.spawn(stranded::run(

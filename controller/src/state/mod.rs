@@ -62,6 +62,7 @@ pub use types::event::{Change, Event, EventKind, NewEvent};
 pub use types::handover::{Cursor, HandedTopic, Handover, LastKnown, Loss, StrandedAction};
 pub use types::outcome::{Effect, Outcome, Rejection};
 pub use types::request_id::RequestId;
+pub use types::schema_ids::{CopiedIds, IdPair, Validity};
 pub use types::switch::{Cutover, Risk, SwitchChange, SwitchPlan};
 pub use types::synced::{AddedAcl, ConfigBaseline, SyncChange, Synced};
 pub use types::tombstones::TombstoneCheck;

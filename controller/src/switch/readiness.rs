@@ -27,7 +27,10 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
     conditions.push(writers(observed));
     conditions.extend(filter(observed));
     conditions.extend(streams(observed, plan));
-    if observed.translates_since_update {
+    let are_ids_checked = clusters.iter().any(|found| {
+        Code::parse(&found.code) == Some(Code::WrongSchemaIds) && found.outcome() != CheckOutcome::Unknown
+    });
+    if observed.translates_since_update && !are_ids_checked {
         let detail = "copies from before --schemas translate have the ids of the source, so consumers can misread them";
         conditions.push(Condition::failed(Code::SchemaIds, detail, ""));
     }

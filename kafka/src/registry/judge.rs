@@ -193,7 +193,7 @@ impl Judge {
         let subject = self.subject(Side::Source);
         let field = self.field.to_string();
         // The request for the latest version also searches other contexts. Both follow an alias.
-        let has_subject = !source.version_numbers(&subject, true)?.is_empty()
+        let has_subject = source.has_versions(&subject)?
             || if_available(source.latest(&subject))?.is_some()
             || if_available(source.associations(self.topics.source.as_str()))?.iter().any(|it| it.field == field);
         Ok(*self.has_subject.get_or_init(|| has_subject))

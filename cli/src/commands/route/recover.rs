@@ -1,4 +1,5 @@
 //! `replisome route recover`: lists, recovers or dismisses the records that a switch has left at the old source.
+//! It also dismisses copies with wrong schema ids.
 //!
 //! The controllers count and the workers copy. This command only waits, so it can be interrupted and repeated.
 
@@ -9,8 +10,8 @@ use common::ids::RouteName;
 use common::lag::Lag;
 use common::plural::counted;
 use proto::v1::{
-    DismissStrandedRequest, GetStatusRequest, ListRoutesRequest, ListStrandedReply, ListStrandedRequest,
-    RecoverStrandedRequest, StrandedPartition, StrandedTopic,
+    DismissSchemaIdsRequest, DismissStrandedRequest, GetStatusRequest, ListRoutesRequest, ListStrandedReply,
+    ListStrandedRequest, RecoverStrandedRequest, StrandedPartition, StrandedTopic,
 };
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
@@ -33,7 +34,7 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(clap::Args)]
 pub struct RecoverArgs {
-    /// Name of the route that was switched
+    /// Name of the route that was switched, or that has wrong schema ids
     name: RouteName,
     /// Copy the records into these topics of the active cluster, such as '{topic}.recovered'
     #[arg(long, value_name = "TEMPLATE", value_parser = template)]
@@ -41,6 +42,9 @@ pub struct RecoverArgs {
     /// Give the records up; they are not deleted
     #[arg(long, conflicts_with = "to")]
     dismiss: bool,
+    /// Keep the copies that have wrong schema ids, and end that problem
+    #[arg(long, conflicts_with_all = ["to", "dismiss"])]
+    dismiss_schema_ids: bool,
     /// How long to wait
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = crate::input::values::duration)]
     timeout: Duration,
@@ -51,6 +55,9 @@ fn template(text: &str) -> Result<String, String> {
 }
 
 pub fn run(fleet: FleetArgs, args: &RecoverArgs) -> Result<(), Failure> {
+    if args.dismiss_schema_ids {
+        return fleet.run(async |fleet| dismiss_schema_ids(&fleet, &args.name).await);
+    }
     fleet.without_timeout().run(async |fleet| {
         let stranded = Stranded { fleet, route: args.name.to_string(), started: Instant::now() };
         let Some(template) = &args.to else {
@@ -66,6 +73,14 @@ pub fn run(fleet: FleetArgs, args: &RecoverArgs) -> Result<(), Failure> {
             Err(Failure::new(Exit::TimedOut, text))
         })
     })
+}
+
+async fn dismiss_schema_ids(fleet: &Fleet, route: &RouteName) -> Result<(), Failure> {
+    let call = async |mut admin: Admin, context| {
+        admin.dismiss_schema_ids(DismissSchemaIdsRequest { context: Some(context), route: route.to_string() }).await
+    };
+    let done = format!("wrong schema ids of route {route} dismissed");
+    fleet.change("replisome event list", &done, &format!("route {route} has nothing to dismiss"), call).await
 }
 
 struct Stranded {

@@ -131,6 +131,7 @@ service! {
         cancel_switch: CancelSwitchRequest => ChangeReply by switch::cancel;
         recover_stranded: RecoverStrandedRequest => ChangeReply by route_recover::recover;
         dismiss_stranded: DismissStrandedRequest => ChangeReply by route_recover::dismiss;
+        dismiss_schema_ids: DismissSchemaIdsRequest => ChangeReply by route_recover::dismiss_schema_ids;
         add_topic: AddTopicRequest => ChangeReply by topics::add;
         remove_topic: RemoveTopicRequest => ChangeReply by topics::remove;
         pause_topic: PauseTopicRequest => ChangeReply by topics::pause;

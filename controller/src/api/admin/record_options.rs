@@ -120,9 +120,9 @@ pub fn update_notes(from: &RouteOptions, to: &RouteOptions) -> Vec<String> {
     let has_valid_ids =
         matches!(from.schemas, Schemas::Copy | Schemas::Translate) && from.schema_context == to.schema_context;
     if !has_valid_ids && to.schemas == Schemas::Translate {
-        notes.push(
-            "earlier copies keep the schema ids of the source, so consumers at the target can misread them".to_owned(),
-        );
+        let note = "earlier copies keep the schema ids of the source; `replisome status` reports those that are not \
+                    valid at the target";
+        notes.push(note.to_owned());
     } else if from.schemas == Schemas::Translate && matches!(to.schemas, Schemas::None | Schemas::Check) {
         notes.push(
             "further copies keep the schema ids of the source, so consumers at the target can misread them".to_owned(),

@@ -1,4 +1,4 @@
-//! Starts the recovery of stranded records, or gives them up.
+//! Starts the recovery of stranded records, or gives up such records or copies with wrong schema ids.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,8 @@ use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::stranded;
 use crate::leader::now_ms;
 use crate::leader::stranded::Cleanup;
-use crate::state::{Command, State, StrandedAction};
+use crate::state::stored::TARGETS;
+use crate::state::{Command, Rejection, State, StrandedAction};
 use crate::topology::{ClusterTopic, Flow, Topology};
 
 /// How long an existing topic must keep recovered records. Some hosted services have no unlimited retention.
@@ -89,6 +90,17 @@ pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v
         Vec::from_iter(note),
     )
     .await
+}
+
+pub async fn dismiss_schema_ids(api: &Api, request: v1::DismissSchemaIdsRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::asked(request.context)?;
+    let route: RouteName = parse::name(&request.route)?;
+    let handle = api.confirmed().await?.handle;
+    // Even a rejected command would bring the new format into the log.
+    if !handle.state().keeps_target_state() {
+        return Err(ApiError::Conflict(Rejection::FormatNotEnabled(TARGETS).to_string()));
+    }
+    api.change(context, Command::DismissSchemaIds { route }, Vec::new()).await
 }
 
 /// Refuses to change what a recovery copies, or how.

@@ -28,6 +28,7 @@ mod problems_test;
 pub mod quotas;
 pub mod regular;
 pub mod route_check;
+mod schema_ids;
 pub mod schemas;
 mod settings_check;
 pub mod stalls;

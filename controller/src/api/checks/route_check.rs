@@ -13,8 +13,8 @@ use proto::v1;
 use super::access::{Access, compare};
 use super::deleted_records::Depth;
 use super::{
-    deleted_records, filters, marker_check, open_transactions, own_topics, schemas, settings_check, standing, stranded,
-    tombstones,
+    deleted_records, filters, marker_check, open_transactions, own_topics, schema_ids, schemas, settings_check,
+    standing, stranded, tombstones,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -74,13 +74,14 @@ async fn check_clusters(api: &Api, route: &RouteName) -> Result<Vec<Condition>, 
 
 /// Whether consumers get the same records at the target.
 async fn check_records(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
-    let (stranded, deleted, transactions, tombstones) = tokio::try_join!(
+    let (stranded, deleted, transactions, tombstones, schema_ids) = tokio::try_join!(
         stranded::check(api, route),
         deleted_records::check(api, route, moving, Depth::Full),
         open_transactions::check(api, route, moving),
-        tombstones::check(api, route, moving)
+        tombstones::check(api, route, moving),
+        schema_ids::check(api, route, moving)
     )?;
-    Ok(stranded.into_iter().chain(deleted).chain(transactions).chain(tombstones).collect())
+    Ok(stranded.into_iter().chain(deleted).chain(transactions).chain(tombstones).chain(schema_ids).collect())
 }
 
 /// What else is different about the topics of the target.
@@ -105,7 +106,11 @@ fn explain_outage_once(conditions: &mut Vec<Condition>) {
     let has_both = has_target && is_ok(Code::SourceReplaced);
     conditions.retain(|condition| match condition.code {
         _ if condition.state != ConditionState::Unknown => true,
-        Code::TargetKeepsLess | Code::SettingsHidden | Code::StaleKeys | Code::TombstonesAtRisk => has_both,
+        Code::TargetKeepsLess
+        | Code::SettingsHidden
+        | Code::StaleKeys
+        | Code::TombstonesAtRisk
+        | Code::WrongSchemaIds => has_both,
         Code::CopiesDeleted
         | Code::CopiesExpired
         | Code::ContentsUnreadable

@@ -6,7 +6,7 @@ use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 
-use super::{deleted_topics, groups, schemas, stranded, task_errors, tombstones};
+use super::{deleted_topics, groups, schema_ids, schemas, stranded, task_errors, tombstones};
 use crate::api::base::Leadership;
 use crate::condition::{self, Code, Condition, ConditionState};
 use crate::leader::observed::incidents::{Kind, Subject};
@@ -23,6 +23,7 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     conditions.extend(stranded::standing(state, handle.stranded()));
     conditions.extend(schemas::standing(state, handle.schemas()));
     conditions.extend(schemas::left_imports(state, handle.import_errors()));
+    conditions.extend(schema_ids::standing(state, handle.schema_ids()));
     for (name, sync) in handle.groups() {
         if state.routes().get(&name).is_some_and(|route| route.settings.groups.is_some() && is_active(route)) {
             conditions.extend(groups::conditions(&name, &sync.groups));

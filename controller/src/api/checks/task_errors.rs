@@ -26,6 +26,7 @@ pub fn of_tasks_at_switch(tasks: &BTreeMap<TaskId, Health>) -> Vec<Condition> {
             TaskName::Tombstones => Code::StaleKeys,
             TaskName::Schemas => Code::SchemasMissing,
             TaskName::Imports => Code::ImportMode,
+            TaskName::SchemaIds => Code::WrongSchemaIds,
             TaskName::Stranded => Code::StrandedRecords,
             TaskName::Purges => Code::TargetGrows,
             // The switch runs these checks itself.

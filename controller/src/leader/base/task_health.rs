@@ -25,6 +25,7 @@ common::named_enums! {
         Stranded = "stranded",
         Schemas = "schemas",
         Imports = "imports",
+        SchemaIds = "schema-ids",
         Claims = "claims",
         Retire = "retire",
         Checks = "checks",

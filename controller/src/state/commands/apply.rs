@@ -182,6 +182,10 @@ impl State {
             Command::NoteTombstones { route, topic, facts, checks } => {
                 self.note_tombstones(&route, &topic, facts, checks)
             }
+            Command::NoteSchemaIds { route, topic, facts, ids } => {
+                self.note_schema_ids(stamp, &route, &topic, facts, ids)
+            }
+            Command::DismissSchemaIds { route } => self.dismiss_schema_ids(stamp, &route),
             Command::StartSwitch { route, plan } => self.start_switch(stamp, &route, plan),
             Command::ChangeSwitch { route, id, change } => self.change_switch(stamp, &route, id, change),
             Command::CancelSwitch { route, topics } => self.cancel_switch(stamp, &route, &topics),

@@ -84,6 +84,9 @@ impl State {
                 let old = self.routes.get(route).map(|route| json!({ "stranded_records": route.stranded_records() }));
                 (event(format!("route recover {route} --dismiss")).on_route(route), old.unwrap_or_default(), none)
             }
+            Command::DismissSchemaIds { route } => {
+                (event(format!("route recover {route} --dismiss-schema-ids")).on_route(route), none.clone(), none)
+            }
             Command::AddTopic { route, topic, target, .. } => {
                 (event(format!("topic add {topic}")).on_topic(route, topic), none, json!({ "target": target.as_str() }))
             }

@@ -38,6 +38,7 @@ mod retired;
 #[cfg(test)]
 mod route_options_test;
 mod routes;
+mod schema_ids;
 mod sessions;
 mod stranded;
 #[cfg(test)]

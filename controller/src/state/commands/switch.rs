@@ -156,6 +156,7 @@ impl State {
         self.clear_checkpoints(back, &copy);
         if !is_same {
             self.topics.clear_first_copies(back, &copy);
+            self.topics.set_schema_ids(back, &copy, Vec::new());
         }
         if is_whole || !is_same {
             self.topics.forget_facts(back, &copy);

@@ -18,6 +18,7 @@ use common::reason::{Reason, Side};
 
 use super::{Later, Rows};
 use crate::state::types::command::{Finding, TopicFacts};
+use crate::state::types::schema_ids::{CopiedIds, Validity};
 use crate::state::types::tombstones::TombstoneCheck;
 
 /// One has the whole effect. Further names only appear in messages.
@@ -58,6 +59,8 @@ pub struct Topic {
     pub found_at: Revision,
     /// The revision seen by the inspection since which it waits. `None` also if that was before data format 15.
     pub waiting_since: Option<Revision>,
+    /// The schema ids that the leader has seen in its copies.
+    pub schema_ids: Vec<CopiedIds>,
     pub later: Later,
 }
 
@@ -127,6 +130,7 @@ impl Topic {
             follows_deleted_topic: false,
             found_at: Revision(0),
             waiting_since: None,
+            schema_ids: Vec::new(),
             later: Later::default(),
         }
     }
@@ -215,6 +219,16 @@ impl Rows<(RouteName, TopicName), Topic> {
         self.topic(route, name).tombstones = checks;
     }
 
+    pub fn set_schema_ids(&mut self, route: &RouteName, name: &TopicName, ids: Vec<CopiedIds>) {
+        self.topic(route, name).schema_ids = ids;
+    }
+
+    pub fn dismiss_schema_ids(&mut self, route: &RouteName, name: &TopicName) {
+        for ids in self.topic(route, name).schema_ids.iter_mut().filter(|ids| ids.is_wrong()) {
+            ids.validity = Validity::Dismissed;
+        }
+    }
+
     /// Keeps an offset that is already known.
     pub fn note_first_copy(&mut self, route: &RouteName, name: &TopicName, partition: Partition, target_offset: i64) {
         self.topic(route, name).first_copies.entry(partition).or_insert(target_offset);
@@ -283,6 +297,7 @@ impl Rows<(RouteName, TopicName), Topic> {
         }
         if topic.facts.is_some_and(|known| known.target_topic_id != facts.target_topic_id) {
             topic.former_writers.clear();
+            topic.schema_ids.clear();
         }
         Replaced {
             waited: topic.waiting.take().is_some(),

@@ -148,7 +148,10 @@ frozen! {
         beyond: Option<Packed<Reason>>,
         leaving: bool,
         accepting: Option<Accepting>,
-    } new { switched, tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, later };
+    } new {
+        switched, tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
+        later
+    };
 
     struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };
 
@@ -272,7 +275,7 @@ frozen! {
     } new {
         UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch, Stranded,
         EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced,
-        NoteTombstones, ImportsEnded, ForgetStarts
+        NoteTombstones, ImportsEnded, ForgetStarts, NoteSchemaIds, DismissSchemaIds
     };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };

@@ -73,6 +73,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::UpdateSynced { .. } => FAILOVER,
         Command::AddToken { .. } | Command::RemoveToken { .. } => TOKENS,
         Command::ForgetStarts { .. } => TARGETS,
+        Command::NoteSchemaIds { .. } | Command::DismissSchemaIds { .. } => TARGETS,
         Command::ForgetTopic { .. } => GROUPS,
         Command::Switch { left_out, .. } if !left_out.is_empty() => TARGETS,
         Command::Switch { paused, .. } if !paused.is_empty() => TOPOLOGIES,

@@ -18,6 +18,7 @@ use super::checkpoint::{NotedCheckpoint, NotedSource};
 use super::event::NewEvent;
 use super::handover::StrandedAction;
 use super::request_id::RequestId;
+use super::schema_ids::CopiedIds;
 use super::switch::{SwitchChange, SwitchPlan};
 use super::synced::SyncChange;
 use super::tombstones::TombstoneCheck;
@@ -285,6 +286,17 @@ pub enum Command {
         facts: TopicFacts,
         checks: Vec<TombstoneCheck>,
     },
+    /// Replaces the schema ids of a topic's copies, if it still has these facts. Dismissed ones stay dismissed.
+    NoteSchemaIds {
+        route: RouteName,
+        topic: TopicName,
+        facts: TopicFacts,
+        ids: Vec<CopiedIds>,
+    },
+    /// Accepts the copies that are known to have wrong schema ids.
+    DismissSchemaIds {
+        route: RouteName,
+    },
     /// Starts a switch, or gives a new plan to the one in progress for the same topics. `Switch` completes it.
     StartSwitch {
         route: RouteName,
@@ -319,6 +331,7 @@ impl Command {
                 | Self::NoteCheckpoints(_)
                 | Self::NoteSources(_)
                 | Self::NoteTombstones { .. }
+                | Self::NoteSchemaIds { .. }
                 | Self::UpdateSynced { .. }
         )
     }

@@ -7,6 +7,7 @@ pub mod format;
 pub mod handover;
 pub mod outcome;
 pub mod request_id;
+pub mod schema_ids;
 pub mod switch;
 pub mod synced;
 pub mod tombstones;

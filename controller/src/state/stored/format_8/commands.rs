@@ -78,6 +78,8 @@ choices! {
         Switch as Switch { route, back, settings, topics, named, is_whole, paused, left_out },
         EnableFormat as EnableFormat { format },
         NoteTombstones as NoteTombstones { route, topic, facts, checks },
+        NoteSchemaIds as NoteSchemaIds { route, topic, facts, ids },
+        DismissSchemaIds as DismissSchemaIds { route },
         StartSwitch as StartSwitch { route, plan },
         ChangeSwitch as ChangeSwitch { route, id, change },
         CancelSwitch as CancelSwitch { route, topics },

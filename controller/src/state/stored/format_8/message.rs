@@ -264,6 +264,7 @@ maps! {
     BTreeMap<String, String> as Property { key, value },
     BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },
     BTreeMap<Partition, i64> as FirstCopy { partition, target_offset },
+    BTreeMap<Partition, i64> as CopiesUntil { partition, target_offset },
 }
 
 impl Stored<Vec<m::Property>> for ClientProperties {

@@ -12,6 +12,7 @@
 mod commands;
 mod handovers;
 mod message;
+mod schema_ids;
 mod synced;
 mod table;
 mod values;

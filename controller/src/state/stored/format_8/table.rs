@@ -29,7 +29,7 @@ messages! {
     SwitchPause as SwitchPause { route, topics, start_offsets };
     Topic as Topic {
         target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting, switched,
-        tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since,
+        tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
     } + later;
     Accepting as Accepting { asked, partitions };
     PartitionRow as Slot {
