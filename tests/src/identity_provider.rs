@@ -17,6 +17,11 @@ pub struct IdentityProvider {
 
 impl IdentityProvider {
     pub fn start(client: &str, secret: &str) -> Self {
+        Self::issuing(client, secret, token)
+    }
+
+    /// A provider whose tokens come from this function.
+    pub fn issuing(client: &str, secret: &str, token: fn() -> String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("listen on a free port");
         let port = listener.local_addr().expect("a bound port").port();
         let requests = Arc::new(AtomicUsize::new(0));

@@ -173,9 +173,20 @@ impl Fleet {
         self.ok(&[&["route", "add", route, "--source", "west", "--target", "east"], flags].concat());
     }
 
+    /// The default rate limit would make tests slow.
     #[track_caller]
     pub fn add_cluster_with_registry(&self, name: &str, cluster: &KafkaCluster, registry: &schema_registry::Client) {
-        self.ok(&["cluster", "add", name, "--bootstrap", cluster.bootstrap(), "--schema-registry", &registry.url()]);
+        let rate = "--property=schema.registry.max.requests.per.second=10000";
+        self.ok(&[
+            "cluster",
+            "add",
+            name,
+            "--bootstrap",
+            cluster.bootstrap(),
+            "--schema-registry",
+            &registry.url(),
+            rate,
+        ]);
     }
 
     /// Sends SIGKILL to all controllers at once.

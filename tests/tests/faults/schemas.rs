@@ -2,6 +2,7 @@
 //! registries and Confluent's serializers.
 
 mod check;
+mod client;
 mod contexts;
 mod copy;
 mod failback;

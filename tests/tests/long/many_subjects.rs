@@ -1,4 +1,4 @@
-//! How long it takes to bring 2,000 subjects to the target's registry.
+//! How long it takes to bring many subjects to the target's registry.
 
 use std::time::{Duration, Instant};
 
@@ -21,6 +21,32 @@ fn two_thousand_subjects_are_translated_to_apicurio_timed() {
 #[test]
 fn two_thousand_subjects_are_copied_to_the_fake_timed() {
     replicate_subjects("copy", &FakeRegistry::start());
+}
+
+/// The first pass takes longer than a switch waits for applications.
+#[test]
+fn three_hundred_subjects_switch_with_default_settings_within_a_quota() {
+    let name = "subjects-quota";
+    let source = FakeRegistry::start();
+    let target = FakeRegistry::start();
+    let subjects = Vec::from_iter((0..300).map(|number| format!("shop.Event{number}")));
+    let ids = Vec::from_iter(subjects.iter().map(|subject| source.register(subject, &avro(subject))));
+    let (west, east) = shared();
+    Admin::new(west.bootstrap()).create_topic(name, 1, &[]);
+    let fleet = Fleet::start(1, 1);
+    for (cluster, kafka, registry) in [("west", west, &source), ("east", east, &target)] {
+        registry.set_rate_limit(75, Duration::from_secs(1));
+        fleet.ok(&["cluster", "add", cluster, "--bootstrap", kafka.bootstrap(), "--schema-registry", &registry.url()]);
+    }
+    for verb in ["plan", "add"] {
+        let route = ["route", verb, name, "--source", "west", "--target", "east", "--include", name];
+        fleet.ok(&[&route[..], &["--schemas", "copy", "--subjects", "shop.*"]].concat());
+    }
+    Replisome::start(["route", "switch", name, "--controllers", &fleet.addresses()[0]]).wait_for_code(0, 10 * LIMIT);
+    for id in ids {
+        assert_eq!(target.schema(id), source.schema(id));
+    }
+    assert_eq!([source.throttled_count(), target.throttled_count()], [0, 0]);
 }
 
 fn replicate_subjects(schemas: &str, target: &Client) {

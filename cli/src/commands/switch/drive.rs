@@ -30,6 +30,8 @@ use crate::output::{self, grouped};
 
 /// How long a switch may wait while its topics are paused.
 const PAUSED_TIMEOUT: Duration = Duration::from_secs(60);
+/// How much longer it waits for work of the leader: enough for thousands of subjects at a registry's default rate.
+const EXTENSION_MAX: Duration = Duration::from_secs(1_800);
 const FIND_OUT: &str = "replisome status";
 
 pub async fn run(fleet: &Fleet, selected: Vec<Selected>, wait: Duration) -> Vec<Report> {
@@ -161,7 +163,10 @@ impl<'a> Switch<'a> {
             self.cancels_on_failure = false;
         }
         self.paused_since = is_paused.then(|| self.paused_since.unwrap_or_else(Instant::now));
-        let deadline = self.paused_since.map_or(self.draining_deadline, |since| since + PAUSED_TIMEOUT);
+        let mut deadline = self.paused_since.map_or(self.draining_deadline, |since| since + PAUSED_TIMEOUT);
+        if reply.is_working {
+            deadline += EXTENSION_MAX;
+        }
         let obstacle = reply.obstacle.clone();
         self.reply = Some(reply);
         match (state, obstacle) {

@@ -12,12 +12,14 @@ use common::config::ClusterConfig;
 use common::ids::ClusterName;
 use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
+use kafka::registry::Registries;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::shared_admins::SharedAdmins;
 use crate::leader::clusters::ClusterAccess;
+use crate::leader::schemas::Setup;
 
 /// How long an operator waits for a cluster. If a cluster does not respond, the search for the cause ends after 3 s.
 pub const TIMEOUT: Duration = Duration::from_secs(4);
@@ -108,19 +110,43 @@ impl Probes {
         cluster: &ClusterName,
         question: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
+        self.send_to_registry(cluster, || None, question).await
+    }
+
+    /// Sends requests to both schema registries of a route. Their rate limits can make that slow.
+    pub async fn ask_registries<T: Send + 'static>(
+        &self,
+        setup: &Setup,
+        question: impl FnOnce(&Registries) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let registries = Arc::new(setup.registries(&*self.clusters)?);
+        let used = registries.clone();
+        self.send_to_registry(&setup.target.name, move || used.time_since_response(), move |_| question(&registries))
+            .await
+    }
+
+    async fn send_to_registry<T: Send + 'static>(
+        &self,
+        cluster: &ClusterName,
+        time_since_response: impl Fn() -> Option<Duration>,
+        question: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
         let threads = Self { threads: self.registry_threads.clone(), ..self.clone() }.threads_of(cluster);
         let access = self.access();
         let response = async {
             let permit = threads.acquire_owned().await.expect("it is never closed");
             call(&*self.clusters, move || (question(&*access), permit)).await
         };
-        match timeout(TIMEOUT, response).await {
-            Ok(Ok((result, _permit))) => result,
-            Ok(Err(panicked)) => Err(Error::new(ErrorKind::Other, panicked)),
-            Err(_) => Err(Error::new(
-                ErrorKind::Unreachable,
-                format_args!("a schema registry has not responded within {TIMEOUT:?}"),
-            )),
+        tokio::select! {
+            biased;
+            ended = response => match ended {
+                Ok((result, _permit)) => result,
+                Err(panicked) => Err(Error::new(ErrorKind::Other, panicked)),
+            },
+            limit = expired(TIMEOUT, time_since_response) => {
+                let text = format!("a schema registry has not responded within {limit:?}");
+                Err(Error::new(ErrorKind::Unreachable, text))
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 //! It can take longer than a step of the switch, so it runs on a thread of its own. A new leader begins it again.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use common::blocking::call;
@@ -34,7 +34,9 @@ const INTERRUPTION_MAX: Duration = Duration::from_secs(15);
 pub struct LastPass {
     plan: SwitchPlan,
     polled_at: Instant,
+    is_running: bool,
     result: watch::Receiver<Option<LastPassResult>>,
+    failback: Arc<OnceLock<Result<Failback, Error>>>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -43,18 +45,25 @@ pub struct LastPassResult {
     pub report: Arc<Report>,
     /// The result of `make_writable`. `None` if the report stops the switch.
     pub writable: Option<Result<Option<String>, Error>>,
-    /// Only with `copy`, and if the switch can complete.
-    pub failback: Option<Result<Failback, Error>>,
 }
 
 impl LastPass {
     pub fn start(access: Arc<dyn ClusterAccess>, view: View, plan: SwitchPlan, previous: Arc<Report>) -> Self {
         let (sender, result) = watch::channel(None);
+        let failback = Arc::new(OnceLock::new());
+        let task_failback = failback.clone();
         let task_plan = plan.clone();
         let task = tokio::spawn(async move {
-            sender.send_replace(Some(run(&*access, view, &task_plan, previous).await));
+            sender.send_replace(Some(run(&*access, view, &task_plan, previous, &task_failback).await));
         });
-        Self { plan, polled_at: Instant::now(), result, _task: AbortOnDropHandle::new(task) }
+        Self {
+            plan,
+            polled_at: Instant::now(),
+            is_running: true,
+            result,
+            failback,
+            _task: AbortOnDropHandle::new(task),
+        }
     }
 
     /// Whether a step with this plan can use it. An operator may have added `--now` or `--accept`.
@@ -62,14 +71,37 @@ impl LastPass {
         self.plan == *plan && self.polled_at.elapsed() < INTERRUPTION_MAX
     }
 
+    /// Time in which a step has done something else is no interruption.
+    pub fn on_other_work(&mut self, took: Duration) {
+        self.polled_at += took;
+    }
+
+    /// Whether `result` has returned nothing yet.
+    pub fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    /// Only with `copy`, and if the switch can complete. A failover needs it before all modes have ended.
+    pub fn failback(&self) -> Option<Result<Failback, Error>> {
+        self.failback.get().cloned()
+    }
+
     /// `None` while it runs.
     pub async fn result(&mut self, max_wait: Duration) -> Option<LastPassResult> {
         self.polled_at = Instant::now();
-        timeout(max_wait, self.result.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
+        let result = timeout(max_wait, self.result.wait_for(Option::is_some)).await.ok()?.ok()?.clone();
+        self.is_running = false;
+        result
     }
 }
 
-async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous: Arc<Report>) -> LastPassResult {
+async fn run(
+    access: &dyn ClusterAccess,
+    view: View,
+    plan: &SwitchPlan,
+    previous: Arc<Report>,
+    failback: &OnceLock<Result<Failback, Error>>,
+) -> LastPassResult {
     // The other topics stay in the scope. Otherwise their subjects could count as shared ones, whose IMPORT mode ends.
     let Scope { topics, writable, role, .. } = view.scope.unwrap_or_default();
     let moving = BTreeSet::from_iter(topics.iter().filter(|pair| plan.covers(&pair.source)).cloned());
@@ -88,19 +120,18 @@ async fn run(access: &dyn ClusterAccess, view: View, plan: &SwitchPlan, previous
     let is_clean = report.doubt(&plan.topics).is_none()
         && FindingKind::STOPPING_A_SWITCH.iter().all(|kind| report.findings(*kind, &plan.topics).is_empty());
     let mut writable = None;
-    let mut failback = None;
     if is_clean || plan.now || plan.accepted.contains(&Risk::MissingSchemas) {
         let with_subjects = if report.error.is_some() { previous } else { report.clone() };
         let source_timeout = if plan.now { FAILOVER_PASS_TIMEOUT } else { FAILBACK_TIMEOUT };
         let source_timeout = report.error.is_none().then_some(source_timeout);
-        let (ended, found) = tokio::join!(
-            end_import(access, &view.setup, targets, with_subjects.clone()),
-            inspect_failback(access, &view.setup, topics, with_subjects, source_timeout)
-        );
-        writable = Some(ended);
-        failback = found.transpose();
+        // First, because ending the modes can use up the target's rate limit.
+        let found = inspect_failback(access, &view.setup, topics, with_subjects.clone(), source_timeout).await;
+        if let Some(found) = found.transpose() {
+            failback.get_or_init(|| found);
+        }
+        writable = Some(end_import(access, &view.setup, targets, with_subjects).await);
     }
-    LastPassResult { report, writable, failback }
+    LastPassResult { report, writable }
 }
 
 async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous: Arc<Report>) -> Result<Report, Error> {

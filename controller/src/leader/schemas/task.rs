@@ -38,6 +38,8 @@ pub struct RouteResult {
     pub report: Option<Arc<Report>>,
     pub started_at: Option<Instant>,
     pub took: Duration,
+    /// Whether the next pass has begun.
+    pub is_comparing: bool,
     /// Why subjects that belong to applications may still be in IMPORT mode.
     pub mode_error: Option<Error>,
     /// The topics whose keys have other ids at the target, if there are any.
@@ -89,7 +91,7 @@ impl RouteTask for SchemasTask {
             self.ended_once = &given_up - &self.ended_once;
             self.imported = &view.importing | &self.ended_once;
         }
-        round.publish(self.result.clone());
+        round.publish(RouteResult { is_comparing: view.is_surveyed && view.scope.is_some(), ..self.result.clone() });
 
         let mut outcome = RoundOutcome::Incomplete;
         if view.is_surveyed

@@ -16,6 +16,7 @@ use kafka::registry::{
     Contexts, FindingKind, KeyedTopic, Pass, Registries, Report, Scope, check_import, foresee_import,
     registration_obstacle, try_import,
 };
+use tokio_util::sync::CancellationToken;
 
 use super::keys;
 use super::reverse_mode::ReverseMode;
@@ -29,8 +30,8 @@ use crate::leader::schemas::Setup;
 use crate::leader::topics::view::RouteView;
 use crate::state::{Command, State};
 
-/// Leaves time to return a partial result within the timeout of a probe.
-const PASS_TIMEOUT: Duration = Duration::from_secs(3);
+/// Leaves time to return a partial result within the longest time of a probe.
+const PASS_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Refuses a new or changed route whose schemas cannot be handled as it says. Returns notes.
 pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError> {
@@ -159,13 +160,13 @@ async fn compare(
     let mode = setup.options.schemas;
     let scope = Scope::read_only(topics);
     let deadline = Instant::now() + PASS_TIMEOUT;
-    let asked = setup.clone();
-    let response = api.probes.ask_registry(&setup.target.name, move |access| {
-        let registries = &asked.registries(access)?;
+    let cancellation = CancellationToken::new();
+    let _cancel_with_future = cancellation.clone().drop_guard();
+    let response = api.probes.ask_registries(setup, move |registries| {
         if mode == Schemas::Copy {
             check_import(registries)?;
         }
-        let is_cancelled = &|| Instant::now() > deadline;
+        let is_cancelled = &|| cancellation.is_cancelled() || Instant::now() > deadline;
         let report =
             Pass { registries, scope: &scope, previous: &Report::default(), is_full: true, is_cancelled }.run();
         if mode == Schemas::Copy && report.findings(FindingKind::Conflict, &BTreeSet::new()).is_empty() {

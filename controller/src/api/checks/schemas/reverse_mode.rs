@@ -32,10 +32,7 @@ impl ReverseMode {
         if setup.options.schemas == Schemas::Check || report.error.is_some() {
             return Self::default();
         }
-        let asked = setup.clone();
-        let found = api.probes.ask_registry(&setup.source.name, move |access| {
-            Failback::inspect(&asked.registries(access)?, &topics, &report)
-        });
+        let found = api.probes.ask_registries(setup, move |registries| Failback::inspect(registries, &topics, &report));
         Self::of(handle, setup, found.await)
     }
 

@@ -7,6 +7,7 @@ use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::route_options::Schemas;
 use kafka::registry::Report;
+use proto::v1::SwitchCheck;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
 
@@ -20,7 +21,7 @@ use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
 use crate::leader::schemas::{LastPass, LastPassResult, View};
 use crate::state::{Risk, SwitchPlan};
-use crate::switch::refusal_by;
+use crate::switch::{Check, Verdict, refusal_by};
 
 /// How long one step waits for the last pass.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -106,14 +107,15 @@ pub async fn hand_over(
     };
     let result = last_pass.result(STEP_TIMEOUT).await;
     let unwritable = "the target may refuse new schemas until the leader has ended the IMPORT mode of its subjects";
-    let Some(LastPassResult { report, writable, failback }) = result else {
+    let reverse = last_pass.failback().map(|found| ReverseMode::of(handle, &setup, found));
+    let Some(LastPassResult { report, writable }) = result else {
         *running = Some(last_pass);
         if plan.now {
             let mut notes = vec![format!("{unwritable}; see `replisome status`")];
-            if mode == Schemas::Copy {
+            if mode == Schemas::Copy && reverse.is_none() {
                 notes.push("it is unknown whether the reverse route can keep the ids of new schemas".to_owned());
             }
-            return Ok(HandedOver { notes, reverse_translates: false });
+            return Ok(handed_over(notes, reverse.unwrap_or_default(), plan));
         }
         return Err(Obstacle::WaitingFor("the last pass over the schemas is running".to_owned()));
     };
@@ -134,12 +136,32 @@ pub async fn hand_over(
         }
     }
     *running = Some(last_pass);
-    let reverse = failback.map(|found| ReverseMode::of(handle, &setup, found)).unwrap_or_default();
+    Ok(handed_over(notes, reverse.unwrap_or_default(), plan))
+}
+
+fn handed_over(mut notes: Vec<String>, reverse: ReverseMode, plan: &SwitchPlan) -> HandedOver {
     let reverse_translates = reverse.translates.is_some();
     notes.extend(reverse.translates);
     // Any other switch has shown them among its checks.
     if plan.now {
         notes.extend(reverse.warnings.iter().map(Condition::note));
     }
-    Ok(HandedOver { notes, reverse_translates })
+    HandedOver { notes, reverse_translates }
+}
+
+/// Whether a switch with these checks waits only for a pass, which ends by itself. Rate limits can make that long.
+pub fn awaits_pass(
+    handle: &LeaderHandle,
+    route: &RouteName,
+    checks: &[SwitchCheck],
+    last_pass: Option<&LastPass>,
+) -> bool {
+    let obstacles = Vec::from_iter(checks.iter().cloned().map(Check::from).filter(Check::is_obstacle));
+    if obstacles.is_empty() {
+        return last_pass.is_some_and(LastPass::is_running);
+    }
+    let result = handle.schemas().of(route);
+    // Passes that fail follow each other without an end. After a good one, the next check has a result.
+    let may_pass = result.report.map_or(result.is_comparing, |report| report.doubt(&BTreeSet::new()).is_none());
+    may_pass && obstacles.iter().all(|check| check.result == Verdict::Wait && check.code == Code::SchemasMissing.name())
 }
