@@ -10,6 +10,9 @@
 //!
 //! `judge` checks the result for `verify` and the leader. It uses only `client`, and the pure `canonical`.
 //!
+//! For each subject, a pass runs `subject_sync`, which also uses `aliases`, `associations`, `encryption` and
+//! `settings_sync`.
+//!
 //! The registries have all state. Several processes may replicate a subject at once, and each may end between any two
 //! requests. So a write follows a read that shows it to be missing, can be repeated, and counts only once it is read
 //! back. No version, id or own setting of the target is replaced, and the source is only read.

@@ -8,6 +8,7 @@ mod copy;
 mod failback;
 mod holds;
 mod modes;
+mod passes;
 mod records;
 mod resolution;
 mod security;

@@ -104,3 +104,28 @@ fn a_schema_that_many_subjects_share_needs_a_linear_number_of_requests() {
     eprintln!("{requests} requests for {SUBJECTS} subjects");
     assert!(requests < 40 * SUBJECTS, "{requests} requests");
 }
+
+#[test]
+fn a_switch_needs_the_association_and_then_leaves_the_source_alone() {
+    let setup = Setup::start("schemas-associated").with_conflicting_ids();
+    let Setup { topic, fleet, west, east, .. } = &setup;
+    west.registry.ok("PUT", "/config", &json!({"compatibility": "FULL_TRANSITIVE"}));
+    east.registry.ok("PUT", "/config", &json!({"compatibility": "NONE", "normalize": true}));
+    let id = west.registry.register("shop.Sale", &avro("Sale"));
+    west.registry.associate(topic, "shop.Sale");
+    west.send(topic, &records(0, &[id]));
+    setup.add_route("translate", &[]);
+    setup.wait_until_copied();
+    setup.wait_for_output(&["status"], &["association", "shop.Sale"]);
+    fleet.cli(&["route", "switch", topic]).expect(4, &["missing-schemas"]);
+
+    east.registry.associate(topic, "shop.Sale");
+    fleet.ok(&["route", "switch", topic]);
+    setup.assert_same_meaning(topic);
+    let subject = east.registry.subject_of(topic, "value");
+    assert!(east.registry.look_up_as_producer(&subject, &json!({"schema": avro("Sale")})).is_ok());
+    let incompatible = json!({"schema": r#"{"type":"record","name":"Sale","fields":[]}"#});
+    assert!(east.registry.register_as_producer(&subject, &incompatible).is_err());
+    fleet.ok(&["route", "switch", &format!("{topic}-back")]);
+    assert_eq!(west.registry.writes(), [""; 0]);
+}

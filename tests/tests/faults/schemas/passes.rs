@@ -1,0 +1,313 @@
+//! What passes make of aliases, settings, keys and rewritten texts. These tests need no Kafka.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use common::record_rules::IdMode;
+use common::route_options::{RouteOptions, Schemas};
+use kafka::client::schemas::{RegistryTransport, Response, SchemaResolver, TopicPair};
+use kafka::error::Error;
+use kafka::registry::FindingKind::{self, Conflict, Detail, Encryption, Guid, Missing, Pending, Setting};
+use kafka::registry::{Pass, Registries, Registry, Report, Resolver, Role, Scope};
+use kafka::transform::{Field, SchemaId, SchemaUse};
+
+use super::*;
+
+const SUBJECT: &str = "sales-value";
+const CONFIG: &str = "/config/sales-value";
+const NO_FIELDS: &str = r#"{"type":"record","name":"Sale","fields":[]}"#;
+
+#[test]
+fn a_worker_copies_an_alias_under_its_new_name_and_the_leader_follows_its_subject() {
+    let [west, east] = sites();
+    let id = west.register("shop.Sale", &avro("Sale"));
+    west.ok("PUT", CONFIG, &json!({"alias": "shop.Sale"}));
+    Route::new(&west, &east, Schemas::Check).pass(&[Missing, Setting]);
+    assert_eq!(east.writes(), [""; 0]);
+
+    let topics = pair("sales", "dr.sales");
+    let used = SchemaUse { field: Field::Value, id: SchemaId::Number(id), mode: IdMode::Keep };
+    Resolver::new(Route::new(&west, &east, Schemas::Copy).registries).resolve(&topics, used).unwrap();
+    assert_eq!(east.look_up_as_producer("dr.sales-value", &json!({"schema": avro("Sale")})), Ok(id));
+    let next = west.register("shop.Sale", NO_FIELDS);
+    Route::new(&west, &east, Schemas::Copy).of([topics]).pass(&[]);
+    assert_eq!(east.look_up_as_producer("dr.sales-value", &json!({"schema": NO_FIELDS})), Ok(next));
+
+    east.register(SUBJECT, &avro("Theirs"));
+    Route::new(&west, &east, Schemas::Copy).pass(&[Setting]);
+    assert!(east.latest_schema(SUBJECT).unwrap().contains("Theirs"));
+}
+
+#[test]
+fn all_settings_reach_a_lagging_follower_and_its_own_stay() {
+    for mode in [Schemas::Copy, Schemas::Translate] {
+        let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+        east.set_lag(Duration::from_millis(100));
+        west.ok("PUT", CONFIG, &json!({"normalize": true, "compatibilityGroup": "major", "compatibility": "FULL"}));
+        let body = json!({"schemaType": "JSON", "schema": r#"{"type":"object","title":"Sale"}"#});
+        let id = west.register_json(SUBJECT, &body);
+        let mut route = Route::new(&west, &east, mode);
+        route.pass(&[]);
+        assert_eq!(east.get(CONFIG), west.get(CONFIG));
+        assert_eq!(east.look_up_as_producer(SUBJECT, &body), Ok(id));
+
+        east.ok("PUT", CONFIG, &json!({"compatibility": "FORWARD"}));
+        east.set_lag(Duration::ZERO);
+        west.ok("DELETE", CONFIG, &Value::Null);
+        route.pass(&[Setting]);
+        assert_eq!(east.get(CONFIG), Some(json!({"compatibilityLevel": "FORWARD"})));
+    }
+}
+
+#[test]
+fn a_context_gets_the_inherited_level_although_the_default_context_has_it() {
+    let [west, east] = sites();
+    for site in [&west, &east] {
+        site.ok("PUT", "/config", &json!({"compatibility": "FULL"}));
+    }
+    west.register(SUBJECT, &avro("Sale"));
+    let options =
+        RouteOptions { schemas: Schemas::Copy, schema_context: ".west".to_owned(), ..RouteOptions::default() };
+    Route::over(Direct::to(&west), Direct::to(&east), &options).pass(&[]);
+    assert_eq!(east.get("/config/:.west:sales-value").unwrap()["compatibilityLevel"], "FULL");
+}
+
+#[test]
+fn a_setting_that_the_target_ignores_is_reported_and_sent_once() {
+    let [west, east] = [Variant::Confluent, Variant::Karapace].map(FakeRegistry::start_as);
+    west.ok("PUT", CONFIG, &json!({"compatibilityGroup": "major"}));
+    west.register(SUBJECT, &avro("Sale"));
+    let mut route = Route::new(&west, &east, Schemas::Translate);
+    route.pass(&[Setting]);
+    let writes = east.writes();
+    route.pass(&[Setting]);
+    assert_eq!(east.writes(), writes);
+}
+
+#[test]
+fn the_latest_version_is_the_same_or_a_finding() {
+    for metadata in [json!({"properties": {"owner": "shop"}}), Value::Null] {
+        let [west, east] = sites();
+        west.ok("PUT", CONFIG, &json!({"compatibility": "NONE"}));
+        for (name, version) in [("A", 0), ("B", 0), ("C", 0), ("B", -1)] {
+            west.register_json(SUBJECT, &json!({"schema": avro(name), "metadata": metadata, "version": version}));
+        }
+        let mut route = Route::new(&west, &east, Schemas::Translate);
+        route.pass(&[]);
+        route.pass(&[]);
+        assert_eq!(east.get("/subjects/sales-value/versions"), Some(json!([1, 2, 3, 4])));
+        assert_eq!(east.latest_schema(SUBJECT), west.latest_schema(SUBJECT));
+        west.ok("DELETE", "/subjects/sales-value/versions/4", &Value::Null);
+        route.pass(&[Setting]);
+        east.ok("DELETE", "/subjects/sales-value/versions/4", &Value::Null);
+        route.pass(&[]);
+    }
+}
+
+#[test]
+fn normalized_texts_serve_two_subjects_and_do_not_return() {
+    for (mode, findings) in [(Schemas::Copy, &[Guid][..]), (Schemas::Translate, &[][..])] {
+        let [west, east] = sites();
+        east.ok("PUT", "/config", &json!({"normalize": true, "compatibility": "NONE"}));
+        let versions = ["string b = 2; string a = 1;", "string c = 3; string b = 2; string a = 1;"].map(protobuf);
+        for body in &versions {
+            west.register_json(SUBJECT, body);
+            west.register_json("retries-value", body);
+        }
+        let mut plan = Route::new(&west, &east, mode);
+        plan.scope.writable.clear();
+        plan.pass(&[&[Pending][..], findings].concat());
+        Route::new(&west, &east, mode).pass(findings);
+        Route::new(&west, &east, mode).of([pair("retries", "retries")]).pass(findings);
+        assert_eq!(east.look_up_as_producer("retries-value", &versions[1]), Ok(2));
+
+        let mut back = Route::new(&east, &west, mode);
+        back.scope.role = Role::Reverse;
+        back.pass(findings);
+        assert_eq!(west.writes(), [""; 0]);
+    }
+}
+
+#[test]
+fn a_lost_map_is_reported_and_never_passes_a_compatibility_check() {
+    /// The fake compares no Protobuf, so this one finds each new text incompatible.
+    struct Strict(Direct);
+    impl RegistryTransport for Strict {
+        fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error> {
+            if path.starts_with("/compatibility") {
+                return Ok(Response { status: 200, body: r#"{"is_compatible":false}"#.into() });
+            }
+            if method == "POST" && path.ends_with("/versions") {
+                return Ok(Response { status: 409, body: Bytes::new() });
+            }
+            self.0.send(method, path, body)
+        }
+    }
+    let map = protobuf("map<string, string> tags = 1;");
+    let list = protobuf("repeated TagsEntry tags = 1; message TagsEntry { string key = 1; string value = 2; }");
+    let options = RouteOptions { schemas: Schemas::Translate, ..RouteOptions::default() };
+    for (first, kind, text) in [(&list, Setting, "map_entry"), (&map, Conflict, "rewrites texts")] {
+        let [source, target] = [Variant::Karapace, Variant::Confluent].map(FakeRegistry::start_as);
+        target.register_json(SUBJECT, first);
+        source.register_json(SUBJECT, first);
+        source.register_json(SUBJECT, &list);
+        assert!(Route::over(Direct::to(&source), Strict(Direct::to(&target)), &options).pass(&[kind]).contains(text));
+        assert_eq!(target.writes(), [""; 0]);
+    }
+}
+
+#[test]
+fn a_rule_that_encrypts_needs_each_version_of_its_key() {
+    let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+    let rule = json!({"name": "pii", "type": "ENCRYPT", "params": {"encrypt.kek.name": "shop"}});
+    west.register_json(SUBJECT, &json!({"schema": avro("Sale"), "ruleSet": {"domainRules": [rule]}}));
+    for site in [&west, &east] {
+        site.ok("POST", "/dek-registry/v1/keks", &json!({"name": "shop"}));
+    }
+    let mut route = Route::new(&west, &east, Schemas::Copy);
+    for (site, version, material, findings) in [
+        (&west, 1, "first", vec![Encryption]),
+        (&east, 1, "first", vec![]),
+        (&west, 2, "second", vec![Encryption]),
+        (&east, 2, "other", vec![Encryption]),
+    ] {
+        let key = json!({"subject": SUBJECT, "version": version, "encryptedKeyMaterial": material});
+        site.ok("POST", "/dek-registry/v1/keks/shop/deks", &key);
+        route.pass(&findings);
+    }
+}
+
+#[test]
+fn a_target_without_metadata_gets_the_schema_alone() {
+    let [west, east] = [Variant::Confluent, Variant::RefusesMetadata].map(FakeRegistry::start_as);
+    west.register_json(SUBJECT, &json!({"schema": avro("Sale"), "metadata": {"properties": {"owner": "shop"}}}));
+    let mut route = Route::new(&west, &east, Schemas::Translate);
+    route.pass(&[Detail]);
+    assert_eq!(east.latest_schema(SUBJECT), west.latest_schema(SUBJECT));
+    let writes = east.writes();
+    route.pass(&[Detail]);
+    assert_eq!(east.writes(), writes);
+    Route::new(&east, &west, Schemas::Translate).pass(&[]);
+    assert_eq!(west.writes(), [""; 0]);
+}
+
+#[test]
+fn a_schema_that_is_registered_again_keeps_its_number_at_an_old_target() {
+    let [west, east] = [Variant::Confluent, Variant::OldConfluent].map(FakeRegistry::start_as);
+    let id = west.register(SUBJECT, &avro("Sale"));
+    let mut route = Route::new(&west, &east, Schemas::Copy);
+    route.pass(&[]);
+    west.ok("DELETE", "/subjects/sales-value/versions/1", &Value::Null);
+    assert_eq!(west.register(SUBJECT, &avro("Sale")), id);
+    route.pass(&[Detail]);
+    let writes = east.writes();
+    route.pass(&[Detail]);
+    assert_eq!(east.writes(), writes);
+    Route::new(&east, &west, Schemas::Copy).pass(&[]);
+    assert_eq!(west.writes(), [""; 0]);
+}
+
+#[test]
+fn a_refusal_names_a_permanent_deletion_or_the_reason_behind_a_long_schema() {
+    let [west, east] = sites();
+    for site in [&west, &east] {
+        site.register(SUBJECT, NO_FIELDS);
+    }
+    west.ok("DELETE", "/subjects/sales-value", &Value::Null);
+    west.ok("DELETE", "/subjects/sales-value?permanent=true", &Value::Null);
+    west.register(SUBJECT, &avro("Sale"));
+    for mode in [Schemas::Copy, Schemas::Translate] {
+        assert!(Route::new(&west, &east, mode).pass(&[Conflict]).contains("permanently deleted"));
+    }
+
+    let field = json!({"name": "text", "type": "string", "doc": "long ".repeat(500), "default": null});
+    let schema = json!({"type": "record", "name": "Old", "fields": [field]}).to_string();
+    west.ok("PUT", "/mode/old-value", &json!({"mode": "IMPORT"}));
+    west.register_json("old-value", &json!({"schema": schema, "id": 9, "version": 1}));
+    let mut route = Route::new(&west, &east, Schemas::Translate).of([pair("old", "old")]);
+    assert!(route.pass(&[Conflict]).contains("Invalid default"));
+}
+
+#[test]
+fn an_idle_pass_looks_for_the_aliases_of_few_topics() {
+    let [west, east] = sites();
+    let topics = (0..200).map(|number| pair(&format!("t{number}"), &format!("t{number}")));
+    let mut route = Route::new(&west, &east, Schemas::Translate).of(topics);
+    route.pass(&[]);
+    let before = route.registries.requests();
+    route.pass(&[]);
+    assert!(route.registries.requests() - before < 50);
+}
+
+/// The leader's part of a route, by default for the topic `sales`.
+struct Route {
+    registries: Registries,
+    scope: Scope,
+    report: Report,
+}
+
+impl Route {
+    fn new(source: &Client, target: &Client, schemas: Schemas) -> Self {
+        Self::over(Direct::to(source), Direct::to(target), &RouteOptions { schemas, ..RouteOptions::default() })
+    }
+
+    fn over(source: Direct, target: impl RegistryTransport + 'static, options: &RouteOptions) -> Self {
+        let source = Registry::new("source".parse().expect("a valid name"), Box::new(source));
+        let target = Registry::new("target".parse().expect("a valid name"), Box::new(target));
+        let registries = Registries::new(source, target, options).expect("valid options");
+        Self { registries, scope: Scope::default(), report: Report::default() }.of([pair("sales", "sales")])
+    }
+
+    fn of(mut self, topics: impl IntoIterator<Item = TopicPair>) -> Self {
+        self.scope.topics = topics.into_iter().collect();
+        self.scope.writable.clone_from(&self.scope.topics);
+        self
+    }
+
+    /// Asserts that a pass has findings of just these kinds, and returns their texts.
+    #[track_caller]
+    fn pass(&mut self, expected: &[FindingKind]) -> String {
+        let Self { registries, scope, report } = &*self;
+        let report = Pass { registries, scope, previous: report, is_full: false, is_cancelled: &|| false }.run();
+        let all_topics = BTreeSet::new();
+        assert_eq!(report.doubt(&all_topics), None);
+        let mut texts = String::new();
+        for kind in [Conflict, Missing, Pending, Setting, Detail, Encryption, Guid] {
+            let found = report.findings(kind, &all_topics);
+            assert_eq!(!found.is_empty(), expected.contains(&kind), "{kind:?}: {found:?}");
+            texts += &found.concat();
+        }
+        self.report = report;
+        texts
+    }
+}
+
+/// A transport without a rate limit.
+struct Direct(Client);
+
+impl Direct {
+    fn to(registry: &Client) -> Self {
+        Self(Client::at(&registry.url()))
+    }
+}
+
+impl RegistryTransport for Direct {
+    fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error> {
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let (status, body) = self.0.send(method, path, &body).expect("the registry responds");
+        Ok(Response { status, body: body.to_string().into() })
+    }
+}
+
+fn sites() -> [FakeRegistry; 2] {
+    [FakeRegistry::start(), FakeRegistry::start()]
+}
+
+fn pair(source: &str, target: &str) -> TopicPair {
+    TopicPair { source: source.parse().expect("a valid name"), target: target.parse().expect("a valid name") }
+}
+
+fn protobuf(fields: &str) -> Value {
+    json!({"schemaType": "PROTOBUF", "schema": format!(r#"syntax = "proto3"; message Sale {{ {fields} }}"#)})
+}
