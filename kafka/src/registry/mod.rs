@@ -5,7 +5,7 @@
 //!                                                ├──> replication ───┤
 //!   pass       all subjects, for the leader ─────┘         │         └─ register   an id of the target's choice
 //!                                                          v
-//!   pure: schema, names, plan, report                   reader ──> client ──> transport ──> limiter, session
+//!   pure: schema, names, contexts, plan, report         reader ──> client ──> transport ──> limiter, session
 //! ```
 //!
 //! `judge` checks the result for `verify` and the leader. It uses only `client`, and the pure `canonical`.

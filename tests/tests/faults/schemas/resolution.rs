@@ -14,7 +14,7 @@ use kafka::clients::KafkaClients;
 use kafka::record::Record;
 use kafka::transform::{Outcome, SchemaUse, Transform, rules_of};
 use replisome_tests::random::Random;
-use replisome_tests::schema_registry::{FakeRegistry, avro, framed};
+use replisome_tests::schema_registry::{FakeRegistry, Variant, avro, framed};
 use serde_json::json;
 
 const TOPIC: &str = "pay";
@@ -29,7 +29,8 @@ fn random_data_without_schemas_is_never_changed_and_each_remedy_releases_it() {
     let mut random = Random::for_test();
     let mut holds = 0;
     for round in 0..ROUNDS {
-        let sites = Sites::start();
+        let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+        let sites = Sites { west, east };
         for number in 0..=random.below(5) {
             let subject = pick(&mut random, &OTHER_SUBJECTS);
             sites.west.ok("PUT", &format!("/config/{subject}"), &json!({"compatibility": "NONE"}));
@@ -199,7 +200,8 @@ impl Sites {
 
     fn worker(&self, options: &RouteOptions) -> Worker {
         let [source, target] = [("west", self.west.url()), ("east", self.east.url())].map(|(name, url)| {
-            let properties = [("schema.registry.url", url.as_str())].into_iter().collect();
+            let rate = ("schema.registry.max.requests.per.second", "100000");
+            let properties = [("schema.registry.url", url.as_str()), rate].into_iter().collect();
             ClusterConfig { name: ClusterName::new(name).expect("a name"), properties }
         });
         let topic = TopicName::new(TOPIC).expect("a name");
