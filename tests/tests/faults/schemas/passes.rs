@@ -235,9 +235,10 @@ fn an_idle_pass_looks_for_the_aliases_of_few_topics() {
     let topics = (0..200).map(|number| pair(&format!("t{number}"), &format!("t{number}")));
     let mut route = Route::new(&west, &east, Schemas::Translate).of(topics);
     route.pass(&[]);
-    let before = route.registries.requests();
+    let requests = || west.request_count() + east.request_count();
+    let before = requests();
     route.pass(&[]);
-    assert!(route.registries.requests() - before < 50);
+    assert!(requests() - before < 50);
 }
 
 /// The leader's part of a route, by default for the topic `sales`.
