@@ -7,6 +7,7 @@ mod contexts;
 mod copy;
 mod failback;
 mod holds;
+mod judge;
 mod modes;
 mod passes;
 mod records;
@@ -15,6 +16,7 @@ mod security;
 mod subjects;
 mod tables;
 mod translate;
+mod wrong_ids;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;

@@ -74,7 +74,7 @@ fn help(risk: Risk) -> &'static str {
         Risk::OpenTransactions => "An open transaction at the target blocks consumers with read_committed",
         Risk::StaleKeys => "The target has keys that the source has deleted",
         Risk::MissingSchemas => {
-            "The target's schema registry lacks schemas, their settings or keys, has other ones, or does not tell"
+            "Schemas, their settings or keys are missing, different or unknown at the target, or copies have wrong ids"
         }
     }
 }

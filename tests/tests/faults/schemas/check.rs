@@ -25,13 +25,3 @@ fn plan_status_and_switch_name_missing_and_different_ids_and_nothing_is_written(
     fleet.ok(&["route", "switch", topic, "--accept", "missing-schemas"]);
     assert_eq!([west.registry.writes(), east.registry.writes()].concat(), [""; 0]);
 }
-
-#[test]
-fn the_switch_warns_of_copies_from_before_the_translation() {
-    let setup = Setup::start("schemas-belated").with_conflicting_ids();
-    setup.evolve(&setup.west, "Early");
-    setup.add_route("check", &[]);
-    setup.wait_until_copied();
-    setup.fleet.ok(&["route", "update", setup.topic, "--schemas", "translate"]);
-    setup.wait_for_output(&["route", "switch", setup.topic, "--dry-run"], &["schema-ids", "misread"]);
-}

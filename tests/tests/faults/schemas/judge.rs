@@ -1,0 +1,78 @@
+//! How `verify` and the leader judge a pair of schema ids. These tests need no Kafka.
+
+use std::sync::Arc;
+
+use common::config::ClusterConfig;
+use common::reason::Side;
+use common::route_options::{RouteOptions, Schemas};
+use kafka::client::Clients;
+use kafka::client::schemas::TopicPair;
+use kafka::clients::KafkaClients;
+use kafka::registry::{Judge, Registries, Registry, Verdict};
+use kafka::transform::{Field, FoundId, SchemaId};
+use replisome_tests::schema_registry::{FakeRegistry, avro};
+use serde_json::json;
+
+use super::referring_to;
+
+#[test]
+fn ids_and_guids_are_equal_only_if_their_references_are() {
+    let west = FakeRegistry::start();
+    let east = FakeRegistry::start();
+    east.occupy_ids(3);
+    let register = |registry: &FakeRegistry, subject: &str, fields: [&str; 2]| {
+        let referenced = format!("shop.{}", fields[0]);
+        let fields = fields.map(|name| json!({"name": name, "type": "string"}));
+        registry.register(&referenced, &json!({"type": "record", "name": "Customer", "fields": fields}).to_string());
+        let id = registry.register_json(subject, &referring_to(&referenced, 1));
+        let version = registry.get(&format!("/subjects/{subject}/versions/latest")).expect("just registered");
+        let guid = version["guid"].as_str().map(|guid| SchemaId::Guid(guid.parse().unwrap()));
+        Vec::from_iter([SchemaId::Number(id)].into_iter().chain(guid))
+    };
+    let originals = register(&west, "pay-value", ["payer", "payee"]);
+    let same = register(&east, "pay-value", ["payer", "payee"]);
+    let swapped = register(&east, "refunds-value", ["payee", "payer"]);
+    let mut judge = judge_of(&west, &east, Field::Value);
+    for (copies, expected) in [(same, Verdict::Same), (swapped, Verdict::Wrong)] {
+        for (&id, copy) in originals.iter().zip(copies) {
+            let original = FoundId { field: Field::Value, id, may_be_integer: true };
+            assert_eq!(judge.compare(original, copy), Ok(expected), "{id} and {copy}");
+        }
+    }
+}
+
+#[test]
+fn numbers_are_equal_only_if_they_are_unchanged_and_need_few_requests() {
+    let west = FakeRegistry::start();
+    let east = FakeRegistry::start();
+    east.occupy_ids(3);
+    let original = west.register("shop.Buyer", &avro("Buyer"));
+    let translated = east.register("shop.Buyer", &avro("Buyer"));
+    for (field, requests_max) in [(Field::Key, 5), (Field::Value, 50)] {
+        let requests_before = west.request_count() + east.request_count();
+        let mut judge = judge_of(&west, &east, field);
+        let mut comparable = |side: Side, number: i32| {
+            judge.comparable_id(side, FoundId { field, id: SchemaId::Number(number), may_be_integer: true }).unwrap()
+        };
+        assert_ne!(comparable(Side::Source, original), comparable(Side::Target, translated));
+        for number in 1..20_000 {
+            assert_eq!(comparable(Side::Source, number), comparable(Side::Target, number));
+        }
+        let requests = west.request_count() + east.request_count() - requests_before;
+        assert!(requests <= requests_max, "{requests} requests for {field}s");
+    }
+}
+
+/// For the topic `pay` of a route with `--schemas translate`.
+fn judge_of(west: &FakeRegistry, east: &FakeRegistry, field: Field) -> Judge {
+    let connect = |name: &str, registry: &FakeRegistry| {
+        let url = registry.url();
+        let properties = [("schema.registry.url", url.as_str())].into_iter().collect();
+        let cluster = ClusterConfig { name: name.parse().expect("a valid name"), properties };
+        Registry::new(cluster.name.clone(), KafkaClients.registry_transport(&cluster).expect("it sends no request"))
+    };
+    let options = RouteOptions { schemas: Schemas::Translate, ..RouteOptions::default() };
+    let registries = Registries::new(connect("west", west), connect("east", east), &options).expect("valid options");
+    let topic = || "pay".parse().expect("a valid name");
+    Judge::new(Arc::new(registries), TopicPair { source: topic(), target: topic() }, field)
+}
