@@ -3,7 +3,10 @@
 mod apicurio;
 mod applications;
 mod client;
+pub mod contract;
 mod fake;
+#[cfg(test)]
+mod fake_test;
 mod protobuf;
 mod real;
 

@@ -105,11 +105,16 @@ impl Call<'_> {
 
     fn by_id(&self, id: &str, path: &[&str]) -> Result<Value, Error> {
         let subject = self.resolve(self.request.parameter("subject"));
-        let found = self.store.by_id(id.parse::<i64>().or(Err(NO_PATH))?, &subject).ok_or(NO_SCHEMA)?;
+        let is_karapace = self.variant == Variant::Karapace;
+        let Some(found) = self.store.by_id(id.parse::<i64>().or(Err(NO_PATH))?, &subject) else {
+            return if is_karapace && matches!(path, ["versions"]) { Ok(json!([])) } else { Err(NO_SCHEMA) };
+        };
         match path {
             [] if self.variant.is_confluent_8() => Ok(without(self.version_json(found), &["id"])),
             [] => Ok(found.content.0.clone()),
-            ["subjects"] => Ok(self.page(self.uses(found).into_iter().map(|version| version.subject.as_str()))),
+            ["subjects"] if !is_karapace => {
+                Ok(self.page(self.uses(found).into_iter().map(|version| version.subject.as_str())))
+            }
             ["versions"] => {
                 let to_json = |version: &Version| json!({"subject": version.subject, "version": version.number});
                 Ok(self.page(self.uses(found).into_iter().map(to_json)))

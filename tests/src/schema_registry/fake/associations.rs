@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::content::Content;
 use super::error::{Error, NO_PATH};
 use super::server::Request;
 use super::store::Store;
@@ -60,6 +61,7 @@ fn create(store: &mut Store, context: &str, body: &Value) -> Result<Value, Error
         for name in RESOURCE_FIELDS {
             new[name] = resource[name].clone();
         }
+        new["guid"] = json!(Content(new.clone()).guid());
         store.associations.push(new);
     }
     if !created.is_empty() {

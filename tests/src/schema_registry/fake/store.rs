@@ -104,7 +104,9 @@ impl Store {
 
     /// The lookup of a producer. A second attempt has the metadata and the rules that a new version would get.
     pub fn look_up(&self, subject: &str, content: &Content, with_deleted: bool) -> Result<&Version, Error> {
-        self.check_references(subject, content, true)?;
+        if self.variant().is_confluent() {
+            self.check_references(subject, content, true)?;
+        }
         let in_subject = |name: &String| {
             self.with_content(name, content, with_deleted).or_else(|| {
                 let inheriting = content.inheriting(Some(&self.latest(name)?.content), &self.config(name));

@@ -3,7 +3,7 @@
 use replisome_tests::groups::wait_for_offsets;
 use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::KafkaCluster;
-use replisome_tests::schema_registry::{Apicurio, Fault};
+use replisome_tests::schema_registry::{Apicurio, Fault, contract};
 
 use super::*;
 
@@ -118,7 +118,7 @@ fn no_record_is_copied_if_the_registry_accepts_an_import_but_assigns_its_own_id(
 }
 
 #[test]
-fn apicurio_is_refused_before_any_write_and_works_with_translate() {
+fn apicurio_is_refused_before_any_write_works_with_translate_and_keeps_the_contract() {
     let apicurio = Apicurio::start();
     let setup = Setup::start("schemas-apicurio");
     let Setup { topic, subject, fleet, west, east } = &setup;
@@ -145,6 +145,9 @@ fn apicurio_is_refused_before_any_write_and_works_with_translate() {
         let referenced = apicurio.get(&format!("/subjects/customer/versions/{}", order["references"][0]["version"]));
         assert_eq!(referenced.expect("the version exists")["schema"], json!(west.registry.schema(customer_id)));
     }
+
+    // A test of its own would need another JVM.
+    contract::assert_kept(&apicurio, "apicurio");
 }
 
 #[test]
