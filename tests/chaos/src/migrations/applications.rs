@@ -232,13 +232,13 @@ impl<'a> Applications<'a> {
     }
 
     pub fn check_recovered(&mut self, site: Site, topic: &str) {
-        let log = self.clients[site as usize].read(topic, &mut self.serializers.deserializer(site));
+        let log = self.clients[site as usize].read(topic, &mut self.serializers.deserializer(site, topic));
         self.model.check_recovered(site, &log);
     }
 
     fn read(&self, site: Site) -> Vec<Record> {
         let (client, topic) = self.at(site);
-        client.read(&topic, &mut self.serializers.deserializer(site))
+        client.read(&topic, &mut self.serializers.deserializer(site, &topic))
     }
 
     fn create_topic(&mut self, site: Site, partitions: i32) -> String {

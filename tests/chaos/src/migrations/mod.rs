@@ -17,6 +17,7 @@ mod model;
 mod numbers;
 mod operator;
 mod outcome;
+mod registry_rules;
 mod remedies;
 mod reports;
 mod schemas;

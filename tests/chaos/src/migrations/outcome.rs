@@ -43,7 +43,11 @@ impl Outcome {
         transcript: Transcript,
         failures: Vec<String>,
     ) -> Self {
-        let names = choices.all.iter().map(|choice| format!("{choice:?}")).collect();
+        let mut names = Vec::from_iter(choices.all.iter().map(|choice| format!("{choice:?}")));
+        if choices.registers_schemas() {
+            names.push(format!("{:?}", choices.registry_rule()));
+            names.push(format!("{:?}", choices.subject_rule()));
+        }
         let mut harms = BTreeMap::<_, BTreeSet<_>>::new();
         for (_, harm) in found.keys() {
             if let Some(cause) = unavoidable::cause(choices, *harm) {

@@ -1,16 +1,20 @@
 //! The serializers of the applications. They use the registry of their site, and never Replisome.
 //!
 //! After its schema id, a key or value has the name of its schema, and then its text. A reader gets that text only if
-//! its registry has this schema under this id. So the model sees a wrong or an unknown id as a changed record.
+//! its registry gives it this schema for this id and the subject of its topic. So the model sees a wrong or an unknown id
+//! as a changed record.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use replisome_tests::schema_registry::{FakeRegistry, avro, framed, unframed};
-use serde_json::json;
+use replisome_tests::schema_registry::{Client, FakeRegistry, Variant, avro, framed, unframed};
+use replisome_tests::wait;
+use serde_json::{Value, json};
 
 use super::choices::Choice::*;
 use super::choices::{Choices, WAVE};
 use super::model::Record;
+use super::registry_rules::{RegistryRule, SubjectRule};
 use super::site::Site;
 
 /// No registry has this id, so a record with it must arrive unchanged.
@@ -20,6 +24,10 @@ const NO_SCHEMA: &str = "Binary";
 const IDS_PER_MIGRATION: i32 = 100;
 /// Registries assign ids above these ranges.
 const RESERVED_ID_MAX: i32 = IDS_PER_MIGRATION * (WAVE as i32 + 1);
+/// Longer than the time between a write and the next request.
+const FOLLOWER_LAG: Duration = Duration::from_millis(50);
+/// The subjects of a wave need several pages.
+const LIST_LENGTH_MAX: usize = 17;
 
 pub type Registries = [FakeRegistry; 3];
 
@@ -38,10 +46,19 @@ struct Schema {
 }
 
 /// Starts a registry for each site. They assign the same ids to different schemas.
-pub fn start_registries() -> Registries {
+pub fn start_registries(rule: RegistryRule) -> Registries {
     Site::ALL.map(|site| {
-        let registry = FakeRegistry::start();
-        reserve_id(&registry, "", "Last", RESERVED_ID_MAX + site as i32);
+        let is_old = rule == RegistryRule::OldRegistry && site == Site::East;
+        let registry = FakeRegistry::start_as(if is_old { Variant::OldConfluent } else { Variant::Confluent });
+        reserve_id(&registry, json!({"schema": avro("Last")}), RESERVED_ID_MAX + site as i32);
+        match rule {
+            RegistryRule::Followers => registry.set_lag(FOLLOWER_LAG),
+            RegistryRule::ShortLists => registry.set_list_limit(LIST_LENGTH_MAX),
+            RegistryRule::Normalizing => {
+                registry.ok("PUT", "/config/:.__GLOBAL:", &json!({"normalize": true}));
+            }
+            RegistryRule::OldRegistry | RegistryRule::DefaultRegistries => {}
+        }
         registry
     })
 }
@@ -61,13 +78,18 @@ impl<'a> Serializers<'a> {
         }
         self.versions += 1;
         let name = format!("Order{}v{}", choices.seed, self.versions);
+        let is_first = !self.value_schemas.contains_key(&origin);
         if choices.has(CheckSchemas) {
             // The owners keep the registries equal by themselves.
             for other in choices.sites().iter().filter(|other| **other != site) {
-                self.register_value(*other, &name);
+                self.register_value(*other, &name, is_first);
             }
         }
-        let id = self.register_value(site, &name);
+        let id = self.register_value(site, &name, is_first);
+        if choices.registry_rule() == RegistryRule::Followers {
+            // The next command of the operator must not overtake the follower.
+            wait::pass(FOLLOWER_LAG);
+        }
         let done = format!("{name} as id {id} at {site}");
         self.value_schemas.insert(origin, Schema { name, id });
         done
@@ -88,11 +110,13 @@ impl<'a> Serializers<'a> {
     }
 
     /// The deserializer of a new consumer, for keys and values.
-    pub fn deserializer(&self, site: Site) -> impl FnMut(&[u8]) -> String {
-        let mut schemas = BTreeMap::from([(UNKNOWN_ID, avro(NO_SCHEMA))]);
-        move |bytes| {
+    pub fn deserializer(&self, site: Site, topic: &str) -> impl FnMut(&'static str, &[u8]) -> String {
+        let registry = self.registry(site);
+        let mut schemas = BTreeMap::from([(("value", UNKNOWN_ID), avro(NO_SCHEMA))]);
+        move |part, bytes| {
             let Some((id, data)) = unframed(bytes) else { return String::from_utf8_lossy(bytes).into_owned() };
-            let schema = schemas.entry(id).or_insert_with(|| self.schema(site, id).unwrap_or_default());
+            let look_up = || registry.schema_as_consumer(&registry.subject_of(topic, part), id).unwrap_or_default();
+            let schema = schemas.entry((part, id)).or_insert_with(look_up);
             match String::from_utf8_lossy(data).split_once(' ') {
                 Some((name, text)) if schema.contains(&format!("{name:?}")) => text.to_owned(),
                 _ => format!("unreadable with id {id}"),
@@ -100,30 +124,41 @@ impl<'a> Serializers<'a> {
         }
     }
 
-    fn schema(&self, site: Site, id: i32) -> Option<String> {
-        let found = self.registries[site as usize].get(&format!("/schemas/ids/{id}?subject={}", self.context(site)))?;
-        found["schema"].as_str().map(str::to_owned)
-    }
-
-    fn register_value(&self, site: Site, name: &str) -> i32 {
+    fn register_value(&self, site: Site, name: &str, is_first: bool) -> i32 {
         let choices = self.choices;
-        let registry = &self.registries[site as usize];
+        let registry = self.registry(site);
+        let subject = choices.value_subject(site);
+        let config_path = format!("/config/{subject}");
+        let mut schema = json!({"schema": avro(name)});
+        match choices.subject_rule() {
+            SubjectRule::Metadata => schema["metadata"] = json!({"properties": {"release": name}}),
+            SubjectRule::OwnSettings if is_first => {
+                registry.ok("PUT", &config_path, &json!({"compatibility": "FULL", "normalize": true}));
+            }
+            SubjectRule::Alias if is_first => {
+                registry.ok("PUT", &config_path, &json!({"alias": format!("sales{}-value", choices.seed)}));
+            }
+            _ => {}
+        }
         if choices.has_any(&[CheckSchemas, CopySchemas, CopyIntoContext]) {
             let id = IDS_PER_MIGRATION * (1 + (choices.seed % WAVE) as i32) + self.versions;
-            reserve_id(registry, &self.context(site), name, id);
+            reserve_id(&registry, schema.clone(), id);
         }
-        registry.register(&(self.context(site) + &choices.value_subject(site)), &avro(name))
+        registry.register_json(&subject, &schema)
     }
 
-    /// The prefix of the subjects at a site.
-    fn context(&self, site: Site) -> String {
-        self.choices.schema_context(site).map(|context| format!(":{context}:")).unwrap_or_default()
+    /// The address that the applications have at a site.
+    fn registry(&self, site: Site) -> Client {
+        let registry: &Client = &self.registries[site as usize];
+        self.choices.schema_context(site).map_or_else(|| registry.clone(), |context| registry.in_context(&context))
     }
 }
 
-/// Makes a registry give this id to the schema with this name. No route copies the subject that holds it.
-fn reserve_id(registry: &FakeRegistry, context: &str, name: &str, id: i32) {
-    let subject = format!("{context}reserved-{id}-value");
+/// Makes a registry give this id to a schema. No route copies the subject that holds it.
+fn reserve_id(registry: &Client, mut schema: Value, id: i32) {
+    let subject = format!("reserved-{id}-value");
     registry.ok("PUT", &format!("/mode/{subject}"), &json!({"mode": "IMPORT"}));
-    registry.register_json(&subject, &json!({"schema": avro(name), "id": id, "version": 1}));
+    schema["id"] = json!(id);
+    schema["version"] = json!(1);
+    registry.register_json(&subject, &schema);
 }

@@ -26,7 +26,7 @@ pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
     if !wave[0].has(Choice::ApacheKafka) {
         addresses[Site::East as usize] = east.bootstrap();
     }
-    let registries = schemas::start_registries();
+    let registries = schemas::start_registries(wave[0].registry_rule());
     let has_schemas = wave.iter().any(|choices| !choices.has(Choice::NoSchemas));
     let mut fleet = start_fleet(addresses, has_schemas.then_some(&registries));
     let mut members = Vec::from_iter(wave.iter().map(|choices| Member {

@@ -22,8 +22,8 @@ const FETCH_BYTES_MAX: i32 = 8 << 20;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
 
-/// Returns the text of a key or a value.
-type Deserializer<'a> = dyn FnMut(&[u8]) -> String + 'a;
+/// Takes `"key"` or `"value"` and its bytes, and returns its text.
+type Deserializer<'a> = dyn FnMut(&'static str, &[u8]) -> String + 'a;
 
 impl Client {
     /// All records, ordered by partition and offset.
@@ -119,8 +119,8 @@ fn decode(data: PartitionData, first: i64, deserialize: &mut Deserializer<'_>, l
             let id = record.headers.get(ID_HEADER.as_bytes()).and_then(|id| string(id.as_ref()?).parse().ok());
             log.push(Record {
                 id: id.unwrap_or(RecordId::MAX),
-                key: record.key.as_deref().map(&mut *deserialize).unwrap_or_default(),
-                value: record.value.as_deref().map(&mut *deserialize),
+                key: record.key.as_deref().map(|bytes| deserialize("key", bytes)).unwrap_or_default(),
+                value: record.value.as_deref().map(|bytes| deserialize("value", bytes)),
                 timestamp: if record.timestamp_type == TimestampType::LogAppend {
                     max_timestamp
                 } else {
