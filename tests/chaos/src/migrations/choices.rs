@@ -248,11 +248,7 @@ impl Choice {
             }
             // Two producers would give different schemas the same version of a subject.
             CopySchemas | CopyIntoContext => &[Provenance, EngineRecords, Aggregate],
-            // A table needs the same ids in its keys.
-            TranslateKeys => {
-                &[Identical, EngineRecords, Compacted, Changelog, ShortTombstones, SmallRetention, EnableCompaction]
-            }
-            TranslateValues | OtherSubject | Schemaless | IgnoreId => &[Identical, EngineRecords],
+            TranslateValues | TranslateKeys | OtherSubject | Schemaless | IgnoreId => &[Identical, EngineRecords],
             ShortenRetention => &[Compacted, Changelog, ShortTombstones, SmallRetention, ShortRetention],
             EnableCompaction => &[Compacted, Changelog, ShortTombstones, SmallRetention],
             // Kafka refuses that.
@@ -359,6 +355,11 @@ impl Choices {
 
     pub fn registers_schemas(&self) -> bool {
         !self.has_any(&[NoSchemas, Schemaless])
+    }
+
+    /// A table needs the same ids in its keys, so its keys are text even if the route would translate them.
+    pub fn has_key_schemas(&self) -> bool {
+        self.has(TranslateKeys) && !self.is_compacted() && !self.has(EnableCompaction)
     }
 
     pub fn pairs(&self) -> impl Iterator<Item = [Choice; 2]> {

@@ -146,7 +146,8 @@ const MEANINGS: &[Meaning] = &[
     says("copying-failed", "--from-start", |choices, _| choices.has(RecreateTarget)),
     failed("topic-deleted", |choices, _| choices.has(DeletedTopic)),
     // Schemas.
-    says(ANY_CODE, "producers send translated keys", |choices, _| choices.has(TranslateKeys)),
+    says(ANY_CODE, "producers send translated keys", |choices, _| choices.has_key_schemas()),
+    says("schema-details", "is the latest at the source", has_several_schema_writers),
     says(ANY_CODE, "the reverse route gets --schemas translate", keeps_schema_ids),
     says(ANY_CODE, "it does not get --schemas translate", keeps_schema_ids),
     says("note", "gets --schemas translate", keeps_schema_ids),
@@ -363,6 +364,11 @@ fn cannot_follow_purge(choices: &Choices, report: &Report) -> bool {
 /// Only a topic that has had producers needs the broker's time.
 fn restamps(choices: &Choices, _: &Report) -> bool {
     choices.has(LogAppendTime) && (choices.has(BothDirections) || !choices.has(Stay))
+}
+
+/// Each registry gets their versions in another order.
+fn has_several_schema_writers(choices: &Choices, _: &Report) -> bool {
+    choices.has_any(&[Aggregate, BothDirections]) || choices.has(ChainTail) && !choices.has(Stay)
 }
 
 /// Other migrations have ids in the same registries.

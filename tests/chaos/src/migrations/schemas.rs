@@ -38,6 +38,7 @@ pub struct Serializers<'a> {
     key_schemas: BTreeMap<Site, Schema>,
     value_schemas: BTreeMap<Site, Schema>,
     versions: i32,
+    has_moved: bool,
 }
 
 struct Schema {
@@ -65,18 +66,26 @@ pub fn start_registries(rule: RegistryRule) -> Registries {
 
 impl<'a> Serializers<'a> {
     pub fn new(choices: &'a Choices, registries: &'a Registries) -> Self {
-        Self { choices, registries, key_schemas: BTreeMap::new(), value_schemas: BTreeMap::new(), versions: 0 }
+        Self {
+            choices,
+            registries,
+            key_schemas: BTreeMap::new(),
+            value_schemas: BTreeMap::new(),
+            versions: 0,
+            has_moved: false,
+        }
     }
 
     /// The producer from `origin` starts at `site` with a new schema for its values. Returns what it has registered.
     pub fn evolve(&mut self, origin: Site, site: Site) -> String {
         let choices = self.choices;
-        if choices.has(TranslateKeys) {
+        if choices.has_key_schemas() {
             let name = format!("Key{}", choices.seed);
             let id = self.registries[site as usize].register(&(choices.topic(site) + "-key"), &avro(&name));
             self.key_schemas.insert(origin, Schema { name, id });
         }
         self.versions += 1;
+        self.has_moved |= site != origin;
         let name = format!("Order{}v{}", choices.seed, self.versions);
         let is_first = !self.value_schemas.contains_key(&origin);
         if choices.has(CheckSchemas) {
@@ -143,6 +152,15 @@ impl<'a> Serializers<'a> {
         if choices.has_any(&[CheckSchemas, CopySchemas, CopyIntoContext]) {
             let id = IDS_PER_MIGRATION * (1 + (choices.seed % WAVE) as i32) + self.versions;
             reserve_id(&registry, schema.clone(), id);
+            // After a switch, a route may translate, while the one to north still needs an id that is free there.
+            let to_north = choices.routes().into_iter().find(|route| route.target == Site::North);
+            if let Some(route) = to_north
+                && route.source != site
+                && self.has_moved
+                && !choices.has_any(&[CheckSchemas, Identical])
+            {
+                reserve_id(&self.registry(route.source), schema.clone(), id);
+            }
         }
         registry.register_json(&subject, &schema)
     }

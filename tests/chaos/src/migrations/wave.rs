@@ -15,6 +15,9 @@ use super::setup::POOL;
 use super::site::Site;
 use super::steps::{self, Fault, Step};
 
+/// The routes of a wave share the limit. The default would make their checks time out.
+const REGISTRY_RATE: &str = "--property=schema.registry.max.requests.per.second=1000";
+
 pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
     let faults = Vec::from_iter(steps::of(&wave[0]).iter().filter_map(Step::fault));
     let west = Proxy::to(brokers[Site::West as usize]);
@@ -102,7 +105,8 @@ fn start_fleet(addresses: [&str; 3], registries: Option<&Registries>) -> Fleet {
     for (site, address) in Site::ALL.iter().zip(addresses) {
         let add = ["cluster", "add", &site.to_string(), "--bootstrap", address, "--timeout", "50s"];
         let registry = registries.map(|registries| format!("--schema-registry={}", registries[*site as usize].url()));
-        fleet.ok(&[&add, registry.as_deref().as_slice()].concat());
+        let of_registry = registry.as_deref().map_or(Vec::new(), |registry| vec![registry, REGISTRY_RATE]);
+        fleet.ok(&[&add[..], &of_registry[..]].concat());
     }
     fleet
 }
