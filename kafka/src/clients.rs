@@ -6,6 +6,7 @@ use std::sync::Arc;
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
 use common::file::{self, VALUE_MIB_MAX};
+use common::ids::RouteName;
 use common::route_options::RouteOptions;
 
 use crate::client::Clients;
@@ -81,13 +82,14 @@ impl Clients for KafkaClients {
 
     fn schema_resolver(
         &self,
+        route: &RouteName,
         source: &ClusterConfig,
         target: &ClusterConfig,
         options: &RouteOptions,
     ) -> Result<Box<dyn SchemaResolver>, Error> {
         let source = Registry::new(source.name.clone(), self.registry_transport(source)?);
         let target = Registry::new(target.name.clone(), self.registry_transport(target)?);
-        Ok(Box::new(Resolver::new(Registries::new(source, target, options)?)))
+        Ok(Box::new(Resolver::new(route.clone(), Registries::new(source, target, options)?)))
     }
 
     fn secrets(&self, cluster: &ClusterConfig) -> Option<u64> {

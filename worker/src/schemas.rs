@@ -111,7 +111,7 @@ impl<C: Clients> SchemaThread<C> {
     fn resolve(&mut self, Assignment { route, grant }: &Assignment, schema: SchemaUse) -> Result<Resolved, Error> {
         let key = (route.name.clone(), route.incarnation);
         if !self.resolvers.contains_key(&key) {
-            let resolver = self.clients.schema_resolver(&route.source, &route.target, &route.options)?;
+            let resolver = self.clients.schema_resolver(&route.name, &route.source, &route.target, &route.options)?;
             self.resolvers
                 .insert(key.clone(), RouteResolver { resolver, tables: TableGuard::default(), routes: Vec::new() });
         }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
+use common::ids::RouteName;
 use common::route_options::RouteOptions;
 
 use crate::client::admin::ClusterAdmin;
@@ -69,6 +70,7 @@ pub trait Clients: Blocking + 'static {
     /// A client of the schema registries of both clusters, for a route with these options.
     fn schema_resolver(
         &self,
+        _route: &RouteName,
         source: &ClusterConfig,
         _target: &ClusterConfig,
         _options: &RouteOptions,

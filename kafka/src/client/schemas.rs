@@ -28,7 +28,8 @@ pub trait SchemaResolver: Send {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Resolved {
     Id(SchemaId),
-    /// The keys of the topic have no subject, and only look as if they had ids. They are copied unchanged.
+    /// The keys of the topic have no subject, and only look as if they had ids. Those with the same
+    /// `SchemaUse::is_doubtful` are copied unchanged.
     BinaryKeys,
 }
 

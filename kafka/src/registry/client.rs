@@ -148,7 +148,8 @@ impl Registry {
         if self.context_prefix.is_empty() || self.get_if_supported::<Vec<String>>("/contexts")?.is_some() {
             return Ok(());
         }
-        let text = format!("{self} has no contexts; use --schemas translate without --schema-context");
+        let text =
+            format!("{self} has no contexts; use --schemas translate, and a single dot for it in --schema-context");
         Err(Error::new(ErrorKind::Unsupported, text))
     }
 

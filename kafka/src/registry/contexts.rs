@@ -9,7 +9,7 @@ use common::ids::TopicName;
 use common::route_options::{RouteOptions, Schemas};
 
 use super::client::SubjectList;
-use super::names::{Contexts, NamePatterns, is_key_or_value, subject_of, topic_of};
+use super::names::{Contexts, NamePatterns, is_key_or_value, is_topic_record_name, subject_of, topic_of};
 use super::report::{Finding, FindingKind};
 use crate::client::schemas::TopicPair;
 use crate::transform::{Field, is_schemaless};
@@ -82,21 +82,25 @@ impl ContextCheck<'_> {
     fn check_target(&self, topics: &TopicPair, contexts: &Contexts) -> Option<Finding> {
         let topic = &topics.source;
         let own = subject_of(topic, Field::Value);
-        if self.at_source.names.contains(&own) || self.linked.contains(&own) || !self.at_source.is_complete {
-            return None;
-        }
+        let has_own = self.at_source.names.contains(&own) || self.linked.contains(&own) || !self.at_source.is_complete;
+        let record_name = with_prefix_of(self.at_source, topic).find(|name| is_topic_record_name(name, topic, ""));
+        let cause = match record_name {
+            _ if !has_own => format!("has no subject {own}"),
+            Some(subject) if contexts.target.is_some() => format!("has the subject {subject}"),
+            _ => return None,
+        };
         let text = match (&contexts.source, &contexts.target) {
             // Its consumers have that setting already.
             (Some(_), Some(_)) => return None,
             (None, Some(context)) => format!(
-                "topic {topic} has no subject {own}, so in context {context} its consumers find a schema only if they \
-                 have the subject name strategy of the producer; set it, or use --schemas translate"
+                "topic {topic} {cause}, so in context {context} its consumers find a schema only if they \
+                 have the subject name strategy of the producer; set it, or use --schemas translate without a context"
             ),
             (_, None) => {
                 let shadow = foreign_subject(self.at_target, &topics.target, Field::Value);
                 let ForeignSubject { name, context } = shadow.filter(|shadow| is_key_or_value(&shadow.name))?;
                 format!(
-                    "topic {topic} has no subject {own}, so its consumers at the target first try the ids of subject \
+                    "topic {topic} {cause}, so its consumers at the target first try the ids of subject \
                      {name} in context {context}; delete that subject permanently, or use a new route with --rename"
                 )
             }
@@ -122,17 +126,20 @@ impl ForeignSubject {
         let Self { name, context } = self;
         let place = if context == DEFAULT_CONTEXT { "the default context" } else { &format!("context {context}") };
         format!(
-            "subject {name} is in {place} of the source, so topic {topic} needs a route with --schemas copy \
-             --schema-context {context}:{context} and no topics of other contexts"
+            "subject {name} is in {place} of the source, so topic {topic} needs a route with --schema-context \
+             {context}:{context} and no topics of other contexts"
         )
     }
 }
 
 /// Whether the route's context has a subject that is named after this field of a topic.
 pub(super) fn has_subject(list: &SubjectList, topic: &TopicName, field: Field) -> bool {
+    with_prefix_of(list, topic).any(|name| is_named_after(name, topic, field))
+}
+
+fn with_prefix_of<'a>(list: &'a SubjectList, topic: &TopicName) -> impl Iterator<Item = &'a String> {
     let prefix = format!("{topic}-");
-    let mut candidates = list.names.range(prefix.clone()..).take_while(|name| name.starts_with(&prefix));
-    candidates.any(|name| is_named_after(name, topic, field))
+    list.names.range(prefix.clone()..).take_while(move |name| name.starts_with(&prefix))
 }
 
 /// A subject of another context that is named after this field of a topic.
@@ -188,7 +195,8 @@ mod tests {
             (Schemas::Translate, "", "shop.Pay", "", None),
             (Schemas::Copy, ".west", "shop.Pay", "", Some(ContextLookup)),
             (Schemas::Copy, ".west", "pay-shop.Pay", "", Some(ContextLookup)),
-            (Schemas::Copy, ".west", "pay-value shop.Pay", "", None),
+            (Schemas::Copy, ".west", "pay-value pay-shop.Key", "", Some(ContextLookup)),
+            (Schemas::Copy, ".west", "pay-value pay-common shop.Pay", "", None),
             (Schemas::Copy, ".west", "refunds-value", "", None),
             (Schemas::Copy, ".team:.team", "shop.Pay", "", None),
         ] {

@@ -11,6 +11,8 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use common::bug::{self, Bug};
+use common::command;
+use common::ids::RouteName;
 use common::record_rules::IdMode;
 
 use super::client::{Registry, SubjectList, is_outage};
@@ -44,6 +46,7 @@ pub struct RecentSubjects(Option<(SubjectList, Instant)>);
 
 /// The search for one id.
 pub struct Locator<'a, 'r> {
+    pub route: &'a RouteName,
     pub replication: &'a mut Replication<'r>,
     pub subjects: &'a mut RecentSubjects,
     pub topics: &'a TopicPair,
@@ -103,7 +106,7 @@ impl Locator<'_, '_> {
         };
         Ok(match found {
             Some((subject, version)) if has_own_subject => self.found(&subject, version, false),
-            Some((subject, version)) => self.without_own_subject(&subject, version),
+            Some((subject, version)) => self.without_own_subject(&subject, version)?,
             None => self.unknown_id(has_own_subject),
         })
     }
@@ -131,7 +134,7 @@ impl Locator<'_, '_> {
             Some(foreign) => foreign.explain(topic),
             None => format!(
                 "in {source}, consumers of topic {topic} get schema id {id} from another context; give it to \
-                 --schema-context, with --schemas copy"
+                 --schema-context"
             ),
         })
     }
@@ -169,6 +172,7 @@ impl Locator<'_, '_> {
         {
             return Ok(Some(found));
         }
+        // If a text has several ids, Confluent's registry names only the subjects of the newest.
         search_in(source.subjects()?.names)
     }
 
@@ -182,37 +186,52 @@ impl Locator<'_, '_> {
     }
 
     /// Judges a valid id in a field without a subject of its own.
-    fn without_own_subject(&self, subject: &str, version: Rc<Version>) -> Location {
-        let SchemaUse { field, id, mode } = self.used;
+    fn without_own_subject(&self, subject: &str, version: Rc<Version>) -> Result<Location, Error> {
+        let SchemaUse { field, id, mode, .. } = self.used;
         let topic = &self.topics.source;
-        // `TOPIC-RECORDNAME` does not say that the keys have schemas too. Only a serializer writes a GUID.
-        let has_schemas = self.is_topic_named()
-            || (field == Field::Value && is_topic_record_name(subject, topic, &version.schema.text))
-            || matches!(id, SchemaId::Guid(_));
+        // Only a serializer writes a GUID.
+        let has_schemas =
+            self.is_topic_named() || matches!(id, SchemaId::Guid(_)) || self.names_values(subject, &version.schema)?;
         let is_of_other_topic = self.relation(subject) == Relation::OfOtherTopic;
         if mode == IdMode::Keep {
             if field == Field::Key && is_of_other_topic && subject.ends_with("-value") {
-                return Location::NoSchema;
+                return Ok(Location::NoSchema);
             }
-            return self.found(subject, version, !has_schemas);
+            return Ok(self.found(subject, version, !has_schemas));
         }
         // A route of 0.3.0 names all topics, so the subject of another topic needs a confirmation of its own.
-        let confirmation = match (has_schemas, is_of_other_topic) {
-            (true, false) => return self.found(subject, version, false),
-            (true, true) => "the subject to --subjects",
-            (false, true) => "the subject to --subjects and the topic to --schema-topics",
-            (false, false) => "the topic to --schema-topics",
-        };
-        Location::Unknown(format!(
-            "a {field} seems to have schema id {id} of subject {subject}, but there is no subject {}; if the records \
-             have that schema, add {confirmation}; {}",
+        if has_schemas && !is_of_other_topic {
+            return Ok(self.found(subject, version, false));
+        }
+        // An update replaces a whole list.
+        let extended = |patterns: &[String], name: &str| [patterns, &[regex::escape(name)]].concat();
+        let options = &self.replication.registries.options;
+        let mut update = command!("replisome route update {}", self.route);
+        if is_of_other_topic {
+            update = update.with("--subjects", extended(&options.subjects, subject));
+        }
+        if !has_schemas {
+            update = update.with("--schema-topics", extended(&options.schema_topics, topic.as_str()));
+        }
+        Ok(Location::Unknown(format!(
+            "a {field} seems to have schema id {id} of subject {subject}, but there is no subject {}; {}; if the \
+             records have that schema: {update}",
             subject_of(topic, field),
             remedy_for_binary_data(self.used)
-        ))
+        )))
+    }
+
+    /// Whether this is a value with a subject `TOPIC-RECORDNAME`. Keys get such subjects too, unless they have their own.
+    fn names_values(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
+        let topic = &self.topics.source;
+        if self.used.field != Field::Value || !is_topic_record_name(subject, topic, &schema.text) {
+            return Ok(false);
+        }
+        Ok(!self.used.is_doubtful || self.replication.registries.source.has_versions(&subject_of(topic, Field::Key))?)
     }
 
     fn unknown_id(&self, has_own_subject: bool) -> Location {
-        let SchemaUse { field, id, mode } = self.used;
+        let SchemaUse { field, id, mode, .. } = self.used;
         let source = &self.replication.registries.source;
         let remedy = match (field, mode, id) {
             (Field::Key, IdMode::Keep, _) if !has_own_subject => return Location::NoSchema,
@@ -235,7 +254,7 @@ impl Locator<'_, '_> {
 }
 
 /// What releases a field that has no schemas. The values of a topic with such keys may have them.
-pub fn remedy_for_binary_data(SchemaUse { field, id, mode }: SchemaUse) -> String {
+pub fn remedy_for_binary_data(SchemaUse { field, id, mode, .. }: SchemaUse) -> String {
     let for_topic = "add the topic to --schemaless-topics";
     let for_keys = match mode {
         IdMode::Keep => format!("add --ignore-schema-id {id}"),

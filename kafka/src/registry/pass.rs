@@ -107,7 +107,6 @@ impl<'a> Pass<'a> {
         source.check_context()?;
         target.check_context()?;
         report.is_list_cut = !at_source.is_complete;
-        report.ambiguous_topics = self.ambiguous_topics(&at_source);
         if report.is_list_cut && !options.subjects.is_empty() {
             let text = format!("{source} lists only its first subjects, so --subjects may match more");
             report.findings.push(Finding::new(FindingKind::Unknown, &text));
@@ -160,6 +159,7 @@ impl<'a> Pass<'a> {
             }
         }
         let linked = &self.linked_names(report);
+        report.ambiguous_topics = self.ambiguous_topics(&at_source, linked);
         let schema_topics = &self.registries.schema_topics;
         let contexts = ContextCheck { options, schema_topics, at_source: &at_source, at_target: &at_target, linked };
         report.topic_findings = contexts.findings(&self.scope.topics);
@@ -178,17 +178,18 @@ impl<'a> Pass<'a> {
         linked.map(|(subject, _)| subject.source.clone()).collect()
     }
 
-    fn ambiguous_topics(&self, list: &SubjectList) -> Vec<TopicName> {
+    fn ambiguous_topics(&self, list: &SubjectList, linked: &BTreeSet<String>) -> Vec<TopicName> {
         let Registries { patterns, options, .. } = self.registries;
         let fits_any_topic = |subject: &String| !is_key_or_value(subject) || patterns.matches(subject);
         if !options.translate_keys && !list.names.iter().any(fits_any_topic) {
             return Vec::new();
         }
         let schemaless = NamePatterns::new(&options.schemaless_topics);
-        let of_values = list.names.iter().filter(|subject| !subject.ends_with("-key"));
+        let names = &list.names | linked;
+        let of_values = names.iter().filter(|subject| !subject.ends_with("-key"));
         let with_subject = BTreeSet::from_iter(of_values.filter_map(|subject| topic_of(subject)));
         let has_subjects = |topic: &str| {
-            with_subject.contains(topic) && (!options.translate_keys || list.names.contains(&format!("{topic}-key")))
+            with_subject.contains(topic) && (!options.translate_keys || names.contains(&format!("{topic}-key")))
         };
         let is_clear = |topic: &str| has_subjects(topic) || schemaless.as_ref().is_ok_and(|all| all.matches(topic));
         self.scope.topics.iter().map(|pair| &pair.source).filter(|topic| !is_clear(topic.as_str())).cloned().collect()

@@ -7,7 +7,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use common::ids::TopicName;
+use common::ids::{RouteName, TopicName};
 use common::printable;
 use common::record_rules::IdMode;
 
@@ -27,21 +27,32 @@ use crate::transform::{Field, SchemaId, SchemaUse};
 const CONFIRM_AFTER: Duration = Duration::from_secs(30);
 /// For how long a failure is returned to all partitions that retry. If it took longer to find, that time applies.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(1);
+/// Each binary key can look like another id. Keys with schemas have only a few false ones, as those of erased versions.
+const FALSE_KEY_IDS_MAX: usize = 16;
 /// A few megabytes.
 const CACHE_ENTRIES_MAX: usize = 50_000;
 /// All workers meet a new id at the same moment, and Apicurio makes a version of each concurrent write.
 const WRITE_JITTER_MS_MAX: u64 = 250;
 
 pub struct Resolver {
+    route: RouteName,
     registries: Registries,
     subjects: RecentSubjects,
     cache: BTreeMap<(TopicPair, SchemaUse), Entry>,
     /// The `Schema::text_hash` that each id had in a source topic when it was first resolved.
-    source_hashes: BTreeMap<(TopicName, SchemaUse), u64>,
-    /// The source topics whose keys have no schemas, and when that was last checked.
-    schemaless_keys: BTreeMap<TopicName, Instant>,
+    source_hashes: BTreeMap<(TopicName, Field, SchemaId), u64>,
+    /// By source topic and `SchemaUse::is_doubtful`.
+    false_key_ids: BTreeMap<(TopicName, bool), FalseIds>,
     /// The fields whose alias is copied, or that have none. The leader follows later changes.
     checked_aliases: BTreeSet<(TopicPair, Field)>,
+}
+
+/// The ids without a schema since the last one that had one.
+#[derive(Default)]
+struct FalseIds {
+    ids: BTreeSet<SchemaId>,
+    /// When a lookup last exceeded the bound.
+    exhausted_at: Option<Instant>,
 }
 
 #[derive(Clone)]
@@ -57,6 +68,7 @@ enum Resolution {
     /// The id at the target, and `Schema::text_hash` of its schema there.
     Present(SchemaId, u64),
     NoSchema,
+    BinaryKeys,
     /// It can be written.
     Missing,
     /// With the reason and the remedy.
@@ -72,37 +84,43 @@ enum Confirmation {
 }
 
 impl Resolver {
-    pub fn new(registries: Registries) -> Self {
+    pub fn new(route: RouteName, registries: Registries) -> Self {
         Self {
+            route,
             registries,
             subjects: RecentSubjects::default(),
             cache: BTreeMap::new(),
             source_hashes: BTreeMap::new(),
-            schemaless_keys: BTreeMap::new(),
+            false_key_ids: BTreeMap::new(),
             checked_aliases: BTreeSet::new(),
         }
     }
 
     /// Writes nothing.
     ///
-    /// Each binary key can look like another id. So unless a subject or the operator says that keys have schemas, one
-    /// without a schema stands for all keys of its topic, until the next check.
+    /// Unless a subject or the operator says that keys have schemas, their lookups have a bound.
     fn look_up(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
         let is_kept_key = used.field == Field::Key && used.mode == IdMode::Keep;
         if !is_kept_key || self.registries.schema_topics.matches(topics.source.as_str()) {
             return self.look_up_id(topics, used);
         }
-        let resolution = match self.schemaless_keys.get(&topics.source).copied() {
-            Some(checked_at) if checked_at.elapsed() < CONFIRM_AFTER => return Ok(Resolution::NoSchema),
+        let key = (topics.source.clone(), used.is_doubtful);
+        let resolution = match self.false_key_ids.get(&key).and_then(|found| found.exhausted_at) {
+            Some(exhausted_at) if exhausted_at.elapsed() < CONFIRM_AFTER => return Ok(Resolution::BinaryKeys),
             Some(_) => self.look_up_id(topics, used).unwrap_or(Resolution::NoSchema),
             None => self.look_up_id(topics, used)?,
         };
-        if matches!(resolution, Resolution::NoSchema) {
-            self.schemaless_keys.insert(topics.source.clone(), Instant::now());
-        } else {
-            self.schemaless_keys.remove(&topics.source);
+        if !matches!(resolution, Resolution::NoSchema) {
+            self.false_key_ids.remove(&key);
+            return Ok(resolution);
         }
-        Ok(resolution)
+        let found = self.false_key_ids.entry(key).or_default();
+        if found.ids.len() < FALSE_KEY_IDS_MAX {
+            found.ids.insert(used.id);
+            return Ok(resolution);
+        }
+        found.exhausted_at = Some(Instant::now());
+        Ok(Resolution::BinaryKeys)
     }
 
     fn look_up_id(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
@@ -117,7 +135,7 @@ impl Resolver {
 
     /// Only the response of a registry takes a known id away.
     fn renew(&mut self, topics: &TopicPair, used: SchemaUse, expired: Option<Entry>) -> Result<Resolution, Error> {
-        let at_source = match self.source_hashes.get(&(topics.source.clone(), used)) {
+        let at_source = match self.source_hashes.get(&(topics.source.clone(), used.field, used.id)) {
             Some(hash) => confirm(&self.registries.source, &topics.source, used, *hash),
             None => Confirmation::Unknown,
         };
@@ -143,7 +161,8 @@ impl Resolver {
     fn reassigned(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
         let may_write = || false;
         let mut replication = Replication::new(&self.registries, used.mode, Some(topics), &may_write);
-        let locator = Locator { replication: &mut replication, subjects: &mut self.subjects, topics, used };
+        let locator =
+            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
         let why = match locator.locate()? {
             Location::Unknown(why) => why,
             Location::Found { .. } | Location::NoSchema => format!(
@@ -192,7 +211,8 @@ impl Resolver {
     fn replicate(&mut self, topics: &TopicPair, used: SchemaUse, writes: bool) -> Result<Resolution, Error> {
         let may_write = || writes;
         let mut replication = Replication::new(&self.registries, used.mode, Some(topics), &may_write);
-        let locator = Locator { replication: &mut replication, subjects: &mut self.subjects, topics, used };
+        let locator =
+            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
         let (subject, version, is_ambiguous) = match locator.locate()? {
             Location::Found { subject, version, is_ambiguous } => (subject, version, is_ambiguous),
             Location::NoSchema => return Ok(Resolution::NoSchema),
@@ -214,7 +234,9 @@ impl Resolver {
         for original in &histories.source {
             let sibling = SchemaUse { id: SchemaId::Number(original.id), ..used };
             if self.source_hashes.len() < CACHE_ENTRIES_MAX {
-                self.source_hashes.entry((topics.source.clone(), sibling)).or_insert(original.schema.text_hash());
+                self.source_hashes
+                    .entry((topics.source.clone(), used.field, sibling.id))
+                    .or_insert(original.schema.text_hash());
             }
             let Some(copy) = histories.copy_of(original) else { continue };
             let result = Ok(Resolution::Present(SchemaId::Number(copy.id), copy.schema.text_hash()));
@@ -301,7 +323,7 @@ impl SchemaResolver for Resolver {
                 self.copy_alias(topics, used)?;
                 Ok(Resolved::Id(id))
             }
-            Resolution::NoSchema if self.schemaless_keys.contains_key(&topics.source) => Ok(Resolved::BinaryKeys),
+            Resolution::BinaryKeys => Ok(Resolved::BinaryKeys),
             Resolution::NoSchema => Ok(Resolved::Id(used.id)),
             Resolution::Impossible(why) => Err(Error::new(ErrorKind::InvalidRecord, printable::line(&why))),
             Resolution::Missing => unreachable!("schema id {} could be written", used.id),

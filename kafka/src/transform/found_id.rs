@@ -5,11 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use uuid::Uuid;
 
 use super::body::Body;
-use super::schema_id::{Field, SchemaId, locate};
+use super::schema_id::{Field, PREFIX_BYTES, SchemaId, locate};
 use crate::batch::{Damaged, RawRecord};
-
-/// The magic byte and the id.
-const PREFIX_BYTES: usize = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct FoundId {

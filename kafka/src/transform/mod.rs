@@ -311,7 +311,7 @@ impl CompiledPeriod {
                 return None;
             }
         }
-        Some(SchemaUse { field, id, mode })
+        Some(SchemaUse { field, id, mode, is_doubtful: schema_id::is_doubtful(body, field, mode) })
     }
 }
 

@@ -16,6 +16,8 @@ use super::body::Body;
 
 const NUMBER_MAGIC: u8 = 0;
 const GUID_MAGIC: u8 = 1;
+/// The magic byte and the id.
+pub(super) const PREFIX_BYTES: usize = 5;
 
 /// The schema that a record names, and how the route treats its id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -24,6 +26,8 @@ pub struct SchemaUse {
     /// The id at the source.
     pub id: SchemaId,
     pub mode: IdMode,
+    /// Whether the record suggests binary data. That matters only for a field without a subject of its own.
+    pub is_doubtful: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -69,6 +73,20 @@ pub(super) fn locate(body: &Body<'_>, field: Field) -> Option<Located> {
         _ => return None,
     };
     Some(Located { id, position: body.position_of(encoded) })
+}
+
+/// A kept key is doubtful if it can be a number of 8 bytes. A translated value is doubtful if its key has an id, and it
+/// can be such a number or has the same id: a subject `TOPIC-RECORDNAME` may then be only for the keys.
+pub(super) fn is_doubtful(body: &Body<'_>, field: Field, mode: IdMode) -> bool {
+    match (field, mode, body.key, body.value) {
+        (Field::Key, IdMode::Keep, Some(key @ [NUMBER_MAGIC, ..]), _) => key.len() == size_of::<i64>(),
+        (Field::Value, IdMode::Translate, Some(key), Some(value @ [NUMBER_MAGIC, ..])) => {
+            let is_alike = value.len() == size_of::<i64>()
+                || key.first_chunk::<PREFIX_BYTES>() == value.first_chunk::<PREFIX_BYTES>();
+            is_alike && locate(body, Field::Key).is_some()
+        }
+        _ => false,
+    }
 }
 
 impl Located {

@@ -34,8 +34,9 @@ const KNOWN_MAX: usize = 100_000;
 pub(super) struct SchemaIds {
     known: BTreeMap<SchemaUse, Known>,
     awaited: Option<Box<Awaited>>,
-    /// Set while the keys are binary data: what the latest one looked like. Only that one is confirmed.
-    binary_key: Cell<Option<SchemaUse>>,
+    /// Set while the keys are binary data: what the latest one looked like. Only that one is confirmed. Numbers
+    /// of 8 bytes say nothing about other keys, so the index is `SchemaUse::is_doubtful`.
+    binary_keys: [Cell<Option<SchemaUse>>; 2],
     /// The lookup that is in flight.
     lookup: Option<RequestId>,
     /// When the known ids are confirmed next.
@@ -64,13 +65,17 @@ struct Awaited {
 
 impl SchemaIds {
     pub(super) fn get(&self, schema: SchemaUse) -> Option<SchemaId> {
-        if self.binary_key.get().is_some_and(|key| is_same_field(key, schema)) {
-            self.binary_key.set(Some(schema));
+        if self.binary_key(schema).get().is_some_and(|key| is_alike(key, schema)) {
+            self.binary_key(schema).set(Some(schema));
             return Some(schema.id);
         }
         let known = self.known.get(&schema).filter(|known| !known.is_expired)?;
         known.is_used.set(true);
         Some(known.target_id)
+    }
+
+    fn binary_key(&self, schema: SchemaUse) -> &Cell<Option<SchemaUse>> {
+        &self.binary_keys[usize::from(schema.is_doubtful)]
     }
 
     pub(super) fn wait_for(&mut self, schema: SchemaUse, offset: i64) {
@@ -124,7 +129,7 @@ impl SchemaIds {
                     known.is_expired |= !known.is_used.get();
                 }
                 let in_use = self.known.iter().filter(|(_, known)| !known.is_expired).map(|(schema, _)| *schema);
-                in_use.chain(self.binary_key.get()).collect()
+                in_use.chain(self.binary_keys.iter().filter_map(Cell::get)).collect()
             }
         };
         if schemas.is_empty() {
@@ -161,12 +166,12 @@ impl SchemaIds {
                             earlier.target_id
                         ));
                     }
-                    self.binary_key.get_mut().take_if(|key| is_same_field(*key, schema));
+                    self.binary_keys[usize::from(schema.is_doubtful)].get_mut().take_if(|key| is_alike(*key, schema));
                     self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
                 Ok(Resolved::BinaryKeys) => {
-                    self.known.retain(|known, _| !is_same_field(*known, schema));
-                    self.binary_key.set(Some(schema));
+                    self.known.retain(|known, _| !is_alike(*known, schema));
+                    self.binary_key(schema).set(Some(schema));
                     self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
                 Err(error) => {
@@ -183,8 +188,8 @@ impl SchemaIds {
     }
 }
 
-fn is_same_field(one: SchemaUse, other: SchemaUse) -> bool {
-    (one.field, one.mode) == (other.field, other.mode)
+fn is_alike(one: SchemaUse, other: SchemaUse) -> bool {
+    SchemaUse { id: other.id, ..one } == other
 }
 
 #[cfg(test)]
@@ -196,7 +201,7 @@ mod tests {
     use super::*;
 
     fn key(id: i32) -> SchemaUse {
-        SchemaUse { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep }
+        SchemaUse { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep, is_doubtful: false }
     }
 
     /// Responds to the lookup that is due, which must be for this schema.
@@ -253,6 +258,7 @@ mod tests {
         respond(&mut ids, key(1), Ok(Resolved::BinaryKeys), now);
         assert_eq!(ids.get(key(2)), Some(key(2).id));
         assert_eq!(ids.get(SchemaUse { field: Field::Value, ..key(3) }), None);
+        assert_eq!(ids.get(SchemaUse { is_doubtful: true, ..key(3) }), None);
 
         respond(&mut ids, key(2), Ok(Resolved::Id(key(2).id)), now + CONFIRM_INTERVAL);
         assert_eq!(ids.get(key(3)), None);

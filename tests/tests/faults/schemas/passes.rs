@@ -27,8 +27,10 @@ fn a_worker_copies_an_alias_under_its_new_name_and_the_leader_follows_its_subjec
     assert_eq!(east.writes(), [""; 0]);
 
     let topics = pair("sales", "dr.sales");
-    let used = SchemaUse { field: Field::Value, id: SchemaId::Number(id), mode: IdMode::Keep };
-    Resolver::new(Route::new(&west, &east, Schemas::Copy).registries).resolve(&topics, used).unwrap();
+    let used = SchemaUse { field: Field::Value, id: SchemaId::Number(id), mode: IdMode::Keep, is_doubtful: false };
+    Resolver::new("route".parse().unwrap(), Route::new(&west, &east, Schemas::Copy).registries)
+        .resolve(&topics, used)
+        .unwrap();
     assert_eq!(east.look_up_as_producer("dr.sales-value", &json!({"schema": avro("Sale")})), Ok(id));
     let next = west.register("shop.Sale", NO_FIELDS);
     Route::new(&west, &east, Schemas::Copy).of([topics]).pass(&[]);

@@ -108,6 +108,14 @@ fn an_id_of_another_context_is_held_whatever_the_default_context_has() {
             assert!(reason.contains("--schema-context .team:.team") && !reason.contains("--subjects"), "{reason}");
         }
         assert_eq!(sites.east.writes(), [""; 0]);
+
+        sites.east.occupy_ids(5);
+        for context in [".team:.team", ".team:."] {
+            let options = RouteOptions { schema_context: context.to_owned(), ..mode(Schemas::Translate) };
+            let copy_id = if context == ".team:." { 6 } else { 1 };
+            assert_eq!(sites.worker(&options).copy(&with_value(id)), Ok(with_value(copy_id)));
+            assert!(sites.east.schema_as_consumer("pay-value", copy_id).unwrap().contains("Payment"));
+        }
     }
 }
 
@@ -158,24 +166,78 @@ fn a_topic_has_schemas_by_an_alias_by_a_record_name_or_by_the_flag() {
 }
 
 #[test]
+fn an_association_gives_schemas_only_to_its_field() {
+    let sites = Sites::start();
+    sites.east.occupy_ids(5);
+    let id = sites.west.register("sales-value", &avro("Sale"));
+    let options = RouteOptions { translate_keys: true, schema_topics: vec!["a.*".into()], ..mode(Schemas::Translate) };
+    let reason = sites.worker(&options).copy(&with_value(id)).unwrap_err();
+    let update = r"`replisome route update r --subjects 'sales\-value' --schema-topics 'a.*' --schema-topics pay`";
+    assert!(reason.contains(update), "{reason}");
+
+    sites.west.associate(TOPIC, "sales-value");
+    let mut worker = sites.worker(&options);
+    assert_eq!(worker.copy(&with_value(id)), Ok(with_value(6)));
+    assert_eq!(sites.east.schema_as_consumer("sales-value", 6), sites.west.schema_as_consumer("sales-value", id));
+    let reason = worker.copy(&body(&framed(id, b"key"), b"text")).unwrap_err();
+    assert!(reason.contains("--translate-keys off"), "{reason}");
+}
+
+#[test]
+fn the_record_name_of_the_keys_makes_no_id_of_a_number() {
+    let sites = Sites::start();
+    sites.east.occupy_ids(5);
+    let key = framed(sites.west.register("pay-shop.Buyer", &avro("Buyer")), b"a buyer");
+    let number = 20_000_000_i64.to_be_bytes();
+    let mut worker = sites.worker(&mode(Schemas::Translate));
+    for value in [number.to_vec(), number.repeat(2)] {
+        let reason = worker.copy(&body(&key, &value)).unwrap_err();
+        assert!(reason.contains("--schema-topics") && reason.contains("--schemaless-topics"), "{reason}");
+    }
+    let id = sites.west.register("pay-shop.Payment", &avro("Payment"));
+    for (key, data) in [(&key[..], &b"a payment"[..]), (&b"text"[..], &b"ann"[..])] {
+        assert_eq!(worker.copy(&body(key, &framed(id, data))), Ok(body(key, &framed(6, data))));
+    }
+}
+
+#[test]
+fn the_older_id_of_a_text_is_found_although_the_registry_names_the_subjects_of_the_newer_one() {
+    let sites = Sites::start();
+    sites.east.occupy_ids(5);
+    let id = sites.west.register("pay-shop.Payment", &avro("Payment"));
+    sites.west.ok("PUT", "/mode/sales-value", &json!({"mode": "IMPORT"}));
+    sites.west.register_json("sales-value", &json!({"schema": avro("Payment"), "id": 9, "version": 1}));
+    assert_eq!(sites.worker(&mode(Schemas::Translate)).copy(&with_value(id)), Ok(with_value(6)));
+}
+
+#[test]
 fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_key() {
     let sites = Sites::start();
     let with_key = |id| body(&framed(id, b"key"), b"text");
     let id = sites.west.register("shop.Key", &avro("Key"));
     let mut worker = sites.worker(&mode(Schemas::Copy));
-    assert_eq!(worker.copy(&with_key(id)), Ok(with_key(id)));
+    // The first may be the id of an erased version.
+    for id in [99, id] {
+        assert_eq!(worker.copy(&with_key(id)), Ok(with_key(id)));
+    }
     assert_eq!(sites.east.schema(id), sites.west.schema(id));
 
     let requests = sites.west.request_count();
     for false_id in 100..1_100 {
         assert_eq!(worker.copy(&with_key(false_id)), Ok(with_key(false_id)));
     }
-    assert!(sites.west.request_count() - requests < 20);
+    assert!(sites.west.request_count() - requests < 200);
 
-    // In a named topic, a false id says nothing about the next key.
+    // Those had the size of numbers, and say nothing about other keys.
+    let longer = sites.west.register("shop.LongerKey", &avro("LongerKey"));
+    let record = body(&framed(longer, b"a longer key"), b"text");
+    assert_eq!(worker.copy(&record), Ok(record));
+    assert_eq!(sites.east.schema(longer), sites.west.schema(longer));
+
+    // In a named topic, each id is looked up.
     let later = sites.west.register("shop.LaterKey", &avro("LaterKey"));
     let mut worker = sites.worker(&mode(Schemas::Copy).assuming_schemas());
-    for id in [100, later] {
+    for id in (100..120).chain([later]) {
         assert_eq!(worker.copy(&with_key(id)), Ok(with_key(id)));
     }
     assert_eq!(sites.east.schema(later), sites.west.schema(later));
@@ -209,7 +271,9 @@ impl Sites {
         Worker {
             topics: TopicPair { source: topic.clone(), target: topic },
             transform: Transform::new(None, &rules).expect("valid rules"),
-            resolver: KafkaClients.schema_resolver(&source, &target, options).expect("a resolver"),
+            resolver: KafkaClients
+                .schema_resolver(&"r".parse().expect("a name"), &source, &target, options)
+                .expect("a resolver"),
         }
     }
 }

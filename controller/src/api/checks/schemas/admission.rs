@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicName};
+use common::plural::listed;
 use common::route_options::Schemas;
 use kafka::client::schemas::{TopicPair, no_registry};
 use kafka::error::{Error, ErrorKind};
@@ -56,7 +57,8 @@ pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError
         _ => !is_switch,
     };
     let command = command.clone();
-    let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await? else {
+    let name = route.clone();
+    let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &name, command)).await? else {
         // The route is switched, or the table will reject the command.
         return Ok(Vec::new());
     };
@@ -80,9 +82,31 @@ pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError
             _ => notes.push(condition.note()),
         }
     }
+    notes.extend(note_on_record_names(&route, settings, &compared.ambiguous_topics));
     let doubt = compared.doubt(&all_topics).map(str::to_owned).or(topics.err().map(|error| error.to_string()));
     notes.extend(doubt.map(|why| format!("the schemas are not fully checked yet ({why}); see `replisome status`")));
     Ok(notes)
+}
+
+/// In 0.3.0, `--subjects` was enough for `RecordNameStrategy`.
+fn note_on_record_names(route: &RouteName, settings: &RouteSettings, ambiguous: &[TopicName]) -> Option<String> {
+    /// More would make the command unreadable, so it then has the route's patterns.
+    const TOPICS_MAX: usize = 20;
+    let names_only_subjects = !settings.options.subjects.is_empty() && settings.options.schema_topics.is_empty();
+    if !settings.holds_ambiguous_ids || !names_only_subjects || ambiguous.is_empty() {
+        return None;
+    }
+    let patterns = if ambiguous.len() > TOPICS_MAX && !settings.filter.include.is_empty() {
+        settings.filter.include.clone()
+    } else {
+        ambiguous.iter().map(|topic| regex::escape(topic.as_str())).collect()
+    };
+    Some(format!(
+        "records with a schema id are held in topics without a subject of their own: {}; give any without schemas to \
+         --schemaless-topics, then run {}",
+        listed(ambiguous),
+        command!("replisome route update {}", route).with("--schema-topics", patterns)
+    ))
 }
 
 /// Any other update must be possible while the registries are in conflict.
