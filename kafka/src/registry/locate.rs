@@ -221,7 +221,7 @@ impl Locator<'_, '_> {
         )))
     }
 
-    /// Whether this is a value with a subject `TOPIC-RECORDNAME`. Keys get such subjects too, unless they have their own.
+    /// Whether this is a value with a subject `TOPIC-RECORDNAME`. Keys without `TOPIC-key` can have these too.
     fn names_values(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
         let topic = &self.topics.source;
         if self.used.field != Field::Value || !is_topic_record_name(subject, topic, &schema.text) {
