@@ -115,11 +115,6 @@ impl Machine {
         self.are_checks_used = false;
     }
 
-    /// Whether the last step has found nothing left to wait for at the source, or the topics are paused.
-    pub fn is_source_quiet(&self) -> bool {
-        self.quiet_since.is_some() || self.paused_since.is_some()
-    }
-
     /// The response after a step.
     pub fn report(
         &self,
@@ -140,7 +135,6 @@ impl Machine {
             groups_left: observed.groups_left().count() as u32,
             partitions: if is_last { observed.positions } else { Vec::new() },
             notes: Vec::new(),
-            is_working: false,
         }
     }
 

@@ -48,8 +48,8 @@ pub trait RegistryTransport: Send + Sync {
     /// If there is no response.
     fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error>;
 
-    /// Lets its requests give way to the others of this process, if they share a rate limit.
-    fn move_to_background(&mut self) {}
+    /// Whether its requests give way to the others of this process, if they share a rate limit.
+    fn set_background(&self, _is_background: bool) {}
 }
 
 pub struct Response {

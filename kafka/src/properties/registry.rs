@@ -13,8 +13,6 @@ use super::{Given, Tls, reference, tls};
 pub const URL: &str = "schema.registry.url";
 /// How many requests a process sends to the registry in a second. Confluent's clients have no such property.
 pub const RATE: &str = "schema.registry.max.requests.per.second";
-/// Two thirds of what Confluent Cloud allows for all clients together.
-const RATE_DEFAULT: usize = 50;
 /// The time of each request is kept for a second.
 const RATE_MAX: usize = 100_000;
 /// A request may wait for each of them.
@@ -27,10 +25,27 @@ pub struct RegistryConfig {
     pub credentials: Option<Credentials>,
     /// Further HTTP headers of each request.
     pub headers: Vec<(&'static str, String)>,
-    /// In requests per second.
-    pub rate: usize,
+    pub rate: RequestRate,
     pub tls: Tls,
     pub checks_host: bool,
+}
+
+/// In requests per second.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RequestRate {
+    pub initial: usize,
+    pub max: usize,
+}
+
+impl RequestRate {
+    /// Two thirds of what Confluent Cloud allows for all clients together.
+    const CLOUD: Self = Self::fixed(50);
+    /// For a registry whose quota is unknown.
+    pub const ADAPTIVE: Self = Self { max: 1_000, ..Self::CLOUD };
+
+    pub const fn fixed(rate: usize) -> Self {
+        Self { initial: rate, max: rate }
+    }
 }
 
 impl RegistryConfig {
@@ -51,11 +66,13 @@ impl RegistryConfig {
         let algorithm = unprefixed.0.get("ssl.endpoint.identification.algorithm");
         let credentials = registry_login::credentials(&given)?;
         let headers = credentials.as_ref().map(|found| registry_login::headers(&given, found)).transpose()?;
+        let is_cloud = urls.iter().any(|url| is_cloud_url(url)) || registry_login::has_logical_cluster(&given)?;
+        let default_rate = if is_cloud { RequestRate::CLOUD } else { RequestRate::ADAPTIVE };
         Ok(Self {
             urls,
             credentials,
             headers: headers.unwrap_or_default(),
-            rate: parse_rate(&given.value(RATE)?.unwrap_or_default())?,
+            rate: parse_rate(&given.value(RATE)?.unwrap_or_default())?.map_or(default_rate, RequestRate::fixed),
             tls: tls::find(&Given { properties: &unprefixed, follows: false })?,
             checks_host: algorithm.is_none_or(|name| !["", "none"].contains(&name.trim())),
         })
@@ -72,12 +89,17 @@ pub fn is_address(key: &str) -> bool {
     key == URL || key.trim_start_matches(PREFIX) == ISSUER_URL
 }
 
-pub(super) fn parse_rate(text: &str) -> Result<usize, String> {
+fn is_cloud_url(url: &str) -> bool {
+    let host = url.split_once("://").and_then(|(_, rest)| rest.split([':', '/']).next());
+    host.is_some_and(|host| host.to_ascii_lowercase().trim_end_matches('.').ends_with(".confluent.cloud"))
+}
+
+pub(super) fn parse_rate(text: &str) -> Result<Option<usize>, String> {
     if text.is_empty() {
-        return Ok(RATE_DEFAULT);
+        return Ok(None);
     }
     let rate = text.parse::<usize>().ok().filter(|rate| (1..=RATE_MAX).contains(rate));
-    rate.ok_or_else(|| format!("property {RATE}: must be a whole number from 1 to {RATE_MAX}"))
+    rate.map(Some).ok_or_else(|| format!("property {RATE}: must be a whole number from 1 to {RATE_MAX}"))
 }
 
 /// The addresses for the user, without following references. `None` if the cluster has no registry.
@@ -178,6 +200,16 @@ mod tests {
             assert!(!check(key, "http://u:canary@a").unwrap_err().to_string().contains("canary"), "{key}");
         }
         assert!(check(URL, "mock://scope").is_ok());
+    }
+
+    #[test]
+    fn the_rate_is_fixed_by_its_property_and_for_confluent_cloud() {
+        let rate = |pairs: &[(&str, &str)]| RegistryConfig::read(&pairs.iter().copied().collect()).unwrap().rate;
+        let cloud = (URL, "https://psrc-1.aws.confluent.cloud:443");
+        assert_eq!(rate(&[(URL, "https://a/b.confluent.cloud")]), RequestRate::ADAPTIVE);
+        assert_eq!(rate(&[cloud]), RequestRate::fixed(50));
+        assert_eq!(rate(&[(URL, "https://a"), ("bearer.auth.logical.cluster", "lsrc-1")]), RequestRate::fixed(50));
+        assert_eq!(rate(&[cloud, (RATE, "70")]), RequestRate::fixed(70));
     }
 
     #[test]

@@ -53,6 +53,11 @@ pub(super) fn credentials(given: &Given<'_>) -> Result<Option<Credentials>, Stri
     }
 }
 
+/// Only Confluent Cloud has one.
+pub(super) fn has_logical_cluster(given: &Given<'_>) -> Result<bool, String> {
+    Ok(value(given, LOGICAL_CLUSTER)?.is_some())
+}
+
 /// The HTTP headers that Confluent Cloud needs with a token.
 pub(super) fn headers(given: &Given<'_>, credentials: &Credentials) -> Result<Vec<(&'static str, String)>, String> {
     let extensions = match credentials {

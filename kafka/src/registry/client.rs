@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::time::Instant;
 
 use common::bug::{self, Bug};
 use common::ids::ClusterName;
-use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -39,7 +37,8 @@ pub struct Registry {
     transport: Box<dyn RegistryTransport>,
     /// The start of each subject's name, such as `:.west:`. Empty for the default context.
     context_prefix: String,
-    responded_at: Mutex<Option<Instant>>,
+    /// Whether messages name the cluster.
+    is_named: bool,
 }
 
 pub(super) struct SubjectList {
@@ -107,7 +106,7 @@ struct Compatibility {
 
 impl Registry {
     pub fn new(cluster: ClusterName, transport: Box<dyn RegistryTransport>) -> Self {
-        Self { cluster, transport, context_prefix: String::new(), responded_at: Mutex::default() }
+        Self { cluster, transport, context_prefix: String::new(), is_named: true }
     }
 
     /// # Errors
@@ -131,16 +130,18 @@ impl Registry {
         Ok(format!("{bound}{}; {mode}", common::plural::counted(list.names.len(), "subject")))
     }
 
+    /// For messages about a single cluster, which the user may not have named.
+    #[must_use]
+    pub fn unnamed(self) -> Self {
+        Self { is_named: false, ..self }
+    }
+
     pub(super) fn in_context(self, context: Option<String>) -> Self {
         Self { context_prefix: context.map(|name| format!(":{name}:")).unwrap_or_default(), ..self }
     }
 
-    pub(super) fn move_to_background(&mut self) {
-        self.transport.move_to_background();
-    }
-
-    pub(super) fn responded_at(&self) -> Option<Instant> {
-        *self.responded_at.lock()
+    pub(super) fn set_background(&self, is_background: bool) {
+        self.transport.set_background(is_background);
     }
 
     /// A registry without contexts takes their names for parts of subjects, and mixes the ids.
@@ -444,9 +445,7 @@ impl Registry {
 
     fn send(&self, method: &str, path: &str, body: Option<Value>) -> Result<Response, Error> {
         let body = body.map(|json| json.to_string().into()).unwrap_or_default();
-        let response = self.transport.send(method, path, body).map_err(|error| error.context(self))?;
-        *self.responded_at.lock() = Some(Instant::now());
-        Ok(response)
+        self.transport.send(method, path, body).map_err(|error| error.context(self))
     }
 
     fn decode<T: DeserializeOwned>(&self, response: &Response) -> Result<T, Error> {
@@ -491,6 +490,7 @@ impl Registry {
 
 impl fmt::Display for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the schema registry of cluster {}", self.cluster)
+        f.write_str("the schema registry")?;
+        if self.is_named { write!(f, " of cluster {}", self.cluster) } else { Ok(()) }
     }
 }

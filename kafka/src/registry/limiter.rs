@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{FairMutex, Mutex};
 
 use super::rate::{Demand, Schedule};
+use crate::properties::registry::RequestRate;
 
 /// Limiters outlive their clients, many of which send only a few requests. At this number, the unused ones are dropped.
 const LIMITERS_MAX: usize = 100;
@@ -38,18 +39,27 @@ impl Limiter {
         limiter
     }
 
-    pub fn wait_for_turn(&self, demand: Demand) {
-        let queue = if demand.is_background { &self.background_queue } else { &self.foreground_queue };
-        let _first = queue.lock();
+    /// A request can leave the background while it waits.
+    pub fn wait_for_turn(&self, current_demand: impl Fn() -> Demand) {
         loop {
-            let started = self.schedule.lock().try_start(demand, Instant::now());
+            let queue = if current_demand().is_background { &self.background_queue } else { &self.foreground_queue };
+            let _first = queue.lock();
+            let started = self.schedule.lock().try_start(current_demand(), Instant::now());
             let Err(retry_at) = started else { return };
             thread::sleep(retry_at.saturating_duration_since(Instant::now()));
+            // If the turn was lost, it must not block the queue.
+            if self.schedule.lock().try_start(current_demand(), Instant::now()).is_ok() {
+                return;
+            }
         }
     }
 
-    pub fn on_throttled(&self, pause: Duration) {
-        self.schedule.lock().on_throttled(pause, Instant::now());
+    pub fn on_throttled(&self, rate: RequestRate, pause: Duration) {
+        self.schedule.lock().on_throttled(rate, pause, Instant::now());
+    }
+
+    pub fn pause(&self, pause: Duration) {
+        self.schedule.lock().pause(pause, Instant::now());
     }
 
     pub fn pause_left(&self) -> Duration {

@@ -1,159 +1,264 @@
 //! Decides when the next request to one registry may start. Pure.
 //!
-//! No second has more requests than the rate, and at most a third of them are writes, as in Confluent Cloud's quota.
-//! Requests that somebody waits for may come in a burst. Those in the background are spread evenly, and leave a reserve,
-//! so they stand still while the others need the whole rate.
+//! ```text
+//!   initial rate ── requests have to wait ──> grows, up to the maximum ── HTTP 429 ──> reduced
+//!                                                ^──────────── after `HOLD` ──────────────┘
+//! ```
+//!
+//! The growth is TCP's slow start (RFC 5681). Writes have a second limit, which grows by itself. Half of a second's
+//! requests may come in a burst, and the others are spread evenly, so a quota is exceeded only for a moment. Those in the
+//! background stay below the initial rate, and stand still while others use it up.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use crate::properties::registry::RequestRate;
+
 /// A little more than a second, because the network delays some requests more than others.
 const WINDOW: Duration = Duration::from_millis(1_050);
+/// A thread that wakes up this late does not delay the next request.
+const LATENESS_MAX: Duration = Duration::from_millis(10);
+/// As in Confluent Cloud's quota.
 const REQUESTS_PER_WRITE: usize = 3;
-const RESERVE_PERCENT: usize = 10;
-/// Each refusal halves the rate down to this share. Other clients may be the cause, so the work must continue.
-const SHARE_PERCENT_MIN: usize = 5;
-/// From half the rate, it takes 25 s to the whole one.
-const RECOVERY_PER_PERCENT: Duration = Duration::from_millis(500);
+const BACKGROUND_PERCENT: usize = 90;
+/// Up to this multiple of the initial rate, where the known quotas are, a request adds `CAREFUL_STEP` instead of 1.
+const CAREFUL_FACTOR_MAX: f64 = 2.0;
+const CAREFUL_STEP: f64 = 0.25;
+/// What is left of a rate that has failed.
+const REDUCTION: f64 = 0.6;
+/// Other clients may be the cause of refusals, so the work must continue.
+const FACTOR_MIN: f64 = 0.1;
+/// Each new attempt can throttle applications for a moment.
+const HOLD: Duration = Duration::from_secs(900);
 
 #[derive(Default)]
 pub struct Schedule {
-    /// The start times within the last `WINDOW`, oldest first.
-    requests: VecDeque<Instant>,
-    writes: VecDeque<Instant>,
-    next_in_background: Option<Instant>,
-    throttle: Option<Throttle>,
+    requests: Window,
+    writes: Window,
+    paused_until: Option<Instant>,
+    held_until: Option<Instant>,
 }
 
 /// A request that waits for its start.
 #[derive(Clone, Copy)]
 pub struct Demand {
-    /// In requests per second. Two clusters can give the same registry different rates.
-    pub rate: usize,
+    /// Two clusters can give the same registry different rates.
+    pub rate: RequestRate,
     pub is_write: bool,
     pub is_background: bool,
 }
 
-#[derive(Clone, Copy)]
-struct Throttle {
-    paused_until: Instant,
-    /// The share of the rate at the end of the pause.
-    share_percent: usize,
+struct Window {
+    /// Within the last `WINDOW`, oldest first.
+    starts: VecDeque<Instant>,
+    /// The next start at an even pace.
+    next_at: Option<Instant>,
+    /// The current rate as a multiple of the initial one.
+    factor: f64,
+    /// Whether a request that may raise the rate has had to wait since the last start.
+    is_saturated: bool,
 }
 
 impl Schedule {
     /// Counts the request, or returns when to try again.
     pub fn try_start(&mut self, demand: Demand, now: Instant) -> Result<(), Instant> {
-        let rate = (demand.rate * self.share_percent(now) / 100).max(1);
-        let limit = if demand.is_background { rate - rate * RESERVE_PERCENT / 100 } else { rate };
-        let mut start_at = free_at(&self.requests, limit).max(self.throttle.map(|throttle| throttle.paused_until));
+        let pause = self.pause_left(now);
+        if !pause.is_zero() {
+            return Err(now + pause);
+        }
+        let may_grow = self.held_until.is_none_or(|until| now >= until);
+        self.requests.check(demand, now)?;
         if demand.is_write {
-            start_at = start_at.max(free_at(&self.writes, limit.div_ceil(REQUESTS_PER_WRITE)));
+            let write = Demand { rate: write_rate(demand.rate), ..demand };
+            self.writes.check(write, now)?;
+            self.writes.start(write, may_grow, now);
         }
-        if demand.is_background {
-            start_at = start_at.max(self.next_in_background);
-        }
-        if let Some(later) = start_at.filter(|start_at| *start_at > now) {
-            return Err(later);
-        }
-        record(&mut self.requests, now);
-        if demand.is_write {
-            record(&mut self.writes, now);
-        }
-        if demand.is_background {
-            self.next_in_background = Some(now + Duration::from_secs(1) / rate as u32);
-        }
+        self.requests.start(demand, may_grow, now);
         Ok(())
     }
 
-    /// Handles a response that asks for a pause. Requests that were in flight together halve the rate only once.
-    pub fn on_throttled(&mut self, pause: Duration, now: Instant) {
-        let pause_left = self.pause_left(now);
-        let mut share_percent = self.share_percent(now);
-        if pause_left.is_zero() {
-            share_percent = (share_percent / 2).max(SHARE_PERCENT_MIN);
+    /// Handles HTTP 429. Requests that were in flight together reduce the rate only once.
+    pub fn on_throttled(&mut self, rate: RequestRate, pause: Duration, now: Instant) {
+        if self.pause_left(now).is_zero() {
+            self.requests.reduce(rate, now);
+            self.writes.reduce(write_rate(rate), now);
+            self.held_until = Some(now + HOLD);
         }
-        self.throttle = Some(Throttle { paused_until: now + pause.max(pause_left), share_percent });
+        self.pause(pause, now);
+    }
+
+    pub fn pause(&mut self, pause: Duration, now: Instant) {
+        self.paused_until = self.paused_until.max(Some(now + pause));
     }
 
     pub fn pause_left(&self, now: Instant) -> Duration {
-        self.throttle.map_or(Duration::ZERO, |throttle| throttle.paused_until.saturating_duration_since(now))
-    }
-
-    fn share_percent(&self, now: Instant) -> usize {
-        let Some(Throttle { paused_until, share_percent }) = self.throttle else { return 100 };
-        let recovered = now.saturating_duration_since(paused_until).as_millis() / RECOVERY_PER_PERCENT.as_millis();
-        (share_percent as u128 + recovered).min(100) as usize
+        self.paused_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
     }
 }
 
-/// From when the window has fewer than `limit` of these starts. `None` if there are fewer at all.
-fn free_at(starts: &VecDeque<Instant>, limit: usize) -> Option<Instant> {
-    Some(starts[starts.len().checked_sub(limit)?] + WINDOW)
+fn write_rate(rate: RequestRate) -> RequestRate {
+    let initial = rate.initial.div_ceil(REQUESTS_PER_WRITE);
+    if rate.initial == rate.max { RequestRate::fixed(initial) } else { RequestRate { initial, ..rate } }
 }
 
-fn record(starts: &mut VecDeque<Instant>, now: Instant) {
-    let expired = starts.partition_point(|start| *start + WINDOW <= now);
-    starts.drain(..expired);
-    starts.push_back(now);
+impl Demand {
+    fn rate_max(self) -> usize {
+        if self.is_background { self.rate.initial } else { self.rate.max }
+    }
+}
+
+impl Default for Window {
+    fn default() -> Self {
+        Self { starts: VecDeque::new(), next_at: None, factor: 1.0, is_saturated: false }
+    }
+}
+
+impl Window {
+    fn check(&mut self, demand: Demand, now: Instant) -> Result<(), Instant> {
+        self.expire(now);
+        let limit = self.limit(demand);
+        let mut start_at = self.starts.len().checked_sub(limit).map_or(now, |index| self.starts[index] + WINDOW);
+        if demand.is_background || self.starts.len() >= limit / 2 {
+            start_at = start_at.max(self.next_at.unwrap_or(now));
+        }
+        if start_at <= now {
+            return Ok(());
+        }
+        self.is_saturated |= self.rate(demand) < demand.rate_max();
+        Err(start_at)
+    }
+
+    fn start(&mut self, demand: Demand, may_grow: bool, now: Instant) {
+        if self.is_saturated && may_grow {
+            let step = if self.factor < CAREFUL_FACTOR_MAX { CAREFUL_STEP } else { 1.0 };
+            self.factor += step / demand.rate.initial as f64;
+        }
+        self.is_saturated = false;
+        let due_at = self.next_at.filter(|at| *at <= now && now <= *at + LATENESS_MAX).unwrap_or(now);
+        self.next_at = Some(due_at + WINDOW / self.limit(demand) as u32);
+        self.starts.push_back(now);
+    }
+
+    /// A learned rate that was not in use is not the one that has failed.
+    fn reduce(&mut self, rate: RequestRate, now: Instant) {
+        self.expire(now);
+        let used = self.starts.len() as f64 / rate.initial as f64;
+        self.factor = (self.factor.min(used.max(1.0)) * REDUCTION).max(FACTOR_MIN);
+    }
+
+    fn rate(&self, demand: Demand) -> usize {
+        ((demand.rate.initial as f64 * self.factor).round() as usize).clamp(1, demand.rate_max())
+    }
+
+    fn limit(&self, demand: Demand) -> usize {
+        let percent = if demand.is_background { BACKGROUND_PERCENT } else { 100 };
+        (self.rate(demand) * percent).div_ceil(100)
+    }
+
+    fn expire(&mut self, now: Instant) {
+        let expired = self.starts.partition_point(|start| *start + WINDOW <= now);
+        self.starts.drain(..expired);
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const READ: Demand = Demand { rate: 50, is_write: false, is_background: false };
+    const READ: Demand = Demand { rate: RequestRate::ADAPTIVE, is_write: false, is_background: false };
     const WRITE: Demand = Demand { is_write: true, ..READ };
     const BACKGROUND: Demand = Demand { is_background: true, ..READ };
+    const FIXED: Demand = Demand { rate: RequestRate::fixed(50), ..READ };
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// How many requests start at this moment.
-    fn burst(schedule: &mut Schedule, demand: Demand, now: Instant) -> usize {
-        (0..1_000).take_while(|_| schedule.try_start(demand, now).is_ok()).count()
+    struct Client {
+        schedule: Schedule,
+        now: Instant,
+        /// For each second.
+        quota: usize,
+        /// For how long other clients were refused too.
+        exceeded: Duration,
     }
 
-    #[test]
-    fn a_second_has_at_most_the_rate_and_a_third_of_it_are_writes() {
-        let now = Instant::now();
-        let mut schedule = Schedule::default();
-        assert_eq!(burst(&mut schedule, WRITE, now), 17);
-        assert_eq!(burst(&mut schedule, READ, now + SECOND / 2), 33);
-        assert_eq!(schedule.try_start(READ, now + SECOND), Err(now + WINDOW));
-        assert_eq!(burst(&mut schedule, READ, now + WINDOW), 17);
-        assert_eq!(schedule.requests.len(), 50);
-    }
+    impl Client {
+        fn new(quota: usize) -> Self {
+            Self { schedule: Schedule::default(), now: Instant::now(), quota, exceeded: Duration::ZERO }
+        }
 
-    #[test]
-    fn requests_in_the_background_are_spread_and_give_way() {
-        let start = Instant::now();
-        let at = |ms| start + Duration::from_millis(ms);
-        let mut schedule = Schedule::default();
-        let started = Vec::from_iter((0..1_000).filter(|ms| schedule.try_start(BACKGROUND, at(*ms)).is_ok()));
-        assert_eq!(started, Vec::from_iter((0..900).step_by(20)));
-        assert_eq!(burst(&mut schedule, READ, at(1_000)), 5);
-        for ms in 1_000..2_000 {
-            assert_eq!(burst(&mut schedule, BACKGROUND, at(ms)), 0, "at {ms} ms");
-            burst(&mut schedule, READ, at(ms));
+        /// Sends as fast as it may. Returns the most requests of one second.
+        fn peak(&mut self, demand: Demand, seconds: u32) -> usize {
+            (0..seconds).map(|_| self.second(demand)).max().unwrap()
+        }
+
+        fn second(&mut self, demand: Demand) -> usize {
+            let end = self.now + SECOND;
+            let mut count = 0;
+            while self.now < end {
+                match self.schedule.try_start(demand, self.now) {
+                    Ok(()) if count < self.quota => count += 1,
+                    Ok(()) => {
+                        self.exceeded += end - self.now;
+                        self.schedule.on_throttled(demand.rate, SECOND, self.now);
+                    }
+                    Err(retry_at) => self.now = retry_at.min(end),
+                }
+            }
+            count
         }
     }
 
     #[test]
-    fn refusals_pause_all_requests_and_halve_the_rate_until_it_recovers() {
-        let now = Instant::now();
-        let mut schedule = Schedule::default();
-        schedule.on_throttled(SECOND * 3, now);
-        schedule.on_throttled(SECOND, now);
-        assert_eq!(schedule.try_start(WRITE, now), Err(now + SECOND * 3));
-        assert_eq!([3, 13, 28, 99].map(|seconds| burst(&mut schedule, READ, now + SECOND * seconds)), [25, 35, 50, 50]);
+    fn a_fixed_rate_never_grows_and_a_third_of_it_are_writes() {
+        assert_eq!(Client::new(usize::MAX).peak(FIXED, 60), 50);
+        assert_eq!(Client::new(usize::MAX).peak(Demand { is_write: true, ..FIXED }, 60), 17);
+    }
+
+    #[test]
+    fn without_a_quota_the_maximum_is_reached_in_seconds_and_kept_but_not_for_the_background() {
+        for demand in [READ, WRITE] {
+            let mut client = Client::new(usize::MAX);
+            assert!(client.peak(demand, 10) > 900);
+            assert_eq!(client.peak(BACKGROUND, 60), 43);
+            client.now += HOLD;
+            assert_eq!(client.second(demand), 1_000);
+        }
+    }
+
+    #[test]
+    fn only_requests_that_wait_in_the_foreground_raise_the_rate() {
+        let mut client = Client::new(usize::MAX);
+        client.peak(BACKGROUND, 60);
+        for tenths in 10..1_000 {
+            client.schedule.try_start(READ, client.now + SECOND / 10 * tenths).unwrap();
+        }
+        assert_eq!(client.schedule.requests.rate(READ), 50);
+    }
+
+    #[test]
+    fn a_quota_is_exceeded_for_a_moment_and_then_left_to_others() {
+        for (demand, quota) in [(READ, 75), (WRITE, 25)] {
+            let mut client = Client::new(quota);
+            assert_eq!(client.peak(demand, 10), quota);
+            assert!(client.peak(demand, 880) < quota * 3 / 4);
+            assert!(client.exceeded < SECOND / 4, "{:?}", client.exceeded);
+            assert_eq!(client.peak(demand, 60), quota, "it tries again");
+        }
+    }
+
+    #[test]
+    fn concurrent_refusals_pause_all_requests_and_count_once() {
+        let mut client = Client::new(usize::MAX);
+        client.schedule.on_throttled(FIXED.rate, SECOND * 3, client.now);
+        client.schedule.on_throttled(FIXED.rate, SECOND, client.now);
+        assert_eq!([3, 60].map(|seconds| client.peak(FIXED, seconds)), [0, 30]);
     }
 
     #[test]
     fn the_lowest_rate_still_lets_each_request_start() {
-        let now = Instant::now();
-        let mut schedule = Schedule::default();
-        for seconds in 0..20 {
-            schedule.on_throttled(SECOND, now + SECOND * seconds);
-        }
-        assert_eq!(burst(&mut schedule, Demand { rate: 1, is_write: true, ..BACKGROUND }, now + SECOND * 20), 1);
+        let demand = Demand { rate: RequestRate::fixed(1), is_write: true, is_background: true };
+        let mut client = Client::new(0);
+        client.peak(demand, 60);
+        client.quota = 9;
+        assert_eq!(client.peak(demand, 3), 1);
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use common::ids::ClusterName;
 use common::route_options::RouteOptions;
@@ -53,17 +52,10 @@ impl Registries {
         })
     }
 
-    /// For work that repeats. Its requests give way to those that somebody waits for.
-    #[must_use]
-    pub fn in_background(mut self) -> Self {
-        self.source.move_to_background();
-        self.target.move_to_background();
-        self
-    }
-
-    /// `None` before the first response of either.
-    pub fn time_since_response(&self) -> Option<Duration> {
-        self.source.responded_at().max(self.target.responded_at()).map(|at| at.elapsed())
+    /// Requests in the background give way to those that somebody waits for.
+    pub fn set_background(&self, is_background: bool) {
+        self.source.set_background(is_background);
+        self.target.set_background(is_background);
     }
 
     pub(super) fn ignores(&self, id: i32) -> bool {

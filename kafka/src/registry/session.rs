@@ -21,7 +21,7 @@ use crate::auth::tls::{self, Connector};
 use crate::client::schemas::Response;
 use crate::error::{Error, ErrorKind};
 use crate::properties::Tls;
-use crate::properties::registry::{Credentials, ISSUER_URL, RegistryConfig};
+use crate::properties::registry::{Credentials, ISSUER_URL, RegistryConfig, RequestRate};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 /// The size is that of a list of 100,000 subjects. Confluent's registry limits a schema to 1 MB.
@@ -39,8 +39,7 @@ static RUNTIME: LazyLock<io::Result<Runtime>> =
 pub struct Session {
     pub urls: Vec<String>,
     pub limiter: Arc<Limiter>,
-    /// In requests per second.
-    pub rate: usize,
+    pub rate: RequestRate,
     client: HttpClient,
     login: Option<Login>,
     headers: Vec<(&'static str, String)>,

@@ -1,7 +1,7 @@
 //! Gets a response from a real registry: several addresses, retries, the request rate and outages.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ pub struct HttpTransport {
     session: Mutex<Option<(SessionResult, Instant)>>,
     /// The index of the address that has responded last.
     preferred_url: AtomicUsize,
-    is_background: bool,
+    is_background: AtomicBool,
 }
 
 type SessionResult = Result<Arc<Session>, Error>;
@@ -40,7 +40,12 @@ type SessionResult = Result<Arc<Session>, Error>;
 impl HttpTransport {
     /// Reads no file before the first request: those of a lost site may be gone.
     pub fn new(properties: ClientProperties) -> Self {
-        Self { properties, session: Mutex::default(), preferred_url: AtomicUsize::new(0), is_background: false }
+        Self {
+            properties,
+            session: Mutex::default(),
+            preferred_url: AtomicUsize::new(0),
+            is_background: AtomicBool::new(false),
+        }
     }
 
     fn session(&self) -> SessionResult {
@@ -62,7 +67,11 @@ impl HttpTransport {
             return Err(Error::new(ErrorKind::Unreachable, text));
         }
         // A lookup changes nothing, but a quota may count each POST as a write.
-        let demand = Demand { rate: session.rate, is_write: method != "GET", is_background: self.is_background };
+        let demand = || Demand {
+            rate: session.rate,
+            is_write: method != "GET",
+            is_background: self.is_background.load(Ordering::Relaxed),
+        };
         session.limiter.wait_for_turn(demand);
         Ok(())
     }
@@ -82,8 +91,10 @@ impl HttpTransport {
                 break result?;
             }
         };
-        if let Some(pause) = pause {
-            session.limiter.on_throttled(pause);
+        match pause {
+            Some(pause) if response.status == 429 => session.limiter.on_throttled(session.rate, pause),
+            Some(pause) => session.limiter.pause(pause),
+            None => {}
         }
         Ok(response)
     }
@@ -117,8 +128,8 @@ impl RegistryTransport for HttpTransport {
         result
     }
 
-    fn move_to_background(&mut self) {
-        self.is_background = true;
+    fn set_background(&self, is_background: bool) {
+        self.is_background.store(is_background, Ordering::Relaxed);
     }
 }
 

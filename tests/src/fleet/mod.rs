@@ -173,7 +173,7 @@ impl Fleet {
         self.ok(&[&["route", "add", route, "--source", "west", "--target", "east"], flags].concat());
     }
 
-    /// The default rate limit would make tests slow.
+    /// The default rate of idle passes would make tests slow.
     #[track_caller]
     pub fn add_cluster_with_registry(&self, name: &str, cluster: &KafkaCluster, registry: &schema_registry::Client) {
         let rate = "--property=schema.registry.max.requests.per.second=10000";

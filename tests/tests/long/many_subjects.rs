@@ -23,7 +23,7 @@ fn two_thousand_subjects_are_copied_to_the_fake_timed() {
     replicate_subjects("copy", &FakeRegistry::start());
 }
 
-/// The first pass takes longer than a switch waits for applications.
+/// Only the requests in flight are refused, when the controller finds the quota.
 #[test]
 fn three_hundred_subjects_switch_with_default_settings_within_a_quota() {
     let name = "subjects-quota";
@@ -40,13 +40,15 @@ fn three_hundred_subjects_switch_with_default_settings_within_a_quota() {
     }
     for verb in ["plan", "add"] {
         let route = ["route", verb, name, "--source", "west", "--target", "east", "--include", name];
-        fleet.ok(&[&route[..], &["--schemas", "copy", "--subjects", "shop.*"]].concat());
+        fleet.ok(&[&route[..], &["--timeout", "10s", "--schemas", "copy", "--subjects", "shop.*"]].concat());
     }
-    Replisome::start(["route", "switch", name, "--controllers", &fleet.addresses()[0]]).wait_for_code(0, 10 * LIMIT);
+    Replisome::start(["route", "switch", name, "--wait", "10m", "--controllers", &fleet.addresses()[0]])
+        .wait_for_code(0, 10 * LIMIT);
     for id in ids {
         assert_eq!(target.schema(id), source.schema(id));
     }
-    assert_eq!([source.throttled_count(), target.throttled_count()], [0, 0]);
+    let throttled = source.throttled_count() + target.throttled_count();
+    assert!(throttled <= 32, "{throttled} requests were throttled");
 }
 
 fn replicate_subjects(schemas: &str, target: &Client) {
@@ -58,8 +60,8 @@ fn replicate_subjects(schemas: &str, target: &Client) {
     let name = format!("subjects-{schemas}");
     Admin::new(west.bootstrap()).create_topic(&name, 1, &[]);
     let mut fleet = Fleet::start(1, 1);
-    fleet.add_cluster_with_registry("west", west, &source);
-    fleet.add_cluster_with_registry("east", east, target);
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", west.bootstrap(), "--schema-registry", &source.url()]);
+    fleet.ok(&["cluster", "add", "east", "--bootstrap", east.bootstrap(), "--schema-registry", &target.url()]);
 
     let started = Instant::now();
     let add = ["route", "add", &name, "--source", "west", "--target", "east", "--include", &name];

@@ -28,10 +28,8 @@ use crate::output::fit::{Part, Rank};
 use crate::output::live::Progress;
 use crate::output::{self, grouped};
 
-/// How long a switch may wait while its topics are paused.
+/// How long a switch may wait while its topics are paused, unless more of `--wait` is left.
 const PAUSED_TIMEOUT: Duration = Duration::from_secs(60);
-/// How much longer it waits for work of the leader: enough for thousands of subjects at a registry's default rate.
-const EXTENSION_MAX: Duration = Duration::from_secs(1_800);
 const FIND_OUT: &str = "replisome status";
 
 pub async fn run(fleet: &Fleet, selected: Vec<Selected>, wait: Duration) -> Vec<Report> {
@@ -163,10 +161,9 @@ impl<'a> Switch<'a> {
             self.cancels_on_failure = false;
         }
         self.paused_since = is_paused.then(|| self.paused_since.unwrap_or_else(Instant::now));
-        let mut deadline = self.paused_since.map_or(self.draining_deadline, |since| since + PAUSED_TIMEOUT);
-        if reply.is_working {
-            deadline += EXTENSION_MAX;
-        }
+        let deadline = self
+            .paused_since
+            .map_or(self.draining_deadline, |since| self.draining_deadline.max(since + PAUSED_TIMEOUT));
         let obstacle = reply.obstacle.clone();
         self.reply = Some(reply);
         match (state, obstacle) {
@@ -178,7 +175,7 @@ impl<'a> Switch<'a> {
             (_, Some(Obstacle::Refusal(why))) => self.give_up(&why).await,
             (_, Some(Obstacle::WaitingFor(what))) if Instant::now() > deadline => {
                 let remedy = if is_paused || self.selected.plan.now {
-                    "repeat the command after a look at `replisome status`"
+                    "repeat the command after a look at `replisome status`, if necessary with a longer --wait"
                 } else {
                     "stop all producers and consumers, then repeat the command; if the source is lost, add --now"
                 };

@@ -72,7 +72,7 @@ pub fn check_cluster(
 
 fn registry_row(access: &dyn ClusterAccess, cluster: &ClusterConfig) -> Option<v1::ClusterFinding> {
     registry::shown_url(&cluster.properties)?;
-    let finding = match access.registry(cluster).and_then(|registry| registry.describe()) {
+    let finding = match access.registry(cluster).and_then(|registry| registry.unnamed().describe()) {
         Ok(detail) => Finding { outcome: Outcome::Yes, detail },
         Err(error) => Finding { outcome: Outcome::No, detail: error.text },
     };

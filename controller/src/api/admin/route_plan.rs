@@ -2,6 +2,7 @@
 
 use common::ids::{RouteName, TopicName};
 use proto::v1;
+use tokio::time::Instant;
 
 use super::routes;
 use crate::api::base::errors::ApiError;
@@ -24,6 +25,7 @@ use crate::state::Command;
 
 pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
     let api = &api.with_shared_admins();
+    let received_at = Instant::now();
     let asked = asked.route.unwrap_or_default();
     let route: RouteName = parse::name(&asked.name)?;
     let exists = api.confirmed().await?.handle.state().routes().contains_key(&route);
@@ -63,7 +65,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let (mut trial, advice, of_schemas) = tokio::join!(
         try_filter(api, sampler, topics.keys().cloned().collect()),
         speed_advice(api, view, topics.keys().cloned().collect()),
-        schemas::plan(api, registries, &topics)
+        schemas::plan(api, registries, &topics, received_at)
     );
     // The preview has named each topic that is still wider.
     conditions.push(Condition::cleared(Code::TargetWider));

@@ -56,7 +56,7 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     }
     let NewRoute { settings, mut notes, has_responses } = check_new(api, &route, asked).await?;
     let command = Command::AddRoute { route: route.clone(), settings: settings.clone() };
-    notes.extend(admit(api, &route, &command, has_responses && settings.way_back_of.is_none()).await?);
+    notes.extend(admit(api, &route, &command, has_responses && settings.way_back_of.is_none(), received_at).await?);
     let (source, exists) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
@@ -80,11 +80,20 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
 
 /// Refuses a change that the registries do not allow. Returns notes on them, on the filter, and on request on the
 /// target topics.
-async fn admit(api: &Api, route: &RouteName, command: &Command, with_topics: bool) -> Result<Vec<String>, ApiError> {
+async fn admit(
+    api: &Api,
+    route: &RouteName,
+    command: &Command,
+    with_topics: bool,
+    received_at: Instant,
+) -> Result<Vec<String>, ApiError> {
     let of_topics =
         async { if with_topics { admission::notes(api, route, command.clone()).await } else { Ok(Vec::new()) } };
-    let (of_schemas, of_topics, of_filter) =
-        tokio::try_join!(schemas::admit(api, command), of_topics, filters::admission::notes(api, route, command))?;
+    let (of_schemas, of_topics, of_filter) = tokio::try_join!(
+        schemas::admit(api, command, received_at),
+        of_topics,
+        filters::admission::notes(api, route, command)
+    )?;
     Ok([of_schemas, of_topics, of_filter].concat())
 }
 
@@ -166,7 +175,7 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
     }
     let (command, mut notes) = check_update(api, asked).await?;
     if let Command::UpdateRoute { route, from, to, .. } = &command {
-        notes.extend(admit(api, route, &command, from.filter != to.filter).await?);
+        notes.extend(admit(api, route, &command, from.filter != to.filter, received_at).await?);
     }
     let mut reply = path_change::propose(api, context, command.clone(), notes).await?;
     if let Command::UpdateRoute { route, from, to, .. } = command

@@ -15,7 +15,7 @@ use kafka::error::{Error, ErrorKind};
 use kafka::registry::Registries;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::shared_admins::SharedAdmins;
 use crate::leader::clusters::ClusterAccess;
@@ -110,25 +110,24 @@ impl Probes {
         cluster: &ClusterName,
         question: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        self.send_to_registry(cluster, || None, question).await
+        self.send_to_registry(cluster, TIMEOUT, question).await
     }
 
-    /// Sends requests to both schema registries of a route. Their rate limits can make that slow.
+    /// Sends requests to both schema registries of a route.
     pub async fn ask_registries<T: Send + 'static>(
         &self,
         setup: &Setup,
+        max_wait: Duration,
         question: impl FnOnce(&Registries) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let registries = Arc::new(setup.registries(&*self.clusters)?);
-        let used = registries.clone();
-        self.send_to_registry(&setup.target.name, move || used.time_since_response(), move |_| question(&registries))
-            .await
+        let registries = setup.registries(&*self.clusters)?;
+        self.send_to_registry(&setup.target.name, max_wait, move |_| question(&registries)).await
     }
 
     async fn send_to_registry<T: Send + 'static>(
         &self,
         cluster: &ClusterName,
-        time_since_response: impl Fn() -> Option<Duration>,
+        max_wait: Duration,
         question: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let threads = Self { threads: self.registry_threads.clone(), ..self.clone() }.threads_of(cluster);
@@ -137,16 +136,13 @@ impl Probes {
             let permit = threads.acquire_owned().await.expect("it is never closed");
             call(&*self.clusters, move || (question(&*access), permit)).await
         };
-        tokio::select! {
-            biased;
-            ended = response => match ended {
-                Ok((result, _permit)) => result,
-                Err(panicked) => Err(Error::new(ErrorKind::Other, panicked)),
-            },
-            limit = expired(TIMEOUT, time_since_response) => {
-                let text = format!("a schema registry has not responded within {limit:?}");
-                Err(Error::new(ErrorKind::Unreachable, text))
-            }
+        match timeout(max_wait, response).await {
+            Ok(Ok((result, _permit))) => result,
+            Ok(Err(panicked)) => Err(Error::new(ErrorKind::Other, panicked)),
+            Err(_) => Err(Error::new(
+                ErrorKind::Unreachable,
+                format_args!("a schema registry has not responded within {max_wait:.0?}"),
+            )),
         }
     }
 

@@ -102,6 +102,13 @@ impl<T> Round<T> {
         self.last_request > self.channel.published.borrow().served
     }
 
+    /// Returns once somebody has requested this round's result, or the next one.
+    pub async fn awaited(&self) {
+        if !self.is_awaited() {
+            self.next_request().await;
+        }
+    }
+
     /// Shows a partial result. Requests continue to wait.
     pub fn publish(&self, result: T) {
         self.channel.published.send_modify(|published| published.result = Some(result));

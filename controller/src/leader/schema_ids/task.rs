@@ -76,7 +76,7 @@ impl RouteTask for SchemaIdsTask {
     const NAME: TaskName = TaskName::SchemaIds;
     type Output = RouteResult;
 
-    async fn round(&mut self, _round: &Round<RouteResult>) -> RoundResult<RouteResult> {
+    async fn round(&mut self, round: &Round<RouteResult>) -> RoundResult<RouteResult> {
         let setup = self.read_table().ok_or(Stop::Done)?;
         let mut names = Vec::from_iter(self.topics.keys().cloned());
         names.sort_by_key(|name| self.topics[name].checked_at);
@@ -86,7 +86,7 @@ impl RouteTask for SchemaIdsTask {
             self.pools.release();
         } else {
             let registries = self.registries(&setup).map_err(Stop::Failed)?;
-            self.check(&setup, &registries, &names).await?;
+            schemas::in_background_until(&registries, round.awaited(), self.check(&setup, &registries, &names)).await?;
             let pairs: usize = names.iter().map(|name| self.topics[name].sampled.ids.len()).sum();
             pause = pause.max(PAUSE_PER_PAIR * pairs as u32);
         }
@@ -127,7 +127,7 @@ impl SchemaIdsTask {
         if let Some(registries) = &self.registries {
             return Ok(registries.clone());
         }
-        let registries = Arc::new(setup.registries(&*self.pools.access())?.in_background());
+        let registries = Arc::new(setup.registries(&*self.pools.access())?);
         Ok(self.registries.insert(registries).clone())
     }
 

@@ -34,7 +34,6 @@ const INTERRUPTION_MAX: Duration = Duration::from_secs(15);
 pub struct LastPass {
     plan: SwitchPlan,
     polled_at: Instant,
-    is_running: bool,
     result: watch::Receiver<Option<LastPassResult>>,
     failback: Arc<OnceLock<Result<Failback, Error>>>,
     _task: AbortOnDropHandle<()>,
@@ -56,29 +55,12 @@ impl LastPass {
         let task = tokio::spawn(async move {
             sender.send_replace(Some(run(&*access, view, &task_plan, previous, &task_failback).await));
         });
-        Self {
-            plan,
-            polled_at: Instant::now(),
-            is_running: true,
-            result,
-            failback,
-            _task: AbortOnDropHandle::new(task),
-        }
+        Self { plan, polled_at: Instant::now(), result, failback, _task: AbortOnDropHandle::new(task) }
     }
 
     /// Whether a step with this plan can use it. An operator may have added `--now` or `--accept`.
     pub fn serves(&self, plan: &SwitchPlan) -> bool {
         self.plan == *plan && self.polled_at.elapsed() < INTERRUPTION_MAX
-    }
-
-    /// Time in which a step has done something else is no interruption.
-    pub fn on_other_work(&mut self, took: Duration) {
-        self.polled_at += took;
-    }
-
-    /// Whether `result` has returned nothing yet.
-    pub fn is_running(&self) -> bool {
-        self.is_running
     }
 
     /// Only with `copy`, and if the switch can complete. A failover needs it before all modes have ended.
@@ -89,9 +71,7 @@ impl LastPass {
     /// `None` while it runs.
     pub async fn result(&mut self, max_wait: Duration) -> Option<LastPassResult> {
         self.polled_at = Instant::now();
-        let result = timeout(max_wait, self.result.wait_for(Option::is_some)).await.ok()?.ok()?.clone();
-        self.is_running = false;
-        result
+        timeout(max_wait, self.result.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
     }
 }
 

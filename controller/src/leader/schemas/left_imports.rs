@@ -117,7 +117,7 @@ impl Cleanup {
         if self.topics.is_empty() {
             return Ok(());
         }
-        let registries = &self.setup.registries(access)?.in_background();
+        let registries = &self.setup.registries(access)?;
         let previous = &Report::default();
         make_writable(registries, &self.topics.iter().map(|pair| pair.target.clone()).collect(), previous)?;
         if !self.has_source {

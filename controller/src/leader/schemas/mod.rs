@@ -11,6 +11,7 @@
 
 mod last_pass;
 mod left_imports;
+mod priority;
 mod task;
 mod view;
 
@@ -28,6 +29,7 @@ use task::SchemasTask;
 pub use last_pass::{LastPass, LastPassResult};
 pub use left_imports::ImportErrors;
 pub(super) use left_imports::run as end_imports;
+pub(super) use priority::in_background_until;
 pub use task::{KeyedTopics, Results, RouteResult};
 pub use view::{Setup, View, has_schemas};
 

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use super::priority::in_background_until;
 use super::view::{Setup, View};
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop};
@@ -38,8 +39,6 @@ pub struct RouteResult {
     pub report: Option<Arc<Report>>,
     pub started_at: Option<Instant>,
     pub took: Duration,
-    /// Whether the next pass has begun.
-    pub is_comparing: bool,
     /// Why subjects that belong to applications may still be in IMPORT mode.
     pub mode_error: Option<Error>,
     /// The topics whose keys have other ids at the target, if there are any.
@@ -55,6 +54,8 @@ pub(super) struct SchemasTask {
     incarnation: Revision,
     registries: Option<Arc<Registries>>,
     last_view: Option<View>,
+    /// The scope of the last pass that no outage has ended.
+    compared: Option<Scope>,
     /// The target topics whose subjects may be in IMPORT mode. An earlier leader may have left some.
     imported: BTreeSet<TopicName>,
     /// Those whose mode was ended once. A follower may not have shown it yet, so the next round checks them again.
@@ -91,17 +92,23 @@ impl RouteTask for SchemasTask {
             self.ended_once = &given_up - &self.ended_once;
             self.imported = &view.importing | &self.ended_once;
         }
-        round.publish(RouteResult { is_comparing: view.is_surveyed && view.scope.is_some(), ..self.result.clone() });
+        round.publish(self.result.clone());
 
         let mut outcome = RoundOutcome::Incomplete;
         if view.is_surveyed
             && let Some(scope) = &view.scope
-            && let Some(result) = self.pass(&registries, scope).await
+            && let Some(result) =
+                in_background_until(&registries, self.awaited(round), self.pass(&registries, scope)).await
         {
+            let error = result.report.as_ref().and_then(|report| report.error.as_ref());
+            if error.is_none_or(|error| error.kind != ErrorKind::Unreachable) {
+                self.compared = Some(scope.clone());
+            }
             self.result = result;
             self.describe_keyed_topics(&view.setup).await;
             if !view.importing.is_empty() && !round.is_awaited() {
-                self.check_shared_subjects(&registries, &view.setup).await;
+                let checking = self.check_shared_subjects(&registries, &view.setup);
+                in_background_until(&registries, round.awaited(), checking).await;
             }
             outcome = RoundOutcome::Complete(self.result.clone());
         }
@@ -124,6 +131,7 @@ impl SchemasTask {
             incarnation,
             registries: None,
             last_view: None,
+            compared: None,
             imported: BTreeSet::new(),
             ended_once: BTreeSet::new(),
             unchecked: Vec::new(),
@@ -135,8 +143,20 @@ impl SchemasTask {
         if let Some(registries) = &self.registries {
             return Ok(registries.clone());
         }
-        let registries = Arc::new(view.setup.registries(&*self.access)?.in_background());
+        let registries = Arc::new(view.setup.registries(&*self.access)?);
         Ok(self.registries.insert(registries).clone())
+    }
+
+    /// Returns once somebody waits for the pass: for its result, or for the first copy of a topic's subjects.
+    async fn awaited(&self, round: &Round<RouteResult>) {
+        let is_compared = |view: &View| view.scope == self.compared;
+        if self.last_view.as_ref().is_some_and(is_compared) {
+            tokio::select! {
+                biased;
+                () = round.awaited() => {}
+                () = self.wait_while(is_compared) => {}
+            }
+        }
     }
 
     /// `None` if the route takes back a permission to write meanwhile.

@@ -23,24 +23,24 @@ fn describe(url: &str) -> Result<String, String> {
     let name = ClusterName::new("west").expect("a valid name");
     let cluster = ClusterConfig { name: name.clone(), properties: [(URL, url)].into_iter().collect() };
     let transport = KafkaClients.registry_transport(&cluster).expect("it sends no request");
-    Registry::new(name, transport).describe().map_err(|error| error.text)
+    Registry::new(name, transport).unnamed().describe().map_err(|error| error.text)
 }
 
 #[test]
 fn all_clients_of_a_process_together_leave_a_part_of_the_quota() {
     let registry = FakeRegistry::start();
-    registry.set_rate_limit(60, SECOND);
+    registry.set_rate_limit(75, SECOND);
     let url = registry.url();
     thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
-                while registry.request_count() < 120 {
+                while registry.request_count() < 350 {
                     describe(&url).unwrap();
                 }
             });
         }
     });
-    assert_eq!(registry.throttled_count(), 0);
+    assert!(registry.throttled_count() <= 4, "each thread is refused at most once");
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_short_retry_after_is_awaited_and_a_long_one_stops_all_clients() {
     registry.set_rate_limit(0, 60 * SECOND);
     for _ in 0..3 {
         let error = describe(&registry.url()).unwrap_err();
-        assert!(error.contains(RATE), "{error}");
+        assert!(error.starts_with("the schema registry: ") && error.contains(RATE), "{error}");
     }
     assert_eq!(registry.throttled_count(), 1);
 }

@@ -58,10 +58,7 @@ pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchRep
         Ok(None) => run.failure(),
         Err(error) => Some(error.to_string()),
     });
-    let reply = result?;
-    let is_working = work.machine.is_source_quiet()
-        && schemas::awaits_pass(handle, &request.route, &reply.checks, work.schemas.as_ref());
-    Ok(v1::AdvanceSwitchReply { is_working, ..reply })
+    result
 }
 
 struct Execution<'a> {
@@ -95,14 +92,10 @@ impl Execution<'_> {
         match step {
             Step::Stay(why) => obstacle = Some(why),
             Step::CheckClusters => {
-                let started_at = Instant::now();
                 let topics = self.switch.plan.topics.iter().map(ToString::to_string).collect();
                 let response =
                     route_check::check(self.api, v1::CheckRouteRequest { name: route.to_string(), topics }).await?;
                 self.work.machine.on_cluster_checks(response.checks, Instant::now().into_std());
-                if let Some(last_pass) = &mut self.work.schemas {
-                    last_pass.on_other_work(started_at.elapsed());
-                }
             }
             Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),
             Step::Pause => {

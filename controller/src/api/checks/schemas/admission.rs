@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use common::command;
 use common::config::{ClusterConfig, RouteSettings};
@@ -17,13 +17,13 @@ use kafka::registry::{
     Contexts, FindingKind, KeyedTopic, Pass, Registries, Report, Scope, check_import, foresee_import,
     registration_obstacle, try_import,
 };
-use tokio_util::sync::CancellationToken;
+use tokio::time::Instant;
 
 use super::keys;
 use super::reverse_mode::ReverseMode;
 use super::summary::{doubtful, summaries};
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::BRIEFLY;
+use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::route_preview::preview;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition, ConditionState};
@@ -31,11 +31,13 @@ use crate::leader::schemas::Setup;
 use crate::leader::topics::view::RouteView;
 use crate::state::{Command, State};
 
-/// Leaves time to return a partial result within the longest time of a probe.
-const PASS_TIMEOUT: Duration = Duration::from_secs(25);
+/// From the start of the request. Earlier CLIs wait ten seconds for the response, which has further steps.
+const DURATION_MAX: Duration = Duration::from_millis(6_500);
+/// The pass ends this much earlier, so that its last subjects finish and it returns a partial result.
+const PASS_MARGIN: Duration = Duration::from_millis(1_500);
 
 /// Refuses a new or changed route whose schemas cannot be handled as it says. Returns notes.
-pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError> {
+pub async fn admit(api: &Api, command: &Command, received_at: Instant) -> Result<Vec<String>, ApiError> {
     let (route, settings) = match command {
         Command::AddRoute { route, settings } => (route.clone(), settings),
         Command::UpdateRoute { route, from, to, .. } if changes_subjects(from, to) => (route.clone(), to),
@@ -66,7 +68,7 @@ pub async fn admit(api: &Api, command: &Command) -> Result<Vec<String>, ApiError
     let all_topics = BTreeSet::new();
     let pairs = topics.as_ref().map(pairs_of).unwrap_or_default();
     let import_check: ImportCheck = if is_switch { |_, _| Ok(()) } else { try_import };
-    let (compared, conditions) = compare(api, &setup, pairs, import_check).await;
+    let (compared, conditions) = compare(api, &setup, pairs, import_check, received_at).await;
     let refused = |why: String| Err(ApiError::Conflict(format!("--schemas: {why}")));
     if let Some(error) = compared.error.as_ref().filter(|error| error.kind == ErrorKind::Unsupported) {
         return refused(error.to_string());
@@ -152,9 +154,14 @@ fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), ApiError
 }
 
 /// The conditions of a plan. Writes nothing.
-pub async fn plan(api: &Api, setup: Option<Setup>, topics: &BTreeMap<TopicName, TopicName>) -> Vec<Condition> {
+pub async fn plan(
+    api: &Api,
+    setup: Option<Setup>,
+    topics: &BTreeMap<TopicName, TopicName>,
+    received_at: Instant,
+) -> Vec<Condition> {
     let Some(setup) = setup else { return Vec::new() };
-    let (report, mut conditions) = compare(api, &setup, pairs_of(topics), foresee_import).await;
+    let (report, mut conditions) = compare(api, &setup, pairs_of(topics), foresee_import, received_at).await;
     let all_topics = BTreeSet::new();
     conditions.extend(match &report.error {
         Some(error) if error.kind == ErrorKind::Unsupported => Some(Condition::failed(Code::SchemasMissing, error, "")),
@@ -180,17 +187,17 @@ async fn compare(
     setup: &Setup,
     topics: BTreeSet<TopicPair>,
     import_check: ImportCheck,
+    received_at: Instant,
 ) -> (Report, Vec<Condition>) {
     let mode = setup.options.schemas;
     let scope = Scope::read_only(topics);
-    let deadline = Instant::now() + PASS_TIMEOUT;
-    let cancellation = CancellationToken::new();
-    let _cancel_with_future = cancellation.clone().drop_guard();
-    let response = api.probes.ask_registries(setup, move |registries| {
+    let max_wait = DURATION_MAX.saturating_sub(received_at.elapsed()).max(TIMEOUT);
+    let deadline = Instant::now() + max_wait - PASS_MARGIN;
+    let response = api.probes.ask_registries(setup, max_wait, move |registries| {
         if mode == Schemas::Copy {
             check_import(registries)?;
         }
-        let is_cancelled = &|| cancellation.is_cancelled() || Instant::now() > deadline;
+        let is_cancelled = &|| Instant::now() > deadline;
         let report =
             Pass { registries, scope: &scope, previous: &Report::default(), is_full: true, is_cancelled }.run();
         if mode == Schemas::Copy && report.findings(FindingKind::Conflict, &BTreeSet::new()).is_empty() {

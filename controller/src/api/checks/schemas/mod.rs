@@ -19,4 +19,4 @@ mod switch;
 pub use admission::{admit, check_cluster_update, note_on_registry, note_on_removal, plan, setup_of};
 pub use reverse_mode::can_hold_ambiguous_ids;
 pub use status::{Gauges, gauges, left_imports, standing};
-pub use switch::{awaits_pass, check, hand_over};
+pub use switch::{check, hand_over};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::route_options::Schemas;
 use kafka::client::schemas::TopicPair;
@@ -12,6 +13,9 @@ use crate::api::base::Api;
 use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
 use crate::leader::schemas::Setup;
+
+/// It follows a pass, and earlier CLIs wait ten seconds for both.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub struct ReverseMode {
@@ -32,7 +36,9 @@ impl ReverseMode {
         if setup.options.schemas == Schemas::Check || report.error.is_some() {
             return Self::default();
         }
-        let found = api.probes.ask_registries(setup, move |registries| Failback::inspect(registries, &topics, &report));
+        let found = api
+            .probes
+            .ask_registries(setup, TIMEOUT, move |registries| Failback::inspect(registries, &topics, &report));
         Self::of(handle, setup, found.await)
     }
 

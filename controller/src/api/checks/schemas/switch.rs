@@ -7,7 +7,6 @@ use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::route_options::Schemas;
 use kafka::registry::Report;
-use proto::v1::SwitchCheck;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
 
@@ -21,7 +20,7 @@ use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
 use crate::leader::schemas::{LastPass, LastPassResult, View};
 use crate::state::{Risk, SwitchPlan};
-use crate::switch::{Check, Verdict, refusal_by};
+use crate::switch::refusal_by;
 
 /// How long one step waits for the last pass.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -147,21 +146,4 @@ fn handed_over(mut notes: Vec<String>, reverse: ReverseMode, plan: &SwitchPlan) 
         notes.extend(reverse.warnings.iter().map(Condition::note));
     }
     HandedOver { notes, reverse_translates }
-}
-
-/// Whether a switch with these checks waits only for a pass, which ends by itself. Rate limits can make that long.
-pub fn awaits_pass(
-    handle: &LeaderHandle,
-    route: &RouteName,
-    checks: &[SwitchCheck],
-    last_pass: Option<&LastPass>,
-) -> bool {
-    let obstacles = Vec::from_iter(checks.iter().cloned().map(Check::from).filter(Check::is_obstacle));
-    if obstacles.is_empty() {
-        return last_pass.is_some_and(LastPass::is_running);
-    }
-    let result = handle.schemas().of(route);
-    // Passes that fail follow each other without an end. After a good one, the next check has a result.
-    let may_pass = result.report.map_or(result.is_comparing, |report| report.doubt(&BTreeSet::new()).is_none());
-    may_pass && obstacles.iter().all(|check| check.result == Verdict::Wait && check.code == Code::SchemasMissing.name())
 }
