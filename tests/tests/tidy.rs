@@ -100,7 +100,6 @@ const UNSAFE_PLACES: &[&str] = &[
     "kafka/src/librdkafka/ffi/",
     "kafka/src/auth/kerberos/gssapi.rs",
     "kafka/src/auth/tls/pkcs12.rs",
-    "kafka/src/wire/canonical_name.rs",
     "tests/src/child.rs",
     "tests/src/network/tun.rs",
     "common/src/allocator.rs",

@@ -25,9 +25,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::connection::read_response;
 use super::connection_selector::FAR_ROUND_TRIP;
+use super::listener_errors;
 use super::messages::{self, Versioned, Versions};
 use super::settings::{Address, Settings};
-use super::{canonical_name, listener_errors};
 use crate::error::{Error, ErrorKind, Suspect};
 use crate::keepalive;
 
@@ -284,10 +284,17 @@ async fn resolve_alias(
         return Ok(address.clone());
     }
     let peer = socket.peer_addr().map_err(|error| unreachable(os_error_message(&error)))?;
-    match timeout_at(deadline, tokio::task::spawn_blocking(move || canonical_name::of(peer))).await {
+    match timeout_at(deadline, tokio::task::spawn_blocking(move || canonical_name(peer))).await {
         Ok(Ok(name)) => Ok(Address { host: name.unwrap_or_else(|| address.host.clone()), port: address.port }),
         _ => Err(unreachable("the reverse lookup for client.dns.lookup has got no response in time")),
     }
+}
+
+/// Blocks. As in Java (KIP-235), a name counts only if it resolves to the same IP address again.
+fn canonical_name(peer: SocketAddr) -> Option<String> {
+    let name = dns_lookup::lookup_addr(&peer.ip()).ok()?;
+    let is_confirmed = dns_lookup::lookup_host(&name).ok()?.any(|address| address == peer.ip());
+    is_confirmed.then_some(name)
 }
 
 /// The operating system's message for an error, without the prefix and the error code that the standard library adds.

@@ -15,7 +15,6 @@
 
 pub(crate) mod admin;
 mod broker;
-mod canonical_name;
 mod client;
 mod cluster;
 mod connection;

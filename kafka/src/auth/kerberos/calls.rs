@@ -19,9 +19,9 @@ use crate::error::{Error, ErrorKind};
 /// The maximum number of queued calls. A connection makes one at a time.
 const CALLS_MAX: usize = 4_096;
 /// Twice as long as the library tries a silent KDC over UDP.
-const STUCK_AFTER: Duration = Duration::from_secs(60);
+pub(super) const STUCK_AFTER: Duration = Duration::from_secs(60);
 /// Each keeps a socket until its KDC responds or closes it.
-const STUCK_THREADS_MAX: usize = 100;
+pub(super) const STUCK_THREADS_MAX: usize = 100;
 
 pub(super) type Call = Box<dyn FnOnce(&Config, &mut Tickets) + Send>;
 

@@ -5,6 +5,7 @@
 //! mod.rs        one Login for all connections to a cluster
 //! calls.rs      the thread for its blocking calls
 //! tickets.rs    requests and keeps the tickets
+//! renewal.rs    the thread that replaces them
 //! schedule.rs   when tickets are replaced, and the backoff after a failure
 //! config.rs     the principal and its files
 //! errors.rs     the remedy for each failure
@@ -19,6 +20,7 @@ mod config;
 mod errors;
 mod exchange;
 mod gssapi;
+mod renewal;
 mod schedule;
 mod tickets;
 

@@ -8,7 +8,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 use tracing::warn;
@@ -16,13 +15,14 @@ use tracing::warn;
 use super::config::{Config, Source};
 use super::errors;
 use super::gssapi::{Context, Credential, Library};
+use super::renewal::Renewal;
 use super::schedule::{Cause, Phase, Retry, Validity};
 use crate::error::{Error, ErrorKind};
 
 #[derive(Default)]
 pub(super) struct Tickets {
     current: Option<CachedCredential>,
-    renewal: Option<JoinHandle<LoginResult>>,
+    renewal: Renewal<LoginResult>,
     login_failure: Option<Failure>,
     /// By service, until their backoff has passed.
     service_failures: HashMap<String, Failure>,
@@ -77,9 +77,7 @@ impl Tickets {
 
     /// Returns the ticket-granting ticket. It waits for a login only if there is no valid one.
     pub fn credential(&mut self, config: &Config) -> Result<Arc<Credential>, Error> {
-        if let Some(renewal) = self.renewal.take_if(|renewal| renewal.is_finished())
-            && let Ok(result) = renewal.join()
-        {
+        if let Some(result) = self.renewal.take_result() {
             self.on_login(config, result);
         }
         if let Some(CachedCredential { credential, validity }) = self.current.clone() {
@@ -90,7 +88,7 @@ impl Tickets {
                     return Ok(credential);
                 }
                 // It may never end.
-                Phase::Expired => self.renewal = None,
+                Phase::Expired => self.renewal.abandon(),
             }
         }
         let result = log_in(config, self.check_backoff(config)?);
@@ -99,9 +97,6 @@ impl Tickets {
     }
 
     fn start_renewal(&mut self, config: &Config, validity: Validity) {
-        if self.renewal.is_some() {
-            return;
-        }
         let Ok(previous) = self.check_backoff(config) else { return };
         let config = config.clone();
         let known_error = self.login_failure.as_ref().map(|failure| failure.error.clone());
@@ -115,8 +110,7 @@ impl Tickets {
             }
             result
         };
-        // If the system has no further thread, the next connection tries again.
-        self.renewal = thread::Builder::new().name("kerberos-renew".to_owned()).spawn(renew).ok();
+        self.renewal.start(renew, Instant::now());
     }
 
     /// Repeats the error of the last login until its backoff has passed. Then it returns that backoff.
