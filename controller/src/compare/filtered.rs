@@ -10,8 +10,10 @@ use kafka::transform::Transform;
 
 use super::Log;
 
-/// Fewer dropped records say nothing about a filter.
-pub const EVIDENCE_RECORDS_MIN: u64 = 20;
+/// Fewer dropped records of a topic say nothing about a filter that keeps records of other topics.
+const EVIDENCE_RECORDS_MIN: u64 = 20;
+/// The same for all topics together, if it keeps no record at all.
+const ROUTE_EVIDENCE_RECORDS_MIN: u64 = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct FilterCounts {
@@ -56,8 +58,14 @@ impl FilterCounts {
         self.kept + self.dropped
     }
 
-    pub fn drops_all(self) -> bool {
-        self.kept == 0 && self.dropped >= EVIDENCE_RECORDS_MIN
+    /// Whether a topic has enough dropped records to judge the filter. `route` is the sum of all topics.
+    pub fn is_evidence(self, route: Self) -> bool {
+        let keeps_nothing = route.kept == 0 && route.dropped >= ROUTE_EVIDENCE_RECORDS_MIN;
+        self.dropped >= if keeps_nothing { 1 } else { EVIDENCE_RECORDS_MIN }
+    }
+
+    pub fn drops_all(self, route: Self) -> bool {
+        self.kept == 0 && self.is_evidence(route)
     }
 }
 

@@ -116,15 +116,16 @@ fn only_a_filter_that_drops_all_records_of_a_topic_is_a_finding() {
     fleet.start_controllers();
     assert_eq!(fleet.wait_for_codes(&[DROPS_ALL])[0]["topics"], json!([quoted.name]));
     wait_for_counts(&fleet, route, 1, 2_205);
-    let described = fleet.ok(&["route", "describe", route]).stdout;
+    let described = wait::until("the number is exact", TIMEOUT, || {
+        Some(fleet.ok(&["route", "describe", route]).stdout).filter(|text| !text.contains("up to 2,205"))
+    });
     assert!(described.contains("2,205 records") && described.contains(DROPS_ALL), "{described}");
 
     fleet.ok(&["route", "wait", route]);
     assert_eq!(fleet.json(&["verify", "--route", route])["dropped"], 2_205);
-    fleet.cli(&["verify", "--route", route, "--topic", quoted.name]).expect(1, &["has dropped all 200"]);
-    fleet.ok(&["verify", "--route", route, "--topic", quoted.name, "--allow-empty"]);
+    fleet.cli(&["verify", "--route", route, "--topic", quoted.name]).expect(0, &["has dropped all 200"]);
     let verified = fleet.ok(&["verify", "--route", route, "--topic", few.name]).stdout;
-    assert!(verified.contains("the filter has dropped 5"), "{verified}");
+    assert!(verified.contains("because the filter has dropped all 5"), "{verified}");
 
     // This mends one topic, and breaks one that has a copy.
     let updated = fleet.ok(&["route", "update", route, "--keep-header", "region=\"eu\""]);
@@ -135,6 +136,14 @@ fn only_a_filter_that_drops_all_records_of_a_topic_is_a_finding() {
     let checks = switched["checks"].as_array().expect("a list");
     let check = checks.iter().find(|check| check["code"] == DROPS_ALL).map(Value::to_string);
     assert!(check.is_some_and(|check| check.contains(rare.name) && !check.contains(quoted.name)), "{switched:#}");
+
+    let small = FilteredTopic::create("filter-small", &[]);
+    small.write(&["us"], 10);
+    let add = ["route", "add", small.name, "--source", "west", "--target", "east", "--include", small.name];
+    fleet.ok(&[&add[..], &KEEP_EU].concat()).expect(0, &["drops all 10 records"]);
+    wait::until_true("a small route has the finding", TIMEOUT, || {
+        fleet.ok(&["route", "describe", small.name]).stdout.contains(DROPS_ALL)
+    });
 }
 
 #[test]

@@ -71,12 +71,8 @@ impl VerifyCommand {
         let report = Verifier::connect(&plan, self.since.map(Timestamp::as_millisecond), self.rate)?.run()?;
         let is_left_out =
             |row: &Assignment| row.partition.as_ref().is_some_and(|at| report.left_out.contains_key(&at.topic));
-        // A correct filter can drop all records of a short period.
-        let is_all_dropped = self.since.is_none() && report.is_all_dropped();
         let is_nothing = !self.allow_empty
-            && (is_all_dropped
-                || plan.partitions.iter().all(is_left_out)
-                || report.equal == 0 && report.skipped + report.unpaired > 0);
+            && (plan.partitions.iter().all(is_left_out) || report.equal == 0 && report.skipped + report.unpaired > 0);
         report.print(plan.format, is_nothing)
     }
 }

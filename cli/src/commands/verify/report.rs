@@ -115,11 +115,6 @@ impl Report {
         *self.filtered.entry(partition.source.topic.to_string()).or_default() += counts;
     }
 
-    /// Whether the filter has left nothing to compare, and nothing to wait for.
-    pub fn is_all_dropped(&self) -> bool {
-        self.equal == 0 && self.lag == 0 && self.filtered.values().copied().sum::<FilterCounts>().drops_all()
-    }
-
     /// Adds copies that the target has deleted although it should keep them.
     pub fn add_lost(&mut self, partition: &CopiedPartition, source_offset: i64, records: u64) {
         let difference =
@@ -192,6 +187,9 @@ impl Report {
             Format::Table if self.differences.is_empty() => {
                 let dropped = match self.dropped {
                     0 => String::new(),
+                    count if self.filtered.values().all(|counts| counts.kept == 0) => {
+                        format!(", because the filter has dropped all {}", grouped(count))
+                    }
                     count => format!(", and the filter has dropped {}", grouped(count)),
                 };
                 output::result(format!(
@@ -205,10 +203,6 @@ impl Report {
             0 if hidden > 0 => Err(Failure::failed(format!(
                 "the rest of {} cannot be read yet, and {equal} equal; repeat the command when the open transactions have ended",
                 counted(hidden, "partition")
-            ))),
-            0 if is_nothing && self.is_all_dropped() => Err(Failure::failed(format!(
-                "no record could be compared, because the filter has dropped all {}; if that is expected, add --allow-empty",
-                grouped(self.dropped)
             ))),
             0 if is_nothing => {
                 Err(Failure::failed("no record could be compared; if that is expected, add --allow-empty"))
@@ -248,9 +242,10 @@ impl Report {
         print_first_notes(self.cut.iter().cloned());
         print_first_notes(self.schema_notes.iter().cloned());
         print_first_notes(self.left_out.iter().map(|(topic, why)| format!("topic {topic} was not compared: {why}")));
-        let emptied = self.filtered.iter().filter(|(_, counts)| counts.drops_all());
+        let route: FilterCounts = self.filtered.values().copied().sum();
+        let emptied = self.filtered.iter().filter(|(_, counts)| counts.drops_all(route));
         print_first_notes(emptied.map(|(topic, counts)| {
-            format!("topic {topic}: the filter has dropped all {} records that were read", grouped(counts.dropped))
+            format!("topic {topic}: the filter has dropped all {}", counted(grouped(counts.dropped), "compared record"))
         }));
         if self.dropped > 0 && !self.differences.is_empty() {
             let dropped = records(self.dropped, ["was", "were"]);

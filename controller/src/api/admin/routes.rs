@@ -379,6 +379,9 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
     let mut routes = listed.await??;
     for route in routes.iter_mut().filter(|_| asked.with_engine_reason) {
         engines::explain(api, route).await?;
+        if !asked.name.is_empty() {
+            filters::confirm_counts(api, route).await?;
+        }
     }
     Ok(v1::ListRoutesReply { routes })
 }
@@ -427,6 +430,7 @@ pub fn all(
             stalled_partitions: sum.count(PartitionState::Waiting) + sum.count(PartitionState::Failed),
             kept_records: filtered.map(|counts| counts.kept),
             dropped_records: filtered.map(|counts| counts.dropped),
+            dropped_is_exact: filtered.is_some_and(|counts| counts.dropped == 0),
             switched_partitions: switched.map(|sum| sum.count(PartitionState::Paused)).sum(),
             delivery: match route.settings.engine {
                 Engine::Batches if !with_hidden_sequences.contains(name) => v1::Delivery::ExactlyOnce.into(),

@@ -77,8 +77,9 @@ pub async fn try_filter(api: &Api, sampler: Option<Sampler>, topics: BTreeSet<To
     let mut trial = Trial::default();
     match samples {
         Ok(samples) => {
-            trial.summary = summary(&samples).map(|detail| Change { topics: None, action: "filter", detail });
-            trial.conditions.extend(samples.iter().filter_map(|(topic, sample)| judge(topic, sample)));
+            let route: FilterCounts = samples.values().map(|sample| sample.counts).sum();
+            trial.summary = summary(&samples, route).map(|detail| Change { topics: None, action: "filter", detail });
+            trial.conditions.extend(samples.iter().filter_map(|(topic, sample)| judge(topic, sample, route)));
         }
         Err(error) => {
             trial
@@ -102,8 +103,7 @@ async fn sample(api: &Api, sampler: Sampler, topics: BTreeSet<TopicName>) -> Res
     response.await
 }
 
-fn summary(samples: &Samples) -> Option<String> {
-    let counts: FilterCounts = samples.values().map(|sample| sample.counts).sum();
+fn summary(samples: &Samples, counts: FilterCounts) -> Option<String> {
     let records = counted(grouped(counts.total()), "record");
     let basis = match (counts.total(), samples.values().any(|sample| sample.is_partial)) {
         (0, _) => return None,
@@ -114,18 +114,18 @@ fn summary(samples: &Samples) -> Option<String> {
 }
 
 /// A part of a topic cannot tell a wrong filter from one that matches rarely.
-fn judge(topic: &TopicName, sample: &Sample) -> Option<Condition> {
+fn judge(topic: &TopicName, sample: &Sample, route: FilterCounts) -> Option<Condition> {
     let code = Code::FilterDropsAll;
-    let dropped = grouped(sample.counts.dropped);
+    let dropped = counted(grouped(sample.counts.dropped), "record");
     let condition = if sample.counts.kept > 0 {
         return None;
-    } else if !sample.counts.drops_all() {
+    } else if !sample.counts.drops_all(route) {
         Condition::unknown(code, format!("the filter was not tried on topic {topic}: {}", sample.error.as_ref()?))
     } else if sample.is_partial {
-        Condition::unknown(code, format!("the filter drops all {dropped} records of a sample of topic {topic}"))
+        Condition::unknown(code, format!("the filter drops all {dropped} of a sample of topic {topic}"))
             .with_remedy(format!("unless matches are that rare, {REMEDY}"))
     } else {
-        Condition::failed(code, format!("the filter drops all {dropped} records of topic {topic}"), REMEDY)
+        Condition::failed(code, format!("the filter drops all {dropped} of topic {topic}"), REMEDY)
     };
     Some(condition.on_topic(topic))
 }
@@ -179,6 +179,7 @@ mod tests {
         let topic = TopicName::new("t").unwrap();
         let sample =
             |kept, dropped, is_partial| Sample { counts: FilterCounts { kept, dropped }, is_partial, error: None };
+        let route = FilterCounts { kept: 1, dropped: 50_000 };
         for (sample, expected) in [
             (sample(0, 0, false), None),
             (sample(0, 19, false), None),
@@ -187,8 +188,11 @@ mod tests {
             (sample(0, 50_000, true), Some(Unknown)),
             (Sample::failed(Error::new(ErrorKind::Unreachable, "timeout")), Some(Unknown)),
         ] {
-            assert_eq!(judge(&topic, &sample).map(|condition| condition.state), expected, "{sample:?}");
+            assert_eq!(judge(&topic, &sample, route).map(|condition| condition.state), expected, "{sample:?}");
         }
+        let few = sample(0, 3, false);
+        let is_found = |dropped| judge(&topic, &few, FilterCounts { kept: 0, dropped }).is_some();
+        assert_eq!([4, 10].map(is_found), [false, true], "the route keeps nothing");
     }
 
     #[test]

@@ -2,12 +2,15 @@
 //!
 //! - `admission.rs` tries a filter before it applies: in `route plan`, `route add` and `route update`.
 //! - `running.rs` judges what a route has copied, for `status` and the switch.
-//! - `sampler.rs` reads the records for both.
+//! - `exact.rs` confirms the number of dropped records for `route describe`.
+//! - `sampler.rs` reads the records for all of them.
 
 pub mod admission;
+mod exact;
 pub mod running;
 mod sampler;
 
+pub use exact::confirm_counts;
 pub use sampler::Sampler;
 
 const REMEDY: &str = "correct the filter, or exclude the topic; a pattern must match all bytes of a key or a header's \

@@ -27,7 +27,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership};
 use crate::api::checks::standing;
-use crate::compare::filtered::{EVIDENCE_RECORDS_MIN, FilterCounts, Sample};
+use crate::compare::filtered::{FilterCounts, Sample};
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::catch_panic;
 use crate::state::State;
@@ -104,7 +104,9 @@ impl Watch {
             return Ok(());
         };
         let name = route.clone();
-        let mut suspects = api.look(move |leading| suspects_of(leading, &name)).await?;
+        let mut suspects = api.look(move |leading| copied_topics(leading, &name)).await?;
+        let total: FilterCounts = suspects.values().map(Suspect::counts).sum();
+        suspects.retain(|_, suspect| suspect.counts().is_evidence(total));
         self.matching.retain(|topic| suspects.contains_key(topic));
         suspects.retain(|topic, _| !self.matching.contains(topic));
         let current = BTreeMap::from_iter(suspects.iter().map(|(topic, it)| (topic.clone(), it.counts().kept > 0)));
@@ -124,8 +126,8 @@ impl Watch {
                 self.checked.remove(&topic);
                 self.matching.insert(topic);
             } else {
-                let is_likely = !skips_records && suspects[&topic].counts().drops_all();
-                conditions.extend(judge(&topic, &sample, failed.contains(&topic), is_likely));
+                let is_likely = !skips_records && suspects[&topic].counts().drops_all(total);
+                conditions.extend(judge(&topic, &sample, total, failed.contains(&topic), is_likely));
             }
         }
         standing::remember(leading, route, conditions);
@@ -135,8 +137,14 @@ impl Watch {
 
 /// For a sample without a match. If it is too small because of an error, an earlier failure stays. `is_likely` says
 /// whether the offsets alone point to the filter.
-fn judge(topic: &TopicName, sample: &Sample, has_failed: bool, is_likely: bool) -> Option<Condition> {
-    if sample.counts.drops_all() || (has_failed && sample.error.is_some()) {
+fn judge(
+    topic: &TopicName,
+    sample: &Sample,
+    route: FilterCounts,
+    has_failed: bool,
+    is_likely: bool,
+) -> Option<Condition> {
+    if sample.counts.drops_all(route) || (has_failed && sample.error.is_some()) {
         let detail = format!("the filter drops all records of topic {topic} so far, so the target gets none");
         return Some(Condition::failed(CODE, detail, REMEDY).on_topic(topic));
     }
@@ -152,7 +160,7 @@ fn failed_topics(leading: &Leadership, route: &RouteName) -> BTreeSet<TopicName>
     failed.flat_map(|one| one.scope.topics.iter().cloned()).collect()
 }
 
-fn suspects_of(leading: &Leadership, route: &RouteName) -> Suspects {
+fn copied_topics(leading: &Leadership, route: &RouteName) -> Suspects {
     let state = leading.handle.state();
     let mut suspects = Suspects::new();
     for (id, slot, topic) in state.slots_with_topics_of(route) {
@@ -162,7 +170,6 @@ fn suspects_of(leading: &Leadership, route: &RouteName) -> Suspects {
             suspects.entry(id.topic.clone()).or_insert_with(new).partitions.push((id.partition, syncs));
         }
     }
-    suspects.retain(|_, suspect| suspect.counts().dropped >= EVIDENCE_RECORDS_MIN);
     suspects
 }
 
@@ -230,8 +237,9 @@ mod tests {
     #[test]
     fn an_outage_keeps_a_finding_and_raises_none_for_a_topic_with_copies() {
         let topic = TopicName::new("t").unwrap();
-        let state =
-            |sample: &Sample, has_failed, is_likely| judge(&topic, sample, has_failed, is_likely).map(|it| it.state);
+        let state = |sample: &Sample, has_failed, is_likely| {
+            judge(&topic, sample, FilterCounts::default(), has_failed, is_likely).map(|it| it.state)
+        };
         let outage = Sample::failed(Error::new(ErrorKind::Unreachable, "timeout"));
         assert_eq!(state(&outage, true, false), Some(ConditionState::Failed));
         assert_eq!(state(&outage, false, true), Some(ConditionState::Unknown));

@@ -19,7 +19,7 @@ use crate::compare::{Log, readable_offsets};
 use crate::leader::clusters::ClusterAccess;
 
 /// The partitions of one sample share these.
-const OFFSETS_MAX: usize = 50_000;
+pub(super) const OFFSETS_MAX: usize = 50_000;
 const BYTES_MAX: usize = 16 << 20;
 /// Enough to judge a partition that has a transaction marker after each record.
 const PARTITION_OFFSETS_MIN: usize = 50;
@@ -78,8 +78,13 @@ impl Sampler {
                 }
             }
         }
+        let offsets: i64 = logs.iter().map(|(log, ..)| log.offsets.end - log.offsets.start).sum();
         let shares = logs.len().max(1);
-        let offsets_max = (OFFSETS_MAX / shares).max(PARTITION_OFFSETS_MIN) as i64;
+        let offsets_max = if offsets <= OFFSETS_MAX as i64 {
+            offsets
+        } else {
+            (OFFSETS_MAX / shares).max(PARTITION_OFFSETS_MIN) as i64
+        };
         let budget = Budget { bytes: FETCHED_BYTES_MAX, run_timeout: Some(RUN_TIMEOUT), ..Budget::default() };
         let searches =
             logs.iter().map(|(log, transform, _)| Sample::read(log, transform, offsets_max, BYTES_MAX / shares));
