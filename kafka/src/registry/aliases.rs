@@ -49,7 +49,11 @@ impl Replication<'_> {
             Some(found) => return refused(&format!("of {found} at the target")),
             None if name.target == subject.target => return Ok(AliasState::Present),
             None if target.version_numbers(&name.target, false)?.is_empty() => {}
-            None => return refused("has versions at the target, which an alias would hide"),
+            None => {
+                return refused(
+                    "has versions at the target, which an alias would hide; if they are copies, set it there",
+                );
+            }
         }
         if !(self.may_write)() {
             return Ok(AliasState::Missing);

@@ -25,6 +25,8 @@ pub const VERSIONS_MAX: usize = 20_000;
 pub const SUBJECTS_MAX: usize = 100_000;
 /// A daily rotation for 27 years.
 const KEY_VERSIONS_MAX: usize = 10_000;
+/// With 40 kB for each schema, a page still fits into a response.
+const SCHEMAS_PER_PAGE: usize = 200;
 
 /// Whether an error concerns the whole registry, and not only one request.
 pub fn is_outage(error: &Error) -> bool {
@@ -57,6 +59,16 @@ pub(super) struct Association {
     pub field: String,
     /// It begins with `:.` if it is in another context.
     pub subject: String,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub(super) struct ListedVersion {
+    /// Empty if it is in another context.
+    pub subject: String,
+    pub version: i32,
+    pub id: i32,
+    #[serde(default)]
+    pub aliases: Vec<String>,
 }
 
 /// Which version a registration requests.
@@ -144,9 +156,13 @@ impl Registry {
         self.transport.set_background(is_background);
     }
 
+    pub(super) fn has_contexts(&self) -> Result<bool, Error> {
+        Ok(self.get_if_supported::<Vec<String>>("/contexts")?.is_some())
+    }
+
     /// A registry without contexts takes their names for parts of subjects, and mixes the ids.
     pub(super) fn check_context(&self) -> Result<(), Error> {
-        if self.context_prefix.is_empty() || self.get_if_supported::<Vec<String>>("/contexts")?.is_some() {
+        if self.context_prefix.is_empty() || self.has_contexts()? {
             return Ok(());
         }
         let text =
@@ -371,6 +387,20 @@ impl Registry {
         Ok(settings.alias().map(|alias| self.local_name(alias)).filter(|alias| alias != subject))
     }
 
+    /// Of each subject whose name or alias begins with `prefix`. Some registries list the others too.
+    pub(super) fn latest_versions(&self, prefix: &str) -> Result<Vec<ListedVersion>, Error> {
+        let prefix = self.encoded(prefix);
+        let path = format!("/schemas?subjectPrefix={prefix}&aliases=true&latestOnly=true&limit={SCHEMAS_PER_PAGE}");
+        let page_at =
+            |offset| self.get::<Vec<ListedVersion>>(&paging::with_offset(&path, offset)).map(Option::unwrap_or_default);
+        let localized = |listed: ListedVersion| ListedVersion {
+            subject: self.unqualified(&listed.subject).unwrap_or_default(),
+            aliases: listed.aliases.iter().filter_map(|alias| self.unqualified(alias)).collect(),
+            ..listed
+        };
+        Ok(paging::read(page_at, |all| all.len() > SUBJECTS_MAX)?.items.into_iter().map(localized).collect())
+    }
+
     /// Those of a topic with this name in any Kafka cluster.
     pub(super) fn associations(&self, topic: &str) -> Result<Vec<Association>, Error> {
         let path = format!("/associations/resources/-/{}?resourceType=topic", percent_encode(topic));
@@ -403,9 +433,13 @@ impl Registry {
     pub(super) fn data_keys(&self, subject: &str, kek: &str, algorithm: &str) -> Result<BTreeMap<i32, String>, Error> {
         let path = format!("/dek-registry/v1/keks/{}/deks/{}", percent_encode(kek), self.encoded(subject));
         let query = format!("?algorithm={}&deleted=true", percent_encode(algorithm));
-        let listed: Option<Vec<i32>> = self.get_if_supported(&format!("{path}/versions{query}"))?;
+        let list_path = format!("{path}/versions{query}");
+        let page_at = |offset| {
+            self.get_if_supported::<Vec<i32>>(&paging::with_offset(&list_path, offset)).map(Option::unwrap_or_default)
+        };
+        let mut numbers = paging::read(page_at, |all| all.len() > KEY_VERSIONS_MAX)?.items;
         // Releases without rotation have one key, and no paths for versions.
-        let numbers = listed.unwrap_or_else(|| vec![1]);
+        numbers.insert(1);
         if numbers.len() > KEY_VERSIONS_MAX {
             return Err(Error::new(
                 ErrorKind::Other,

@@ -31,6 +31,7 @@ mod keys;
 mod lag;
 #[cfg(feature = "librdkafka")]
 mod limiter;
+mod listing;
 mod locate;
 mod modes;
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! One pass over all subjects of a route: those of its topics, those of `--subjects`, and all that these reference.
 //!
-//! A subject costs one request if its latest version is as in the previous pass. Other changes, such as an edit at the
-//! target, are found because each pass also reads those subjects in full that have waited longest. A name
-//! that the source does not list can be an alias. It costs a request only when its turn has come.
+//! A subject is skipped if its latest version is as in the previous pass, which `listing` or one request shows. Other
+//! changes, such as an edit at the target, are found because each pass also reads those subjects in full that have
+//! waited longest, and all of a switch. `TOPIC-key` and `TOPIC-value` take these turns even if no list has them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -13,23 +13,24 @@ use common::route_options::Schemas;
 
 use super::client::{SUBJECTS_MAX, SubjectList, is_outage};
 use super::contexts::ContextCheck;
+use super::listing::common_prefix;
 use super::names::{NamePatterns, SubjectPair, is_key_or_value, topic_of};
 use super::registries::Registries;
 use super::replication::Replication;
 use super::report::{Finding, FindingKind, Report, SubjectReport};
 use super::settings::Defaults;
-use super::subject_sync::{Reason, SubjectSync};
+use super::subject_sync::{PERMIT, Reason, SubjectSync};
 use super::{modes, settings_sync, threads};
 use crate::client::schemas::TopicPair;
 use crate::error::{Error, ErrorKind};
 use crate::transform::SchemaId;
 
 /// How many unchanged subjects a pass reads in full, at least.
-const ROTATION_MIN: usize = 20;
+const ROTATION_MIN: usize = 10;
 /// Each subject is read in full within this many passes.
 const ROTATION_PASSES_MAX: usize = 20;
-/// With more unlisted names, even a full pass reads only the new ones and those whose turn it is.
-const UNLISTED_IN_FULL_MAX: usize = 400;
+/// The listing has whole schemas, so each pass reads it only if the route has one in so many of the source's subjects.
+const LISTED_PER_SUBJECT_MAX: usize = 4;
 
 /// The topics of a pass.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -37,6 +38,8 @@ pub struct Scope {
     pub topics: BTreeSet<TopicPair>,
     /// Those whose subjects may be written.
     pub writable: BTreeSet<TopicPair>,
+    /// Those for which a switch waits. Their subjects and the shared ones are read in full.
+    pub switching: BTreeSet<TopicPair>,
     /// Whether the subjects of `--subjects` may be written.
     pub writes_selected: bool,
     pub role: Role,
@@ -83,11 +86,19 @@ struct Job<'a> {
     reason: Reason,
 }
 
+impl Job<'_> {
+    /// `None` if several topics may use the subject.
+    fn own_topics(&self) -> Option<&TopicPair> {
+        self.topics.filter(|pair| topic_of(&self.subject.source) == Some(pair.source.as_str()))
+    }
+}
+
 impl<'a> Pass<'a> {
     pub fn run(&self) -> Report {
         let mut report = Report {
             pass: self.previous.pass + 1,
             defaults: self.previous.defaults.clone(),
+            listing: self.previous.listing.clone(),
             topic_findings: self.previous.topic_findings.clone(),
             ..Report::default()
         };
@@ -113,24 +124,30 @@ impl<'a> Pass<'a> {
         }
         let defaults = match settings_sync::defaults(self.registries) {
             Err(error) if error.kind == ErrorKind::ClusterDenied => {
-                report
-                    .findings
-                    .push(Finding::new(FindingKind::Detail, &format!("the default settings may differ: {error}")));
+                let text = format!("the default settings may differ: {error}; {PERMIT}");
+                report.findings.push(Finding::new(FindingKind::Setting, &text));
                 Defaults::default()
             }
             result => result?,
         };
-        let mut jobs = self.first_jobs(&at_source);
-        let unlisted = jobs.iter().filter(|job| job.reason == Reason::Unlisted).count();
+        let latest = self.update_listing(&at_source, report);
+        let mut jobs = self.first_jobs(&at_source, &report.listing.aliases);
+        let changed_aliases = &report.listing.aliases ^ &self.previous.listing.aliases;
         let rotation = &self.rotation(true) | &self.rotation(false);
-        let may_skip = |job: &Job<'_>| {
-            let is_due = if job.reason == Reason::Unlisted {
-                self.is_full && unlisted <= UNLISTED_IN_FULL_MAX
-            } else {
-                let is_missing = at_target.is_complete && !at_target.names.contains(&job.subject.target);
-                self.is_full || is_missing || defaults != self.previous.defaults
-            };
-            !is_due && !rotation.contains(&job.subject)
+        let may_skip = |job: &Job<'_>, known: &SubjectReport| {
+            let name = &job.subject.source;
+            let is_due = self.is_full || self.is_switching(job) || rotation.contains(&job.subject);
+            if is_due || !known.is_settled() || changed_aliases.contains(name) {
+                return false;
+            }
+            if job.reason == Reason::Unlisted {
+                return !known.has_versions;
+            }
+            let is_missing = at_target.is_complete && !at_target.names.contains(&job.subject.target);
+            let is_listed_unchanged = known.latest.is_some() && latest.get(name) == known.latest.as_ref();
+            !is_missing
+                && defaults == self.previous.defaults
+                && (is_listed_unchanged || source.latest(name) == Ok(known.latest))
         };
         let mut seen = BTreeSet::from_iter(jobs.iter().map(|job| job.subject.clone()));
         let outage = OnceLock::new();
@@ -141,7 +158,11 @@ impl<'a> Pass<'a> {
                 if outage.get().is_some() {
                     return None;
                 }
-                match self.sync(job, &defaults, may_skip(job)) {
+                let result = self.check_cancelled().and_then(|()| match self.previous.subjects.get(&job.subject) {
+                    Some(known) if may_skip(job, known) => Ok(known.clone()),
+                    _ => self.sync(job, &defaults),
+                });
+                match result {
                     Ok(found) => Some((job.clone(), found)),
                     Err(error) => {
                         outage.get_or_init(|| error);
@@ -170,6 +191,33 @@ impl<'a> Pass<'a> {
         self.soft_delete(report)
     }
 
+    /// Returns the latest versions, if this pass has listed them.
+    fn update_listing(&self, at_source: &SubjectList, report: &mut Report) -> BTreeMap<String, (i32, i32)> {
+        let Registries { source, options, .. } = self.registries;
+        let count = self.previous.subject_count();
+        let saves_requests = !report.listing.latest.is_empty()
+            && count > ROTATION_MIN
+            && count * LISTED_PER_SUBJECT_MAX >= at_source.names.len();
+        let has_turn = report.pass % ROTATION_PASSES_MAX as u64 == 1;
+        let mut latest = BTreeMap::new();
+        if self.is_full || has_turn || saves_requests || !self.scope.switching.is_empty() {
+            let topics = self.scope.topics.iter().map(|pair| pair.source.as_str());
+            let prefix = if options.subjects.is_empty() { common_prefix(topics) } else { "" };
+            report.listing = report.listing.read_again(source, prefix);
+            latest.clone_from(&report.listing.latest);
+        }
+        if let Some(error) = &report.listing.doubt {
+            let text = format!("aliases with record names may be missing, because /schemas cannot be read: {error}");
+            report.findings.push(Finding::new(FindingKind::Detail, &text));
+        }
+        latest
+    }
+
+    fn is_switching(&self, job: &Job<'_>) -> bool {
+        let switching = &self.scope.switching;
+        job.own_topics().map_or(!switching.is_empty(), |pair| switching.contains(pair))
+    }
+
     /// The source's names that an alias or an association ties to another subject.
     fn linked_names(&self, report: &Report) -> BTreeSet<String> {
         let unread = self.previous.subjects.iter().filter(|(subject, _)| !report.subjects.contains_key(*subject));
@@ -195,24 +243,26 @@ impl<'a> Pass<'a> {
         self.scope.topics.iter().map(|pair| &pair.source).filter(|topic| !is_clear(topic.as_str())).cloned().collect()
     }
 
-    fn first_jobs(&self, list: &SubjectList) -> Vec<Job<'a>> {
+    fn first_jobs(&self, list: &SubjectList, aliases: &BTreeSet<String>) -> Vec<Job<'a>> {
         let Scope { topics, writable, .. } = self.scope;
         let by_name = BTreeMap::from_iter(topics.iter().map(|pair| (pair.source.as_str(), pair)));
         let of_topics = by_name.keys().flat_map(|topic| [format!("{topic}-key"), format!("{topic}-value")]);
-        let unlisted = Vec::from_iter(of_topics.filter(|name| !list.names.contains(name)));
+        let unlisted = &BTreeSet::from_iter(of_topics.chain(aliases.iter().cloned())) - &list.names;
+        let reason =
+            |name: &String| if list.is_complete && unlisted.contains(name) { Reason::Unlisted } else { Reason::Used };
         let job = |name: &String| match topic_of(name).and_then(|topic| by_name.get(topic).copied()) {
             Some(pair) => Some(Job {
                 subject: SubjectPair::new(name, Some(pair)),
                 topics: Some(pair),
                 writes: writable.contains(pair),
-                reason: if list.is_complete && !list.names.contains(name) { Reason::Unlisted } else { Reason::Used },
+                reason: reason(name),
             }),
             // Any topic shows how the route renames the subjects that this one references.
             None if self.registries.patterns.matches(name) => Some(Job {
                 subject: SubjectPair::new(name, None),
                 topics: topics.first(),
                 writes: self.scope.writes_selected,
-                reason: Reason::Used,
+                reason: reason(name),
             }),
             None => None,
         };
@@ -228,19 +278,11 @@ impl<'a> Pass<'a> {
     }
 
     /// An error ends the pass.
-    fn sync(&self, job: &Job<'_>, defaults: &Defaults, may_skip: bool) -> Result<SubjectReport, Error> {
-        self.check_cancelled()?;
+    fn sync(&self, job: &Job<'_>, defaults: &Defaults) -> Result<SubjectReport, Error> {
         let Job { subject, topics, writes, reason } = job;
         let known = self.previous.subjects.get(subject);
-        let is_unchanged = |known: &SubjectReport| match reason {
-            Reason::Unlisted => !known.has_versions,
-            _ => self.registries.source.latest(&subject.source) == Ok(known.latest),
-        };
-        if let Some(known) = known.filter(|known| may_skip && known.is_settled() && is_unchanged(known)) {
-            return Ok(known.clone());
-        }
         let mut report = SubjectReport {
-            topic: topics.map(|pair| pair.source.clone()).filter(|it| topic_of(&subject.source) == Some(it.as_str())),
+            topic: job.own_topics().map(|pair| pair.source.clone()),
             agreed: known.map(|known| known.agreed.clone()).unwrap_or_default(),
             compared_in_pass: self.previous.pass + 1,
             ..SubjectReport::default()
@@ -248,8 +290,15 @@ impl<'a> Pass<'a> {
         let mode = if self.registries.options.schemas == Schemas::Translate { IdMode::Translate } else { IdMode::Keep };
         let may_write = || *writes && self.registries.options.schemas != Schemas::Check && !(self.is_cancelled)();
         let replication = Replication::new(self.registries, mode, *topics, &may_write);
-        let sync =
-            SubjectSync { replication, subject, report: &mut report, defaults, role: self.scope.role, reason: *reason };
+        let sync = SubjectSync {
+            replication,
+            subject,
+            report: &mut report,
+            defaults,
+            role: self.scope.role,
+            reason: *reason,
+            is_switching: self.is_switching(job),
+        };
         match sync.run() {
             Ok(()) => {}
             Err(error) if is_outage(&error) => return Err(error),
@@ -260,6 +309,7 @@ impl<'a> Pass<'a> {
             }
         }
         if !writes {
+            report.is_volatile |= !report.deletions.is_empty();
             report.deletions.clear();
         }
         Ok(report)

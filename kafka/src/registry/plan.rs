@@ -112,11 +112,10 @@ mod tests {
             Rc::new(Version {
                 number: index + 1,
                 id: first_id + index,
-                subject: None,
-                guid: None,
                 schema,
                 is_deleted,
                 meaning,
+                ..Version::default()
             })
         };
         (0..).zip(texts).map(version).collect()

@@ -1,6 +1,6 @@
 //! Reads the versions of subjects with their meanings, and keeps them for one replication.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::client::{Registry, VERSIONS_MAX};
@@ -30,17 +30,18 @@ impl<'a> Reader<'a> {
         if let Some(history) = self.histories.get(subject) {
             return Ok(history.clone());
         }
-        let mut history = History::new();
-        // In this order, a version that is added in between does not look deleted.
         let all = self.registry.version_numbers(subject, true)?;
-        if !all.is_empty() {
-            let live = self.registry.live_among(subject, &all)?;
-            for number in all {
-                if let Some(version) = self.read_version(subject, number, 0)? {
-                    history.push(Rc::new(Version { is_deleted: !live.contains(&number), ..version }));
-                }
-            }
+        let mut versions: Vec<Version> = Vec::new();
+        for number in &all {
+            versions.extend(self.read_version(subject, *number, 0)?);
         }
+        let live: BTreeSet<i32> = if versions.iter().all(|version| version.deleted.is_some()) {
+            versions.iter().filter(|version| version.deleted == Some(false)).map(|version| version.number).collect()
+        } else {
+            self.registry.live_among(subject, &all)?
+        };
+        let marked = |version: Version| Rc::new(Version { is_deleted: !live.contains(&version.number), ..version });
+        let history = History::from_iter(versions.into_iter().map(marked));
         self.histories.insert(subject.to_owned(), history.clone());
         Ok(history)
     }

@@ -23,8 +23,12 @@ impl Replication<'_> {
         if !(self.may_write)() && history.is_empty() {
             return Ok(Outcome::Missing);
         }
+        // A producer that sends empty metadata does not find a version without any.
+        if version.schema.metadata == Some(json!({})) {
+            schema.metadata = Some(json!({}));
+        }
         // Without rules, no record needs the metadata. The leader reports its loss.
-        let has_only_metadata = schema.has_metadata() && !schema.has_rules();
+        let has_only_metadata = schema.metadata.is_some() && !schema.has_rules();
         // A version inherits from the previous one what it does not state.
         if let Some(previous) = latest(&history) {
             if previous.schema.has_metadata() && version.schema.metadata.is_some() {
@@ -75,8 +79,9 @@ impl Replication<'_> {
         schema: &Schema,
     ) -> Result<Outcome, Error> {
         let mut incompatibility = String::new();
-        for _ in 0..WRITE_ATTEMPTS_MAX {
-            if let Some(copy) = self.look_up(subject, schema)? {
+        for attempt in 0..WRITE_ATTEMPTS_MAX {
+            let may_exist = attempt > 0 || !self.target.history(&subject.target)?.is_empty();
+            if may_exist && let Some(copy) = self.look_up(subject, schema)? {
                 return self.repeat_if_due(subject, version, schema, copy);
             }
             if let Some(original) = self.original_at_target(subject, version, &schema.references)? {
@@ -170,6 +175,14 @@ impl Replication<'_> {
     }
 
     fn find_registered(&mut self, subject: &SubjectPair, sent: &Schema, id: i32) -> Result<Option<Rc<Version>>, Error> {
+        // It usually has the next number. That saves a lookup, which quotas count as a write.
+        let next = self.target.history(&subject.target)?.last().map_or(1, |last| last.number.saturating_add(1));
+        if let Ok(Some(copy)) = self.target.version(&subject.target, next)
+            && copy.id == id
+            && copy.meaning.text == sent.text_hash()
+        {
+            return Ok(Some(copy));
+        }
         let text_hash = match self.look_up(subject, sent)? {
             Some(copy) if copy.id == id => return Ok(Some(copy)),
             Some(earlier) => earlier.meaning.text,

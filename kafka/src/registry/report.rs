@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::TopicName;
 use common::printable;
 
+use super::listing::Listing;
 use super::names::SubjectPair;
 use super::schema::Version;
 use super::settings::{Defaults, Settings};
@@ -21,6 +22,8 @@ pub struct Report {
     /// Those that concern a source topic, and none of the route's subjects.
     pub(super) topic_findings: Vec<(TopicName, Finding)>,
     pub(super) defaults: Defaults,
+    /// It can be from an earlier pass.
+    pub(super) listing: Listing,
     /// The number of the pass.
     pub(super) pass: u64,
     /// Whether the source lists only some of its subjects. `TOPIC-key` and `TOPIC-value` are found anyway.
@@ -47,7 +50,7 @@ pub(super) struct SubjectReport {
     pub used: BTreeSet<String>,
     /// The value that each setting had in both registries when they last agreed.
     pub agreed: Settings,
-    /// Whether it can change without a new version: data keys rotate, and settings wait for a permission to write.
+    /// Whether it can change without a new version: data keys rotate, and writes wait for a permission.
     pub is_volatile: bool,
     /// The id and the number of each version that is soft-deleted only at the source.
     pub deletions: Vec<(i32, i32)>,

@@ -98,8 +98,12 @@ impl Replication<'_> {
         copy: &Version,
     ) -> Result<bool, Error> {
         let sent = Schema { text: original.schema.text.clone(), ..copy.schema.clone() };
-        Ok(self.registries.target.look_up(&subject.target, &sent)?.is_none()
-            && look_up_if_allowed(&self.registries.source, &subject.source, &original.schema)?.is_some())
+        let is_absent = match self.registries.target.look_up(&subject.target, &sent) {
+            // A route that only checks may have a user that only reads.
+            Err(error) if error.kind == ErrorKind::ClusterDenied => original.meaning.text != copy.meaning.text,
+            result => result?.is_none(),
+        };
+        Ok(is_absent && look_up_if_allowed(&self.registries.source, &subject.source, &original.schema)?.is_some())
     }
 
     /// Whether the source has stored a Protobuf map as a list, and only the target refuses the map that producers send.
@@ -114,6 +118,12 @@ impl Replication<'_> {
         Ok(self.registries.target.is_incompatible(&subject.target, &at_target)?
             && !self.registries.source.is_incompatible(&subject.source, &sent)?)
     }
+}
+
+/// Whether producers find this schema whatever the order of its keys, as in Karapace or with `normalize`.
+pub(super) fn ignores_key_order(registry: &Registry, subject: &str, schema: &Schema) -> Result<bool, Error> {
+    let Some(reversed) = schema.with_reversed_keys() else { return Ok(false) };
+    Ok(look_up_if_allowed(registry, subject, &reversed)?.is_some())
 }
 
 /// A lookup is a POST, which a proxy for readers can refuse.

@@ -50,6 +50,8 @@ pub struct Version {
     pub guid: Option<Uuid>,
     #[serde(flatten)]
     pub schema: Schema,
+    /// Only Confluent's registry 8 sends it. `is_deleted` is valid for all.
+    pub deleted: Option<bool>,
     #[serde(skip)]
     pub is_deleted: bool,
     #[serde(skip)]
@@ -119,6 +121,29 @@ impl Schema {
             && without_empty_parts(self.rule_set.clone()) == without_empty_parts(other.rule_set.clone())
     }
 
+    pub fn is_json_schema(&self) -> bool {
+        self.schema_type.as_deref() == Some("JSON")
+    }
+
+    /// Whether it is a JSON Schema that `normalize` leaves as it is.
+    pub fn has_sorted_keys(&self) -> bool {
+        let Ok(mut json) = serde_json::from_str::<Value>(&self.text) else { return false };
+        json.sort_all_objects();
+        // Registries print numbers and escapes differently.
+        let strings = |text: &str| {
+            Vec::from_iter(protobuf_tokens(text).into_iter().filter_map(|it| serde_json::from_str::<String>(it).ok()))
+        };
+        self.is_json_schema() && strings(&self.text) == strings(&json.to_string())
+    }
+
+    /// As a producer could send a schema that a registry has sorted. `None` if the text has no other order.
+    pub fn with_reversed_keys(&self) -> Option<Self> {
+        let json: Value = serde_json::from_str(&self.text).ok()?;
+        let in_order = json.to_string();
+        let text = print_reversed(&json);
+        (text != in_order).then(|| Self { text, ..self.clone() })
+    }
+
     pub fn is_protobuf(&self) -> bool {
         self.schema_type.as_deref() == Some("PROTOBUF")
     }
@@ -143,6 +168,21 @@ impl Schema {
             properties.remove("confluent:version");
         }
         without_empty_parts(Some(metadata))
+    }
+}
+
+/// The parser has limited the depth.
+fn print_reversed(json: &Value) -> String {
+    match json {
+        Value::Object(fields) => {
+            let printed = fields
+                .iter()
+                .rev()
+                .map(|(key, value)| format!("{}:{}", Value::from(key.as_str()), print_reversed(value)));
+            format!("{{{}}}", Vec::from_iter(printed).join(","))
+        }
+        Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(print_reversed)).join(",")),
+        other => other.to_string(),
     }
 }
 
@@ -237,6 +277,16 @@ mod tests {
     fn metadata_with_only_a_version_number_is_not_sent() {
         let metadata = Some(serde_json::json!({"properties": {"confluent:version": "4"}, "sensitive": []}));
         assert_eq!(Schema { metadata, ..schema("1") }.portable(), schema("1"));
+    }
+
+    #[test]
+    fn keys_are_reversed_at_each_level() {
+        let sorted =
+            Schema { schema_type: Some("JSON".to_owned()), ..schema(r#"{"a": [{"b": 1E2, "c": "//"}], "d": 2}"#) };
+        let reversed = sorted.with_reversed_keys().unwrap();
+        assert_eq!(reversed.text, r#"{"d":2,"a":[{"c":"//","b":100.0}]}"#);
+        assert!(sorted.has_sorted_keys() && !reversed.has_sorted_keys());
+        assert_eq!(schema(r#"{"a": 1}"#).with_reversed_keys(), None);
     }
 
     #[test]

@@ -10,9 +10,11 @@ use serde_json::{Value, json};
 
 pub const LEVEL: &str = "compatibility";
 pub const ALIAS: &str = "alias";
-const NORMALIZE: &str = "normalize";
+pub const NORMALIZE: &str = "normalize";
 /// The level that allows any version.
 pub const NONE: &str = "NONE";
+/// The level of most registries that nobody has configured.
+pub const FACTORY_LEVEL: &str = "BACKWARD";
 
 /// By their names in a request, also those of later releases. In a request, null removes a setting.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -27,10 +29,10 @@ pub struct Defaults {
 }
 
 /// The own settings of a subject in both registries.
-pub struct SettingsPair<'a> {
+pub struct SettingsPair {
     pub source: Option<Settings>,
     pub target: Option<Settings>,
-    pub defaults: &'a Defaults,
+    pub defaults: Defaults,
 }
 
 #[derive(PartialEq, Eq, Debug)]
@@ -83,13 +85,28 @@ impl Settings {
     }
 }
 
-impl SettingsPair<'_> {
+impl SettingsPair {
     pub fn at_source(&self) -> &Settings {
         self.source.as_ref().unwrap_or(&self.defaults.source)
     }
 
     pub fn at_target(&self) -> &Settings {
         self.target.as_ref().unwrap_or(&self.defaults.target)
+    }
+
+    /// For a registry that behaves like that without the setting.
+    pub fn assume_normalize_at_source(&mut self, is_on: bool) {
+        self.source.as_mut().unwrap_or(&mut self.defaults.source).0.insert(NORMALIZE.to_owned(), is_on.into());
+    }
+
+    /// For a `missing` setting: whether today's applications work, and the subject keeps any level that was chosen.
+    pub fn is_harmless(&self, name: &str) -> bool {
+        if name != LEVEL {
+            return name.starts_with("validate");
+        }
+        let wanted = self.at_source().level().unwrap_or(NONE);
+        let has_only_defaults = self.source.is_none() && self.target.is_none() && wanted == FACTORY_LEVEL;
+        has_only_defaults || is_as_strict(self.at_target().level().unwrap_or(NONE), wanted)
     }
 
     /// The settings that apply at the source, and not at the target. The defaults of a reverse route's source are no
@@ -155,6 +172,11 @@ impl SettingsPair<'_> {
     }
 }
 
+fn is_as_strict(level: &str, other: &str) -> bool {
+    let has_directions = level.starts_with("FULL") || level.starts_with(other.trim_end_matches("_TRANSITIVE"));
+    other == NONE || (has_directions && (level.ends_with("_TRANSITIVE") || !other.ends_with("_TRANSITIVE")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -171,7 +193,7 @@ mod tests {
 
     fn change(defaults: [&str; 2], own: [&str; 2], agreed: &str, is_reverse: bool) -> Option<Change> {
         let [source, target] = defaults.map(|text| settings(text).unwrap());
-        let defaults = &Defaults { source, target };
+        let defaults = Defaults { source, target };
         let [source, target] = own.map(settings);
         SettingsPair { source, target, defaults }.change(&settings(agreed).unwrap_or_default(), is_reverse)
     }
@@ -193,6 +215,14 @@ mod tests {
         assert_eq!(back(""), None);
         assert_eq!(back("FULL normalize"), None);
         assert_eq!(back("NONE normalize"), put("NONE"));
+    }
+
+    #[test]
+    fn a_level_is_as_strict_if_it_has_all_checks_of_the_other() {
+        for (strict, weak) in [("FULL", "FORWARD"), ("FORWARD_TRANSITIVE", "FORWARD"), ("BACKWARD", "NONE")] {
+            assert!(is_as_strict(strict, weak) && !is_as_strict(weak, strict), "{strict} and {weak}");
+        }
+        assert!(!is_as_strict("FULL", "BACKWARD_TRANSITIVE") && !is_as_strict("FORWARD", "BACKWARD"));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::client::Registry;
 use super::names::SubjectPair;
 use super::registries::Registries;
-use super::settings::{Change, Defaults, LEVEL, NONE, Settings, SettingsPair};
+use super::settings::{Change, Defaults, FACTORY_LEVEL, LEVEL, NONE, Settings, SettingsPair};
 use crate::error::{Error, ErrorKind};
 
 pub struct Written {
@@ -14,25 +14,31 @@ pub struct Written {
 }
 
 pub fn defaults(registries: &Registries) -> Result<Defaults, Error> {
-    Ok(Defaults { source: registries.source.default_settings()?, target: registries.target.default_settings()? })
+    let mut source = registries.source.default_settings()?;
+    let target = registries.target.default_settings()?;
+    // Nobody has chosen this level, and Apicurio's own check could refuse what the source accepts.
+    if source.level() == Some(FACTORY_LEVEL) && target.level() == Some(NONE) && is_apicurio(&registries.target)? {
+        source.0.remove(LEVEL);
+    }
+    Ok(Defaults { source, target })
 }
 
 /// If the source has the level NONE, the target's NONE is believed. Not every registry without modes is Apicurio.
-pub fn read_target(target: &Registry, subject: &str, pair: &mut SettingsPair<'_>) -> Result<(), Error> {
+pub fn read_target(target: &Registry, subject: &str, pair: &mut SettingsPair) -> Result<(), Error> {
     pair.target =
         if pair.at_source().level() == Some(NONE) { target.settings(subject)? } else { own(target, subject)? };
     Ok(())
 }
 
-/// Apicurio responds with NONE for a subject without a level. It is recognised by its lack of modes.
+/// Apicurio responds with NONE for a subject without a level.
 pub fn own(registry: &Registry, subject: &str) -> Result<Option<Settings>, Error> {
     let found = registry.settings(subject)?.unwrap_or_default();
-    let is_placeholder = found == only_level(NONE) && registry.default_mode()?.is_none();
+    let is_placeholder = found == only_level(NONE) && is_apicurio(registry)?;
     Ok(if is_placeholder || found.0.is_empty() { None } else { Some(found) })
 }
 
 /// Updates `pair` to what the target has afterwards.
-pub fn write(registries: &Registries, subject: &str, pair: &mut SettingsPair<'_>, change: Change) -> Result<(), Error> {
+pub fn write(registries: &Registries, subject: &str, pair: &mut SettingsPair, change: Change) -> Result<(), Error> {
     let target = &registries.target;
     let mut wanted = match change {
         Change::Put(wanted) => wanted,
@@ -91,7 +97,7 @@ pub fn without_check<T>(
         result => result?,
     };
     let source = own(&registries.source, &subject.source)?;
-    let pair = SettingsPair { source, target: own(target, &subject.target)?, defaults: &defaults };
+    let pair = SettingsPair { source, target: own(target, &subject.target)?, defaults: defaults.clone() };
     let level = pair.at_source().level();
     let is_foreign = |own: &Settings| own.alias().is_some() || level.is_none() || own.level() != level;
     if pair.at_target().level() == Some(NONE) || pair.target.as_ref().is_some_and(is_foreign) {
@@ -115,6 +121,14 @@ pub fn without_check<T>(
         return Err(error);
     }
     result
+}
+
+/// It is recognised by its lack of modes.
+fn is_apicurio(registry: &Registry) -> Result<bool, Error> {
+    match registry.default_mode() {
+        Err(error) if error.kind == ErrorKind::ClusterDenied => Ok(false),
+        result => Ok(result?.is_none()),
+    }
 }
 
 fn only_level(level: &str) -> Settings {

@@ -8,20 +8,25 @@ use std::rc::Rc;
 use common::route_options::Schemas;
 
 use super::aliases::AliasState;
+use super::canonical::text_fingerprint;
 use super::client::is_outage;
 use super::names::SubjectPair;
 use super::pass::Role;
 use super::plan::{is_equivalent, latest};
 use super::replication::{IdState, Outcome, Replication};
 use super::report::{Finding, FindingKind, SubjectReport, describe};
+use super::reprints::ignores_key_order;
 use super::schema::{Schema, Version};
-use super::settings::{ALIAS, Defaults, Settings, SettingsPair};
+use super::settings::{ALIAS, Defaults, NORMALIZE, Settings, SettingsPair};
 use super::{associations, encryption, settings_sync};
 use crate::error::{Error, ErrorKind};
 use crate::transform::is_schemaless;
 
 const IS_MISSING: &str = "is missing at the target";
 const MEANS_OTHER: &str = "means another schema at the target";
+pub const PERMIT: &str = "let it read /config and /associations";
+/// A subject in IMPORT mode refuses producers.
+const REGISTER: &str = "register their schema there, in mode READWRITE";
 
 pub struct SubjectSync<'a> {
     pub replication: Replication<'a>,
@@ -30,6 +35,8 @@ pub struct SubjectSync<'a> {
     pub defaults: &'a Defaults,
     pub role: Role,
     pub reason: Reason,
+    /// Whether a switch waits for the result.
+    pub is_switching: bool,
 }
 
 /// Why a pass reads a subject.
@@ -39,7 +46,7 @@ pub enum Reason {
     Used,
     /// Only other schemas need it.
     Referenced,
-    /// The source does not list this name of a topic's subject. It lists no alias either.
+    /// The source has no subject with this name. It can be an alias, or its topic can have an association.
     Unlisted,
 }
 
@@ -168,7 +175,7 @@ impl SubjectSync<'_> {
             if !history.iter().any(|other| !other.is_deleted && is_equivalent(other, copy)) {
                 // `translate` has revived such a version at the source of its reverse route.
                 let kind = if self.role == Role::Reverse { FindingKind::Detail } else { self.setting_kind() };
-                self.note(kind, original, "is soft-deleted only at the target");
+                self.note(kind, original, "is soft-deleted only at the target; register it there again");
             }
         }
         // A registry without IMPORT mode may forget the id of a deleted version, so `translate` deletes nothing.
@@ -206,11 +213,23 @@ impl SubjectSync<'_> {
             return Ok(());
         }
         let at_source = histories.source.iter().rfind(|version| version.meaning == found.meaning);
+        // Producers have registered their own form of a text that the source has rewritten.
+        if at_source.is_none()
+            && found.schema.is_protobuf()
+            && found.meaning.references == copy.meaning.references
+            && found.schema.has_contract_of(&copy.schema)
+            && text_fingerprint(&found.schema) == text_fingerprint(&copy.schema)
+        {
+            return Ok(());
+        }
         let is_deleted = at_source.is_some_and(|version| version.is_deleted);
         let kind = if is_deleted || self.role == Role::Only { self.setting_kind() } else { FindingKind::Detail };
         let cause = if is_deleted { ", which is soft-deleted only at the source" } else { "" };
-        let what =
-            format!("is the latest at the source, but the target's latest is its version {}{cause}", found.number);
+        let what = format!(
+            "is the latest at the source, but the target's latest is its version {}{cause}; if applications use the \
+             latest version, soft-delete that one, but not in Apicurio, which forgets its id",
+            found.number
+        );
         self.note(kind, &original, &what);
         Ok(())
     }
@@ -232,7 +251,7 @@ impl SubjectSync<'_> {
         }
         let registries = self.replication.registries;
         let subject = self.subject;
-        let mut pair = SettingsPair { source, target: None, defaults: self.defaults };
+        let mut pair = SettingsPair { source, target: None, defaults: self.defaults.clone() };
         settings_sync::read_target(&registries.target, &subject.target, &mut pair)?;
         let is_alias = pair.at_target().alias().is_some();
         if is_alias && let Some(alias) = registries.target.alias(&subject.target)? {
@@ -242,6 +261,7 @@ impl SubjectSync<'_> {
         if latest(&self.replication.target.history(&subject.target)?).is_none() {
             return Ok(());
         }
+        let needs_normalize = self.compare_key_order(&mut pair)?;
         let is_reverse = self.role == Role::Reverse;
         let may_follow = self.mode() != Schemas::Check && !is_alias && self.replication.is_replica(subject)?;
         let mut refusal = String::new();
@@ -258,16 +278,69 @@ impl SubjectSync<'_> {
         }
         self.report.agreed = pair.agreed(&self.report.agreed);
         for name in pair.missing(is_reverse) {
-            self.note_subject(self.setting_kind(), &format!("has {}{refusal}", pair.describe(name)));
+            if name == NORMALIZE && needs_normalize {
+                self.note_key_order(self.setting_kind());
+                continue;
+            }
+            let is_harmless = pair.is_harmless(name) || (name == NORMALIZE && self.target_ignores_key_order()?);
+            let kind = if is_harmless { FindingKind::Detail } else { self.setting_kind() };
+            self.note_subject(kind, &format!("has {}{refusal}", pair.describe(name)));
+        }
+        // The applications have come from that target.
+        if is_reverse {
+            return Ok(());
         }
         for name in pair.additional() {
             self.note_subject(FindingKind::Detail, &format!("has {}", pair.describe(name)));
         }
-        if is_reverse { Ok(()) } else { self.try_as_producer(&pair) }
+        self.try_as_producer(&pair)
+    }
+
+    /// Karapace treats JSON Schema as if it had `normalize`. Adjusts `pair` to what the registries do, and returns
+    /// whether the target needs that setting although the source does not show it.
+    fn compare_key_order(&mut self, pair: &mut SettingsPair) -> Result<bool, Error> {
+        let Some([original, _]) = self.latest_with_copy()? else { return Ok(false) };
+        let target_normalizes = pair.at_target().normalizes();
+        if pair.at_source().normalizes() {
+            if original.schema.is_json_schema() && !target_normalizes && self.target_ignores_key_order()? {
+                pair.assume_normalize_at_source(false);
+            }
+            return Ok(false);
+        }
+        let mut live = self.replication.target.history(&self.subject.target)?;
+        live.retain(|version| !version.is_deleted);
+        let is_reverse = self.role == Role::Reverse;
+        // A text in another order has come from a producer.
+        let is_at_risk = live.last().is_some_and(|last| last.schema.has_sorted_keys())
+            && original.schema.has_sorted_keys()
+            && (self.is_switching || !is_reverse)
+            && ignores_key_order(&self.replication.registries.source, &self.subject.source, &original.schema)?
+            && (target_normalizes || !self.target_ignores_key_order()?);
+        // With the setting, producers would no longer find the versions that are not sorted.
+        if is_at_risk && !is_reverse && live.iter().all(|version| version.schema.has_sorted_keys()) {
+            pair.assume_normalize_at_source(true);
+            return Ok(true);
+        }
+        if is_at_risk && !target_normalizes {
+            // On the way back, it can be the producer's own order.
+            self.note_key_order(if is_reverse { FindingKind::Detail } else { self.setting_kind() });
+        }
+        Ok(false)
+    }
+
+    fn target_ignores_key_order(&mut self) -> Result<bool, Error> {
+        let Some([_, copy]) = self.latest_with_copy()? else { return Ok(false) };
+        let is_sorted = copy.schema.has_sorted_keys() || !copy.schema.is_json_schema();
+        Ok(is_sorted && ignores_key_order(&self.replication.registries.target, &self.subject.target, &copy.schema)?)
+    }
+
+    fn note_key_order(&mut self, kind: FindingKind) {
+        let what = "has a JSON Schema with sorted keys, which producers with another order find only at the source";
+        self.note_subject(kind, &format!("{what}; set normalize at the target, or {REGISTER}"));
     }
 
     /// A GUID is a hash of the stored text, the references, the metadata and the rules.
-    fn foresee_guids(&mut self, pair: &SettingsPair<'_>) -> Result<(), Error> {
+    fn foresee_guids(&mut self, pair: &SettingsPair) -> Result<(), Error> {
         if self.mode() != Schemas::Copy {
             return Ok(());
         }
@@ -286,17 +359,25 @@ impl SubjectSync<'_> {
     }
 
     /// Tries the latest version, if a registry has changed its text or would do so.
-    fn try_as_producer(&mut self, pair: &SettingsPair<'_>) -> Result<(), Error> {
+    fn try_as_producer(&mut self, pair: &SettingsPair) -> Result<(), Error> {
         let Some([original, copy]) = self.latest_with_copy()? else { return Ok(()) };
         let is_rewritten = original.meaning.text != copy.meaning.text || pair.at_target().normalizes();
         if is_rewritten && self.replication.is_found_only_at_source(self.subject, &original, &copy)? {
-            let what = "is stored in a form that producers do not find at the target; compare the setting normalize";
-            self.note(self.setting_kind(), &original, what);
+            let what = "is stored in a form that producers do not find at the target";
+            self.note(
+                self.setting_kind(),
+                &original,
+                &format!("{what}; turn normalize off for the subject, or {REGISTER}"),
+            );
         }
         if self.replication.has_lost_maps(self.subject, &original, &copy)? {
             let what = "has lost the option map_entry in the source's registry, so the target refuses producers with \
-                        that map as incompatible; register their schema there under the level NONE";
-            self.note(self.setting_kind(), &original, what);
+                        that map as incompatible";
+            self.note(
+                self.setting_kind(),
+                &original,
+                &format!("{what}; {REGISTER}, with the level NONE for that request"),
+            );
         }
         Ok(())
     }
@@ -318,16 +399,12 @@ impl SubjectSync<'_> {
         Ok(())
     }
 
-    /// A user may be allowed only the versions of the subjects that exist.
+    /// A user may be allowed only the subjects that exist, and most other names are no alias.
     fn if_permitted<T>(&mut self, result: Result<T, Error>) -> Result<Option<T>, Error> {
         match result {
             Err(error) if error.kind == ErrorKind::ClusterDenied => {
-                if self.reason != Reason::Unlisted {
-                    self.note_subject(
-                        FindingKind::Detail,
-                        &format!("may have other settings or associations: {error}"),
-                    );
-                }
+                let kind = if self.reason == Reason::Used { FindingKind::Setting } else { FindingKind::Detail };
+                self.note_subject(kind, &format!("may have other settings or associations: {error}; {PERMIT}"));
                 Ok(None)
             }
             result => result.map(Some),

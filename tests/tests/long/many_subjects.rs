@@ -75,7 +75,10 @@ fn replicate_subjects(schemas: &str, target: &Client) {
     let cpu = fleet.controllers[0].process().cpu();
     eprintln!("{} requests to the source, {cpu:?} of the controller's CPU", source.request_count());
 
+    let config = format!("/config/{}", subjects[SUBJECTS - 1]);
+    source.ok("PUT", &config, &json!({"compatibility": "FULL"}));
     let started = Instant::now();
     Replisome::start(["route", "switch", &name, "--controllers", &fleet.addresses()[0]]).wait_for_code(0, 5 * LIMIT);
     time_limit::check(&format!("their switch with {schemas}"), started.elapsed(), LIMIT);
+    assert_eq!(target.get(&config), source.get(&config));
 }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::task::RouteResult;
 use super::view::{Setup, View};
 use crate::leader::clusters::ClusterAccess;
 use crate::state::{Risk, SwitchPlan};
@@ -25,8 +26,6 @@ use crate::state::{Risk, SwitchPlan};
 const FAILOVER_PASS_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long any other switch asks the source's registry what the reverse route needs.
 const FAILBACK_TIMEOUT: Duration = Duration::from_secs(10);
-/// With more subjects, those whose latest version is unchanged are skipped, because applications wait for the switch.
-const FULL_PASS_SUBJECTS_MAX: usize = 200;
 /// After a switch was interrupted for this long, the source may have new schemas.
 const INTERRUPTION_MAX: Duration = Duration::from_secs(15);
 
@@ -47,7 +46,7 @@ pub struct LastPassResult {
 }
 
 impl LastPass {
-    pub fn start(access: Arc<dyn ClusterAccess>, view: View, plan: SwitchPlan, previous: Arc<Report>) -> Self {
+    pub fn start(access: Arc<dyn ClusterAccess>, view: View, plan: SwitchPlan, previous: RouteResult) -> Self {
         let (sender, result) = watch::channel(None);
         let failback = Arc::new(OnceLock::new());
         let task_failback = failback.clone();
@@ -79,14 +78,17 @@ async fn run(
     access: &dyn ClusterAccess,
     view: View,
     plan: &SwitchPlan,
-    previous: Arc<Report>,
+    previous: RouteResult,
     failback: &OnceLock<Result<Failback, Error>>,
 ) -> LastPassResult {
+    let reads_in_full = !plan.now && !previous.covers_switches(&view);
+    let previous = previous.report.unwrap_or_default();
     // The other topics stay in the scope. Otherwise their subjects could count as shared ones, whose IMPORT mode ends.
     let Scope { topics, writable, role, .. } = view.scope.unwrap_or_default();
     let moving = BTreeSet::from_iter(topics.iter().filter(|pair| plan.covers(&pair.source)).cloned());
     let targets = moving.iter().map(|pair| pair.target.clone()).collect();
-    let scope = Scope { writable: &writable | &moving, topics: topics.clone(), writes_selected: true, role };
+    let switching = if reads_in_full { moving.clone() } else { BTreeSet::new() };
+    let scope = Scope { writable: &writable | &moving, switching, topics: topics.clone(), writes_selected: true, role };
     let passing = pass(access, &view.setup, scope, previous.clone());
     let report = match &previous.error {
         Some(error) if plan.now => Err(error.clone()),
@@ -116,12 +118,11 @@ async fn run(
 
 async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous: Arc<Report>) -> Result<Report, Error> {
     let registries = setup.registries(access)?;
-    let is_full = previous.subject_count() <= FULL_PASS_SUBJECTS_MAX;
     let cancellation = CancellationToken::new();
     let _cancel_with_future = cancellation.clone().drop_guard();
     let running = call(access, move || {
         let is_cancelled = &|| cancellation.is_cancelled();
-        Pass { registries: &registries, scope: &scope, previous: &previous, is_full, is_cancelled }.run()
+        Pass { registries: &registries, scope: &scope, previous: &previous, is_full: false, is_cancelled }.run()
     });
     running.await.map_err(|panicked| Error::new(ErrorKind::Other, panicked))
 }

@@ -39,10 +39,19 @@ pub struct RouteResult {
     pub report: Option<Arc<Report>>,
     pub started_at: Option<Instant>,
     pub took: Duration,
+    /// `View::switch` at the start of the pass.
+    pub switch: Option<Revision>,
     /// Why subjects that belong to applications may still be in IMPORT mode.
     pub mode_error: Option<Error>,
     /// The topics whose keys have other ids at the target, if there are any.
     pub keyed_topics: Option<KeyedTopics>,
+}
+
+impl RouteResult {
+    /// Whether the pass has begun after each running switch, and has read all their subjects in full.
+    pub fn covers_switches(&self, view: &View) -> bool {
+        view.switch.is_some() && self.switch >= view.switch && self.report.as_ref().is_some_and(|it| it.error.is_none())
+    }
 }
 
 pub(super) struct SchemasTask {
@@ -104,7 +113,7 @@ impl RouteTask for SchemasTask {
             if error.is_none_or(|error| error.kind != ErrorKind::Unreachable) {
                 self.compared = Some(scope.clone());
             }
-            self.result = result;
+            self.result = RouteResult { switch: view.switch, ..result };
             self.describe_keyed_topics(&view.setup).await;
             if !view.importing.is_empty() && !round.is_awaited() {
                 let checking = self.check_shared_subjects(&registries, &view.setup);

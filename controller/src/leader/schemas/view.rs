@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use common::config::ClusterConfig;
-use common::ids::{RouteName, TopicName};
+use common::ids::{Revision, RouteName, TopicName};
 use common::route_options::{RouteOptions, Schemas};
 use kafka::client::schemas::TopicPair;
 use kafka::error::Error;
@@ -20,6 +20,8 @@ pub struct View {
     pub scope: Option<Scope>,
     /// Whether the table has all topics that the source had at its first inspection.
     pub is_surveyed: bool,
+    /// The id of the newest running switch that is no failover.
+    pub switch: Option<Revision>,
     /// The target topics whose subjects may stay in IMPORT mode.
     pub importing: BTreeSet<TopicName>,
     /// Those whose subjects may have been in that mode, and now belong to applications.
@@ -49,6 +51,7 @@ impl View {
         };
         let has_ended = route.switched || route.leaving;
         let mut scope = Scope { writes_selected: !route.paused, role: role_of(state, name, route), ..Scope::default() };
+        let switches = || route.switches.iter().filter(|switch| !switch.plan.now);
         let mut importing = BTreeSet::new();
         let mut handed_over = BTreeSet::new();
         for (source, topic) in state.topics_of(name) {
@@ -62,13 +65,23 @@ impl View {
             if !route.paused && !topic.paused && topic.facts.is_some() {
                 scope.writable.insert(pair.clone());
             }
+            if switches().any(|switch| switch.plan.covers(source)) {
+                scope.switching.insert(pair.clone());
+            }
             scope.topics.insert(pair);
         }
         if setup.options.schemas != Schemas::Copy {
             importing.clear();
             handed_over.clear();
         }
-        Some(Self { setup, scope: (!has_ended).then_some(scope), is_surveyed: route.surveyed, importing, handed_over })
+        Some(Self {
+            setup,
+            scope: (!has_ended).then_some(scope),
+            is_surveyed: route.surveyed,
+            switch: switches().map(|switch| switch.id).max(),
+            importing,
+            handed_over,
+        })
     }
 }
 

@@ -54,7 +54,7 @@ pub fn call(store: &mut Store, request: &Request) -> Result<Value, Error> {
         }
         (_, ["dek-registry", "v1", "keks", rest @ ..]) if variant == Variant::Confluent => {
             let subject = call.resolve(rest.get(2).unwrap_or(&""));
-            call.store.keys.call(request, rest, &subject)
+            call.store.keys.call(request, rest, &subject, call.store.options.list_length_max)
         }
         _ => Err(NO_PATH),
     }

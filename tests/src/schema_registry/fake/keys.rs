@@ -20,7 +20,13 @@ pub struct Keys {
 
 impl Keys {
     /// `subject` is the one in the path, with its context and without its alias.
-    pub fn call(&mut self, request: &Request, path: &[&str], subject: &str) -> Result<Value, Error> {
+    pub fn call(
+        &mut self,
+        request: &Request,
+        path: &[&str],
+        subject: &str,
+        length_max: Option<usize>,
+    ) -> Result<Value, Error> {
         if path.first().is_some_and(|kek| !self.keks.contains_key(*kek)) {
             return Err(NO_KEY);
         }
@@ -35,7 +41,7 @@ impl Keys {
             }
             ("POST", [kek, "deks"]) => self.create_dek(kek, body["subject"].as_str().unwrap_or_default(), &body),
             ("POST", [kek, "deks", _]) => self.create_dek(kek, subject, &body),
-            ("GET", [kek, "deks", _, rest @ ..]) => self.read_dek(request, kek, subject, rest),
+            ("GET", [kek, "deks", _, rest @ ..]) => self.read_dek(request, kek, subject, rest, length_max),
             _ => Err(NO_PATH),
         }
     }
@@ -63,12 +69,19 @@ impl Keys {
         Ok(dek)
     }
 
-    fn read_dek(&self, request: &Request, kek: &str, subject: &str, path: &[&str]) -> Result<Value, Error> {
+    fn read_dek(
+        &self,
+        request: &Request,
+        kek: &str,
+        subject: &str,
+        path: &[&str],
+        length_max: Option<usize>,
+    ) -> Result<Value, Error> {
         let algorithm = request.query.get("algorithm").map_or(DEFAULT_ALGORITHM, String::as_str);
         let versions = self.deks.get(&[kek, subject, algorithm].map(str::to_owned)).cloned().unwrap_or_default();
         let found = match path {
             [] => versions.get(&1),
-            ["versions"] => return Ok(request.page(versions.keys().copied(), None)),
+            ["versions"] => return Ok(request.page(versions.keys().copied(), length_max)),
             ["versions", "latest" | "-1"] => versions.values().next_back(),
             ["versions", number] => number.parse::<i64>().ok().and_then(|number| versions.get(&number)),
             _ => return Err(NO_PATH),

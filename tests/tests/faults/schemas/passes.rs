@@ -124,9 +124,7 @@ fn normalized_texts_serve_two_subjects_and_do_not_return() {
         Route::new(&west, &east, mode).of([pair("retries", "retries")]).pass(findings);
         assert_eq!(east.look_up_as_producer("retries-value", &versions[1]), Ok(2));
 
-        let mut back = Route::new(&east, &west, mode);
-        back.scope.role = Role::Reverse;
-        back.pass(findings);
+        Route::new(&east, &west, mode).reversed().pass(findings);
         assert_eq!(west.writes(), [""; 0]);
     }
 }
@@ -167,6 +165,7 @@ fn a_rule_that_encrypts_needs_each_version_of_its_key() {
     for site in [&west, &east] {
         site.ok("POST", "/dek-registry/v1/keks", &json!({"name": "shop"}));
     }
+    west.set_list_limit(1);
     let mut route = Route::new(&west, &east, Schemas::Copy);
     for (site, version, material, findings) in [
         (&west, 1, "first", vec![Encryption]),
@@ -243,6 +242,110 @@ fn an_idle_pass_looks_for_the_aliases_of_few_topics() {
     assert!(requests() - before < 50);
 }
 
+#[test]
+fn an_idle_pass_skips_most_subjects_and_that_of_a_switch_none() {
+    const TOPICS: usize = 250;
+    let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+    let names = Vec::from_iter((0..TOPICS).map(|number| format!("t{number:03}")));
+    for name in &names {
+        west.register(&format!("{name}-value"), &avro(name));
+    }
+    let mut route = Route::new(&west, &east, Schemas::Translate).of(names.iter().map(|name| pair(name, name)));
+    let requests = || west.request_count() + east.request_count();
+    for requests_max in [13 * TOPICS, TOPICS] {
+        let before = requests();
+        route.pass(&[]);
+        assert!(requests() - before < requests_max, "{} requests", requests() - before);
+    }
+    west.register("t248-value", NO_FIELDS);
+    west.ok("PUT", "/config/t249-value", &json!({"compatibility": "FULL"}));
+    west.associate("t249", "t000-value");
+    route.scope.switching.insert(pair("t249", "t249"));
+    assert!(route.pass(&[Setting]).contains("association"));
+    assert_eq!(east.get("/config/t249-value"), west.get("/config/t249-value"));
+    assert_eq!(east.latest_schema("t248-value"), west.latest_schema("t248-value"));
+}
+
+#[test]
+fn aliases_with_record_names_are_copied() {
+    let [west, east] = sites();
+    let body = json!({"schema": avro("Sale"), "metadata": {}});
+    let id = west.register_json("common.Sale", &body);
+    let aliases = ["sales-shop.Sale", "shop.Sale", "other-value"];
+    for alias in aliases {
+        west.ok("PUT", &format!("/config/{alias}"), &json!({"alias": "common.Sale"}));
+    }
+    let options =
+        RouteOptions { schemas: Schemas::Translate, subjects: vec!["shop.*".to_owned()], ..RouteOptions::default() };
+    let mut route = Route::over(Direct::to(&west), Direct::to(&east), &options);
+    route.scope.writes_selected = true;
+    route.pass(&[]);
+    assert_eq!(aliases.map(|alias| east.look_up_as_producer(alias, &body)), [Ok(id), Ok(id), Err(40401)]);
+}
+
+#[test]
+fn a_json_schema_is_found_in_the_producers_order_to_and_from_karapace() {
+    let body = json!({"schemaType": "JSON", "schema": r#"{"title":"Sale","type":"object","description":"a"}"#});
+    for variants in [[Variant::Karapace, Variant::Confluent], [Variant::Confluent, Variant::Karapace]] {
+        let [west, east] = variants.map(FakeRegistry::start_as);
+        let id = west.register_json(SUBJECT, &body);
+        let mut route = Route::new(&west, &east, Schemas::Translate);
+        route.pass(&[]);
+        route.pass(&[]);
+        assert_eq!(east.look_up_as_producer(SUBJECT, &body), Ok(id));
+        Route::new(&east, &west, Schemas::Translate).reversed().pass(&[]);
+        assert_eq!(west.writes(), [""; 0]);
+    }
+}
+
+#[test]
+fn only_a_lost_level_stops_a_switch_and_a_copied_one_does_not_return() {
+    for (levels, kind) in [(["BACKWARD", "NONE"], Detail), (["NONE", "FULL"], Detail), (["FULL", "BACKWARD"], Setting)]
+    {
+        let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+        for (site, level) in [&west, &east].into_iter().zip(levels) {
+            site.ok("PUT", "/config", &json!({"compatibility": level}));
+            site.register(SUBJECT, &avro("Sale"));
+        }
+        Route::new(&west, &east, Schemas::Check).pass(&[kind]);
+        Route::new(&west, &east, Schemas::Translate).pass(&[]);
+        assert_eq!(east.get(CONFIG), west.get("/config"));
+        Route::new(&east, &west, Schemas::Translate).reversed().pass(&[]);
+        assert_eq!(west.writes(), [""; 0]);
+    }
+}
+
+#[test]
+fn hidden_settings_stop_a_switch_but_not_the_copy() {
+    struct Restricted(Direct);
+    impl RegistryTransport for Restricted {
+        fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error> {
+            if path == CONFIG {
+                Ok(Response { status: 403, body: Bytes::new() })
+            } else {
+                self.0.send(method, path, body)
+            }
+        }
+    }
+    let [west, east] = sites();
+    west.register(SUBJECT, &avro("Sale"));
+    let options = RouteOptions { schemas: Schemas::Translate, ..RouteOptions::default() };
+    Route::over(Direct::to(&west), Restricted(Direct::to(&east)), &options).pass(&[Setting]);
+    assert_eq!(east.latest_schema(SUBJECT), west.latest_schema(SUBJECT));
+}
+
+#[test]
+fn the_producers_form_of_a_lost_map_may_become_the_latest_version() {
+    let [west, east] = [Variant::Karapace, Variant::Confluent].map(FakeRegistry::start_as);
+    let list = protobuf("repeated TagsEntry tags = 1; message TagsEntry { string key = 1; string value = 2; }");
+    west.register_json(SUBJECT, &list);
+    east.register_json(SUBJECT, &list);
+    for (fields, findings) in [("map<string, string> tags = 1;", vec![]), ("string other = 2;", vec![Setting])] {
+        east.register_json(SUBJECT, &protobuf(fields));
+        Route::new(&west, &east, Schemas::Translate).pass(&findings);
+    }
+}
+
 /// The leader's part of a route, by default for the topic `sales`.
 struct Route {
     registries: Registries,
@@ -265,6 +368,11 @@ impl Route {
     fn of(mut self, topics: impl IntoIterator<Item = TopicPair>) -> Self {
         self.scope.topics = topics.into_iter().collect();
         self.scope.writable.clone_from(&self.scope.topics);
+        self
+    }
+
+    fn reversed(mut self) -> Self {
+        self.scope.role = Role::Reverse;
         self
     }
 

@@ -66,7 +66,7 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             Code::SchemaSettings,
             "schema setting",
             "different at the target",
-            "unless that is intended, change it there",
+            "change it there, or switch with --accept missing-schemas if no application depends on it",
         ),
         (
             FindingKind::Guid,

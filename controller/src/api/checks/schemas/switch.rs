@@ -18,7 +18,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
-use crate::leader::schemas::{LastPass, LastPassResult, View};
+use crate::leader::schemas::{LastPass, LastPassResult, RouteResult, View};
 use crate::state::{Risk, SwitchPlan};
 use crate::switch::refusal_by;
 
@@ -32,12 +32,17 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
         return Ok(Vec::new());
     };
     let is_failover = api.probes.has_lost_cluster();
-    let fresh = if is_failover { None } else { timeout(TIMEOUT, handle.schemas().refresh(route)).await.ok().flatten() };
+    let is_recent = |last: &RouteResult| last.covers_switches(&view) && last.took > BRIEFLY;
+    let fresh = if is_failover {
+        None
+    } else {
+        timeout(TIMEOUT, handle.schemas().refresh_unless(route, is_recent)).await.ok().flatten()
+    };
     let is_fresh = fresh.is_some();
     let result = fresh.unwrap_or_else(|| handle.schemas().of(route));
-    // A pass over many subjects never ends in time. The previous one will do, because the last pass decides.
+    // A pass over many subjects never ends in time. The previous one will do, unless it is older than a switch.
     let (report, started_at) = match result.report.zip(result.started_at) {
-        Some(pass) if is_fresh || is_failover || result.took > BRIEFLY => pass,
+        Some(pass) if is_fresh || is_failover || (result.took > BRIEFLY && result.switch >= view.switch) => pass,
         _ => return Ok(vec![doubtful("the schema registries have not been compared in time")]),
     };
     let mut checks = checks(&report, view.setup.options.schemas, moving);
@@ -99,7 +104,7 @@ pub async fn hand_over(
     let Some(view) = View::of(&handle.state(), route) else { return Ok(HandedOver::default()) };
     let setup = view.setup.clone();
     let mode = setup.options.schemas;
-    let previous = handle.schemas().of(route).report.unwrap_or_default();
+    let previous = handle.schemas().of(route);
     let mut last_pass = match running.take() {
         Some(last_pass) if last_pass.serves(plan) => last_pass,
         _ => LastPass::start(api.probes.access(), view, plan.clone(), previous),
