@@ -61,6 +61,13 @@ impl Scope {
         Self { topics, ..Self::default() }
     }
 
+    /// Whether a pass with this scope does all the work of one with the other.
+    pub fn includes(&self, other: &Self) -> bool {
+        self.topics.is_superset(&other.topics)
+            && self.switching.is_superset(&other.switching)
+            && self.allows_writes_of(other)
+    }
+
     /// Whether this scope allows all writes of another one.
     pub fn allows_writes_of(&self, other: &Self) -> bool {
         self.writable.is_superset(&other.writable) && (self.writes_selected || !other.writes_selected)

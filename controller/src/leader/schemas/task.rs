@@ -156,9 +156,11 @@ impl SchemasTask {
         Ok(self.registries.insert(registries).clone())
     }
 
-    /// Returns once somebody waits for the pass: for its result, or for the first copy of a topic's subjects.
+    /// Returns once somebody waits for the pass: for its result, for a switch, or for the first copy of a topic's subjects.
     async fn awaited(&self, round: &Round<RouteResult>) {
-        let is_compared = |view: &View| view.scope == self.compared;
+        let is_compared = |view: &View| {
+            self.compared.as_ref().zip(view.scope.as_ref()).is_some_and(|(compared, scope)| compared.includes(scope))
+        };
         if self.last_view.as_ref().is_some_and(is_compared) {
             tokio::select! {
                 biased;

@@ -43,7 +43,11 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     // A pass over many subjects never ends in time. The previous one will do, unless it is older than a switch.
     let (report, started_at) = match result.report.zip(result.started_at) {
         Some(pass) if is_fresh || is_failover || (result.took > BRIEFLY && result.switch >= view.switch) => pass,
-        _ => return Ok(vec![doubtful("the schema registries have not been compared in time")]),
+        _ => {
+            return Ok(vec![doubtful(
+                "the schema registries have not been compared in time; many subjects need a longer --wait",
+            )]);
+        }
     };
     let mut checks = checks(&report, view.setup.options.schemas, moving);
     keys::add_to(&mut checks, result.keyed_topics.as_ref(), &view.setup.options, moving);
