@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use common::config::RouteConfig;
 use common::ids::{Revision, RouteName};
+use common::record_rules::IdMode;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use kafka::client::Clients;
 use kafka::client::batches::RequestId;
@@ -63,7 +64,8 @@ pub struct SchemaThread<C> {
 
 struct RouteResolver {
     resolver: Box<dyn SchemaResolver>,
-    tables: TableGuard,
+    /// By `SchemaUse::is_doubtful`: a key that may be a number does not stand for the others.
+    tables: [TableGuard; 2],
     /// The configurations of its running partitions.
     routes: Vec<Weak<RouteConfig>>,
 }
@@ -113,27 +115,34 @@ impl<C: Clients> SchemaThread<C> {
         if !self.resolvers.contains_key(&key) {
             let resolver = self.clients.schema_resolver(&route.name, &route.source, &route.target, &route.options)?;
             self.resolvers
-                .insert(key.clone(), RouteResolver { resolver, tables: TableGuard::default(), routes: Vec::new() });
+                .insert(key.clone(), RouteResolver { resolver, tables: Default::default(), routes: Vec::new() });
         }
         let RouteResolver { resolver, tables, routes } = self.resolvers.get_mut(&key).expect("just inserted");
         if !routes.iter().any(|known| known.as_ptr() == Arc::as_ptr(route)) {
             routes.push(Arc::downgrade(route));
         }
         let topics = TopicPair { source: grant.partition.topic.clone(), target: grant.target_topic.clone() };
-        let resolved = resolver.resolve(&topics, schema)?;
-        let translates_keys = route.options.translate_keys;
-        let changes_key =
-            schema.field == Field::Key && matches!(resolved, Resolved::Id(id @ SchemaId::Number(_)) if id != schema.id);
-        // Keys that keep their bytes are never looked up, so the first value stands in for them.
-        if route.guards_tables && (changes_key || !translates_keys) {
+        if !route.guards_tables || schema.field != Field::Key {
+            return resolver.resolve(&topics, schema);
+        }
+        let tables = &mut tables[usize::from(schema.is_doubtful)];
+        let clients = &self.clients;
+        let find_table = || -> Result<Option<KeyedTopic>, Error> {
+            let source = clients.admin(&route.source)?;
+            let found = KeyedTopic::describe(&*source, std::slice::from_ref(&topics.source))?;
+            Ok(found.into_values().find(|topic| topic.breaks(route.options.translate_keys)))
+        };
+        if schema.mode == IdMode::Keep && !route.options.translate_keys {
+            // One key stands for all, because binary keys can look like any number of ids.
             tables.check(&topics.source, || {
-                if !changes_key && !resolver.has_other_key_ids(&topics)? {
-                    return Ok(None);
-                }
-                let source = self.clients.admin(&route.source)?;
-                let found = KeyedTopic::describe(&*source, std::slice::from_ref(&topics.source))?;
-                Ok(found.into_values().find(|topic| topic.breaks(translates_keys)))
+                let Some(table) = find_table()? else { return Ok(None) };
+                Ok(resolver.is_other_key_id(&topics, schema)?.then_some(table))
             })?;
+            return Ok(Resolved::BinaryKeys);
+        }
+        let resolved = resolver.resolve(&topics, schema)?;
+        if matches!(resolved, Resolved::Id(id @ SchemaId::Number(_)) if id != schema.id) {
+            tables.check(&topics.source, find_table)?;
         }
         Ok(resolved)
     }

@@ -67,11 +67,10 @@ pub fn inherit_schemas(request: &mut v1::AddRouteRequest, switched: &RouteOption
     request.options = Some(options.with_schemas_of(&with_reversed_schemas(switched.clone(), &[])).into());
 }
 
-/// For the reverse route of one with `copy`, if the first source cannot keep the ids of new schemas.
-pub fn use_translate(request: &mut v1::AddRouteRequest) {
+/// For a reverse route that needs another mode than the route has.
+pub fn set_schemas(request: &mut v1::AddRouteRequest, schemas: Schemas) {
     let options = RouteOptions::from(request.options.take().unwrap_or_default());
-    request.options =
-        Some(RouteOptions { schemas: Schemas::Translate, ignore_schema_id: Vec::new(), ..options }.into());
+    request.options = Some(RouteOptions { schemas, ..options }.into());
 }
 
 /// Tells an existing reverse route which topics have schemas, if the switched route knows that.

@@ -18,17 +18,17 @@ pub trait SchemaResolver: Send {
     /// Why the record cannot be copied now, with the remedy.
     fn resolve(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Resolved, Error>;
 
-    /// Whether an id of the topic's key subject means something else at the target, or nothing. It writes nothing.
+    /// Whether a key has a schema whose id means something else at the target, or nothing. It writes nothing.
     ///
     /// # Errors
     /// If the result is unknown.
-    fn has_other_key_ids(&self, topics: &TopicPair) -> Result<bool, Error>;
+    fn is_other_key_id(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<bool, Error>;
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Resolved {
     Id(SchemaId),
-    /// The keys of the topic have no subject, and only look as if they had ids. Those with the same
+    /// The keys of the topic only look as if they had ids, or the route leaves their ids alone. Those with the same
     /// `SchemaUse::is_doubtful` are copied unchanged.
     BinaryKeys,
 }

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::contexts::ForeignSubject;
-use super::modes;
+use super::modes::{self, ImportSupport};
 use super::paging::{self, List};
 use super::schema::{Schema, Version};
 use super::settings::Settings;
@@ -27,6 +27,8 @@ pub const SUBJECTS_MAX: usize = 100_000;
 const KEY_VERSIONS_MAX: usize = 10_000;
 /// With 40 kB for each schema, a page still fits into a response.
 const SCHEMAS_PER_PAGE: usize = 200;
+/// An error code of Confluent's API.
+const SUBJECT_MODE_NOT_CONFIGURED: i64 = 40_409;
 
 /// Whether an error concerns the whole registry, and not only one request.
 pub fn is_outage(error: &Error) -> bool {
@@ -135,7 +137,7 @@ impl Registry {
         let list = self.subjects()?;
         let bound = if list.is_complete { "" } else { "at least " };
         let mode = match self.default_mode() {
-            Ok(Some(mode)) if modes::can_change_modes(self) != Ok(false) => format!("mode {mode}"),
+            Ok(Some(mode)) if self.import_support() != Ok(ImportSupport::Absent) => format!("mode {mode}"),
             Ok(_) => "no IMPORT mode, so routes to it need --schemas translate".to_owned(),
             Err(error) => format!("the mode is unknown: {error}"),
         };
@@ -360,9 +362,24 @@ impl Registry {
     }
 
     /// The subject's own mode, or else that of its context.
-    pub(super) fn inherited_mode(&self, subject: &str) -> Result<Option<String>, Error> {
+    fn inherited_mode(&self, subject: &str) -> Result<Option<String>, Error> {
         let path = format!("/mode/{}?defaultToGlobal=true", self.encoded(subject));
         Ok(self.get_if_supported(&path)?.map(|found: WithMode| found.mode))
+    }
+
+    /// Only reads. A registry that imports has a mode for a subject without versions. Karapace has none, and no contexts.
+    pub(super) fn import_support(&self) -> Result<ImportSupport, Error> {
+        let path = format!("/mode/{}?defaultToGlobal=true", self.encoded(modes::SCRATCH_SUBJECT));
+        let response = self.send("GET", &path, None)?;
+        if response.is_success() || response.error_code() == SUBJECT_MODE_NOT_CONFIGURED {
+            return Ok(ImportSupport::Likely);
+        }
+        if response.status == 403 {
+            return Ok(ImportSupport::Unknown);
+        }
+        let is_absent = self.default_mode()?.is_none()
+            || (response.is_absence() && self.get_if_supported::<Vec<String>>("/contexts")?.is_none());
+        Ok(if is_absent { ImportSupport::Absent } else { ImportSupport::Unknown })
     }
 
     /// The subject's own mode.

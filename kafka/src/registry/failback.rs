@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use common::plural::listed;
-use common::route_options::Schemas;
+use common::route_options::{RouteOptions, Schemas};
 
 use super::client::Registry;
-use super::modes::{IMPORT, READWRITE, can_change_modes, visible_mode};
-use super::names::topic_of;
+use super::modes::{IMPORT, ImportSupport, READWRITE, visible_mode};
+use super::names::{is_key_or_value, topic_of};
 use super::registries::Registries;
 use super::report::Report;
 use super::threads;
@@ -37,8 +37,10 @@ impl Failback {
         let mut found = Self::default();
         if is_copy {
             let at_target = registries.target.subjects()?.names;
-            found.against_copy = against_copy(registries, report, &at_target)?;
-            found.against_translate = against_translate(registries, topics, report, at_target);
+            let at_source = source.subjects()?.names;
+            found.against_translate =
+                against_translate(&registries.options, topics, report, &(&at_source & &at_target));
+            found.against_copy = against_copy(registries, report, at_source, at_target)?;
         }
         let of_topics = topics.iter().map(|pair| format!("{}-value", pair.source));
         let subjects = Vec::from_iter(of_topics.take(MODES_MAX));
@@ -66,7 +68,12 @@ impl Failback {
         Ok(Self {
             against_any: None,
             against_copy: Some(format!("{} may have ids that the target will assign", registries.source)),
-            against_translate: against_translate(registries, topics, report, registries.target.subjects()?.names),
+            against_translate: against_translate(
+                &registries.options,
+                topics,
+                report,
+                &registries.target.subjects()?.names,
+            ),
         })
     }
 }
@@ -74,14 +81,15 @@ impl Failback {
 fn against_copy(
     registries: &Registries,
     report: &Report,
-    at_target: &BTreeSet<String>,
+    mut others_at_source: BTreeSet<String>,
+    mut others_at_target: BTreeSet<String>,
 ) -> Result<Option<String>, Error> {
     let Registries { source, target, .. } = registries;
-    if !can_change_modes(source)? {
-        return Ok(Some(format!("{source} has no {IMPORT} mode")));
+    match source.import_support()? {
+        ImportSupport::Likely => {}
+        ImportSupport::Absent => return Ok(Some(format!("{source} has no {IMPORT} mode"))),
+        ImportSupport::Unknown => return Ok(Some(format!("{source} does not show whether it has {IMPORT} mode"))),
     }
-    let mut others_at_source = source.subjects()?.names;
-    let mut others_at_target = at_target.clone();
     for subject in report.subjects.keys() {
         others_at_source.remove(&subject.source);
         others_at_target.remove(&subject.target);
@@ -118,37 +126,66 @@ fn greatest_id<'a>(registry: &Registry, subjects: impl Iterator<Item = &'a Strin
     Ok(greatest)
 }
 
+/// `translate` carries all that `copy` does only if each id is in a value that has a subject. `copied` has the target's
+/// subjects that workers may have written.
 fn against_translate(
-    registries: &Registries,
+    options: &RouteOptions,
     topics: &BTreeSet<TopicPair>,
     report: &Report,
-    mut subjects: BTreeSet<String>,
+    copied: &BTreeSet<String>,
 ) -> Option<String> {
-    let reported = report.subjects.iter().filter(|(_, found)| found.has_versions || !found.used.is_empty());
-    subjects.extend(reported.map(|(subject, _)| subject.target.clone()));
-    let referenced = BTreeSet::from_iter(report.subjects.values().flat_map(|found| &found.references));
-    let has_record_names = !registries.options.subjects.is_empty()
-        || subjects.iter().any(|subject| topic_of(subject).is_none() && !referenced.contains(subject));
-    let with_subject = BTreeSet::from_iter(subjects.iter().filter_map(|subject| topic_of(subject)));
+    if !options.ignore_schema_id.is_empty() {
+        return Some("the route has --ignore-schema-id".to_owned());
+    }
+    let reported = || report.subjects.iter().filter(|(_, found)| found.has_versions || !found.used.is_empty());
+    let subjects = BTreeSet::from_iter(reported().map(|(subject, _)| &subject.target).chain(copied));
+    let with_keys = reported().filter(|(_, found)| found.is_for_keys).filter_map(|(_, found)| found.topic.as_ref());
+    let with_keys = BTreeSet::from_iter(with_keys);
     let mut keyed = Vec::new();
     let mut ambiguous = Vec::new();
     for TopicPair { source, target } in topics {
-        if matches!(is_schemaless(&registries.options, source), Ok(true)) {
+        if matches!(is_schemaless(options, source), Ok(true)) {
             continue;
         }
-        if subjects.contains(&format!("{target}-key")) {
+        if with_keys.contains(source) || subjects.contains(&format!("{target}-key")) {
             keyed.push(source);
-        } else if !with_subject.contains(target.as_str()) && !registries.schema_topics.matches(source.as_str()) {
+        } else if !subjects.contains(&format!("{target}-value")) {
             ambiguous.push(source);
         }
     }
     if !keyed.is_empty() {
         return Some(format!("keys have schemas, whose ids must stay the same, in {}", listed(keyed)));
     }
-    (has_record_names && !ambiguous.is_empty()).then(|| {
-        format!(
-            "topics without a subject are in neither --schema-topics nor --schemaless-topics: {}",
-            listed(ambiguous)
-        )
-    })
+    let linked = BTreeSet::from_iter(reported().flat_map(|(_, found)| found.references.iter().chain(&found.used)));
+    let named = reported().map(|(subject, _)| &subject.source).filter(|subject| !is_key_or_value(subject));
+    let met = copied.iter().filter(|subject| topic_of(subject).is_none());
+    if let Some(subject) = named.chain(met).find(|subject| !linked.contains(*subject)) {
+        return Some(format!("keys may use a record name, such as {subject}"));
+    }
+    (!ambiguous.is_empty())
+        .then(|| format!("topics without a subject are not in --schemaless-topics: {}", listed(ambiguous)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn translate_replaces_copy_only_if_each_id_is_in_a_value_with_a_subject() {
+        let is_safe = |options: &RouteOptions, subjects: &[&str]| {
+            let topics =
+                ["sales", "counts"].map(|it| TopicPair { source: it.parse().unwrap(), target: it.parse().unwrap() });
+            let copied = BTreeSet::from_iter(subjects.iter().copied().map(str::to_owned));
+            against_translate(options, &BTreeSet::from(topics), &Report::default(), &copied).is_none()
+        };
+        let mut options = RouteOptions::default();
+        assert!(is_safe(&options, &["sales-value", "counts-value", "other-key"]));
+        assert!(!is_safe(&options, &["sales-value"]));
+        options.schemaless_topics.push("counts".to_owned());
+        assert!(is_safe(&options, &["sales-value"]));
+        assert!(!is_safe(&options, &["sales-value", "sales-key"]));
+        assert!(!is_safe(&options, &["sales-value", "shop.Buyer"]));
+        options.ignore_schema_id.push("7".to_owned());
+        assert!(!is_safe(&options, &["sales-value"]));
+    }
 }

@@ -6,13 +6,8 @@
 use std::collections::BTreeMap;
 
 use common::ids::TopicName;
-use common::record_rules::IdMode;
 
-use super::names::SubjectPair;
-use super::registries::Registries;
-use super::replication::{IdState, Replication};
 use crate::client::admin::ClusterAdmin;
-use crate::client::schemas::TopicPair;
 use crate::error::{Error, ErrorKind};
 
 /// A source topic whose keys have other schema ids at the target.
@@ -60,19 +55,6 @@ impl KeyedTopic {
              keys from its start"
         }
     }
-}
-
-/// Whether an id of `TOPIC-key` means something else at the target, or nothing. Only reads.
-pub(super) fn has_other_ids(registries: &Registries, topics: &TopicPair) -> Result<bool, Error> {
-    let subject = SubjectPair::new(&format!("{}-key", topics.source), Some(topics));
-    let may_write = || false;
-    let mut replication = Replication::new(registries, IdMode::Translate, Some(topics), &may_write);
-    for version in replication.source.history(&subject.source)? {
-        if !registries.ignores(version.id) && !matches!(replication.id_state(&subject, &version)?, IdState::Same(_)) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 #[cfg(test)]

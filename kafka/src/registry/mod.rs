@@ -66,7 +66,8 @@ pub use judge::{Judge, Verdict};
 pub use key_subjects::topics_with_key_subjects;
 pub use keys::KeyedTopic;
 pub use modes::{
-    check_import, end_left_imports, foresee_import, make_writable, registration_obstacle, shared_subjects, try_import,
+    check_import, end_left_imports, end_referenced_imports, foresee_import, make_writable, registration_obstacle,
+    shared_subjects, try_import,
 };
 pub use names::{Contexts, NamePatterns, check_options};
 pub use pass::{Pass, Role, Scope};

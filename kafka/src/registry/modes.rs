@@ -9,6 +9,7 @@ use common::ids::TopicName;
 
 use super::client::{Registry, is_outage};
 use super::names::{is_key_or_value, topic_of};
+use super::reader::Reader;
 use super::registries::Registries;
 use super::report::Report;
 use super::threads;
@@ -17,7 +18,16 @@ use crate::error::{Error, ErrorKind};
 pub(super) const IMPORT: &str = "IMPORT";
 pub(super) const READWRITE: &str = "READWRITE";
 /// The subject whose mode is tried. It gets no version, so a crash during the trial locks no application out.
-const SCRATCH_SUBJECT: &str = "replisome-import-check";
+pub(super) const SCRATCH_SUBJECT: &str = "replisome-import-check";
+
+/// What reads show about the IMPORT mode of a registry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ImportSupport {
+    /// Only a write would show `mode.mutability=false`.
+    Likely,
+    Absent,
+    Unknown,
+}
 
 /// Checks without a write that the target has modes, and contexts if the route needs them.
 ///
@@ -56,7 +66,11 @@ pub fn try_import(registries: &Registries, report: &Report) -> Result<(), Error>
 pub fn foresee_import(registries: &Registries, report: &Report) -> Result<(), Error> {
     let target = &registries.target;
     let subject = report.first_pending_subject().unwrap_or(SCRATCH_SUBJECT);
-    if is_importing(target, subject)? || can_change_modes(target)? { Ok(()) } else { Err(no_import_mode(target)) }
+    if is_importing(target, subject)? || target.import_support()? != ImportSupport::Absent {
+        Ok(())
+    } else {
+        Err(no_import_mode(target))
+    }
 }
 
 /// Why the target would refuse the schemas that `translate` registers.
@@ -130,6 +144,46 @@ pub fn end_left_imports(registries: &Registries, subjects: &[String]) -> Result<
     threads::map(subjects, end).into_iter().collect()
 }
 
+/// Ends the IMPORT mode of the subjects that the copies of these target topics use. Needs no source. Returns the other
+/// subjects in that mode, except those of the topics in `importing`: only the source shows whether the route wrote them.
+///
+/// # Errors
+/// If a subject may still be in that mode.
+pub fn end_referenced_imports(
+    registries: &Registries,
+    topics: &BTreeSet<TopicName>,
+    importing: &BTreeSet<TopicName>,
+) -> Result<BTreeSet<String>, Error> {
+    let target = &registries.target;
+    let subjects = Vec::from_iter(target.subjects()?.names.into_iter().filter(|it| !belongs_to(it, importing)));
+    let mut locked = BTreeSet::new();
+    for found in
+        threads::map(&subjects, |it| has_own_import_mode(target, it).map(|is_locked| is_locked.then(|| it.clone())))
+    {
+        match found {
+            // The route cannot have set that mode either.
+            Err(error) if error.kind == ErrorKind::ClusterDenied => {}
+            found => locked.extend(found?),
+        }
+    }
+    let mut seen = BTreeSet::from_iter(subjects.into_iter().filter(|subject| belongs_to(subject, topics)));
+    let mut unread = seen.clone();
+    while !locked.is_empty()
+        && let Some(subject) = unread.pop_first()
+    {
+        if locked.remove(&subject) {
+            end_import(target, &subject)?;
+        }
+        let history = Reader::new(target).history(&subject)?;
+        for reference in history.iter().flat_map(|version| &version.schema.references) {
+            if seen.insert(reference.subject.clone()) {
+                unread.insert(reference.subject.clone());
+            }
+        }
+    }
+    Ok(locked)
+}
+
 fn shared_in(report: &Report) -> impl Iterator<Item = String> {
     let shared = report.subjects.iter().filter(|(_, found)| found.topic.is_none());
     shared.map(|(subject, _)| subject.target.clone())
@@ -191,21 +245,6 @@ fn is_importing(target: &Registry, subject: &str) -> Result<bool, Error> {
             let text = format!("{target} {what} in mode {other}; set it to {READWRITE} or {IMPORT}");
             Err(Error::new(ErrorKind::Unsupported, text))
         }
-    }
-}
-
-/// Changes nothing. Karapace tells its mode, but has none for a subject without versions, and no call that sets one.
-pub(super) fn can_change_modes(registry: &Registry) -> Result<bool, Error> {
-    if registry.inherited_mode(SCRATCH_SUBJECT)?.is_some() {
-        return Ok(true);
-    }
-    if registry.default_mode()?.is_none() {
-        return Ok(false);
-    }
-    // There is no such mode to delete.
-    match registry.set_mode(SCRATCH_SUBJECT, None) {
-        Err(error) if is_refusal(&error) => Ok(false),
-        result => result.map(|()| true),
     }
 }
 

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::client::Registry;
-use super::modes::{IMPORT, READWRITE, begin_import, can_change_modes, end_import};
+use super::modes::{IMPORT, ImportSupport, READWRITE, begin_import, end_import};
 use crate::client::schemas::{RegistryTransport, Response};
 use crate::error::{Error, ErrorKind};
 
@@ -40,10 +40,11 @@ impl Follower {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
         let inherits = query == "defaultToGlobal=true" && self.kind != Kind::Karapace;
         match (method, self.kind, self.own.get(path).cloned()) {
+            ("GET", Kind::Karapace, _) if path == "/contexts" => (404, json!("Not Found")),
             ("GET", ..) if path == "/contexts" => (200, json!(["."])),
             ("GET", _, Some(mode)) => (200, mode),
             ("GET", ..) if inherits => (200, json!({"mode": READWRITE})),
-            ("PUT" | "DELETE", Kind::Karapace, _) => (405, json!({})),
+            ("PUT" | "DELETE", Kind::Karapace, _) => panic!("{method} is no read"),
             ("PUT", Kind::Immutable, _) => (422, json!({"error_code": 42205, "message": "modes are fixed"})),
             ("PUT", kind, _) => {
                 self.at_leader.insert(path.to_owned(), serde_json::from_slice(body).unwrap());
@@ -105,10 +106,8 @@ fn a_refused_mode_has_the_message_of_the_registry() {
 }
 
 #[test]
-fn karapace_is_recognised_without_a_change() {
-    for (kind, expected) in [(Kind::Confluent, true), (Kind::Karapace, false)] {
-        let (registry, follower) = start(kind, READWRITE);
-        assert_eq!(can_change_modes(&registry), Ok(expected));
-        assert_eq!(follower.lock().at_leader.len(), 1);
+fn karapace_is_recognised_by_reads() {
+    for (kind, expected) in [(Kind::Confluent, ImportSupport::Likely), (Kind::Karapace, ImportSupport::Absent)] {
+        assert_eq!(start(kind, READWRITE).0.import_support(), Ok(expected));
     }
 }

@@ -42,6 +42,12 @@ pub(super) struct SubjectReport {
     pub has_versions: bool,
     /// With `translate`: whether it is for keys, and one of its ids is not valid at the target.
     pub has_other_key_ids: bool,
+    /// Whether such a version lacks a GUID, or has another one at the target.
+    pub has_other_key_guids: bool,
+    /// Whether keys use it, or one of `used`.
+    pub is_for_keys: bool,
+    /// Whether a copy has another id or number than its original.
+    pub is_renumbered: bool,
     /// The number and the id of the source's last live version.
     pub latest: Option<(i32, i32)>,
     /// The source subjects that its versions reference.
@@ -138,6 +144,31 @@ impl Report {
     pub fn topics_with_other_key_ids(&self) -> Vec<TopicName> {
         let subjects = self.subjects.values().filter(|subject| subject.has_other_key_ids);
         Vec::from_iter(BTreeSet::from_iter(subjects.filter_map(|subject| subject.topic.clone())))
+    }
+
+    /// Those of them whose keys are valid at the target if they name their schemas by GUIDs.
+    pub fn topics_with_valid_key_guids(&self) -> Vec<TopicName> {
+        let lost = self.subjects.values().filter(|subject| subject.has_other_key_guids);
+        let lost = BTreeSet::from_iter(lost.filter_map(|subject| subject.topic.as_ref()));
+        self.topics_with_other_key_ids().into_iter().filter(|topic| !lost.contains(topic)).collect()
+    }
+
+    /// Drops what was found about ids in the keys of those topics that have GUIDs there.
+    pub fn forget_key_ids(&mut self, has_guids: impl Fn(&TopicName) -> bool) {
+        for subject in self.subjects.values_mut() {
+            if !subject.has_other_key_guids && subject.topic.as_ref().is_some_and(&has_guids) {
+                subject.has_other_key_ids = false;
+                subject.findings.retain(|finding| finding.kind != FindingKind::KeyId);
+            }
+        }
+    }
+
+    /// Whether each version is known to have the same id and number in both registries.
+    pub fn has_same_ids(&self) -> bool {
+        let open = [FindingKind::Unknown, FindingKind::Conflict, FindingKind::Pending];
+        self.error.is_none()
+            && open.iter().all(|kind| self.findings(*kind, &BTreeSet::new()).is_empty())
+            && !self.subjects.values().any(|subject| subject.is_renumbered)
     }
 
     /// Its name at the target.

@@ -12,7 +12,6 @@ use common::printable;
 use common::record_rules::IdMode;
 
 use super::client::Registry;
-use super::keys;
 use super::locate::{Location, Locator, RecentSubjects, remedy_for_binary_data};
 use super::names::{SubjectPair, subject_of};
 use super::registries::Registries;
@@ -330,7 +329,15 @@ impl SchemaResolver for Resolver {
         }
     }
 
-    fn has_other_key_ids(&self, topics: &TopicPair) -> Result<bool, Error> {
-        keys::has_other_ids(&self.registries, topics)
+    fn is_other_key_id(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<bool, Error> {
+        let may_write = || false;
+        let mut replication = Replication::new(&self.registries, IdMode::Translate, Some(topics), &may_write);
+        let locator =
+            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
+        let Location::Found { subject, version, is_ambiguous } = locator.locate()? else { return Ok(false) };
+        if subject.source.ends_with("-value") || (is_ambiguous && used.is_doubtful) {
+            return Ok(false);
+        }
+        Ok(!matches!(replication.id_state_for_consumers(&subject, &version)?, IdState::Same(_)))
     }
 }

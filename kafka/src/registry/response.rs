@@ -25,7 +25,11 @@ impl Response {
 
     /// Whether the registry says that it lacks something. A wrong path or a proxy gives 404 without such a code.
     pub(super) fn is_absence(&self) -> bool {
-        self.status == 404 && (40_401..40_500).contains(&self.error_body().error_code)
+        self.status == 404 && (40_401..40_500).contains(&self.error_code())
+    }
+
+    pub(super) fn error_code(&self) -> i64 {
+        self.error_body().error_code
     }
 
     /// Whether the registry refuses the content of a request.

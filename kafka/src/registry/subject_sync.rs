@@ -132,6 +132,7 @@ impl SubjectSync<'_> {
     }
 
     fn compare_key_ids(&mut self, source_subject: &str) -> Result<(), Error> {
+        self.report.is_for_keys = true;
         if self.mode() != Schemas::Translate || source_subject.starts_with(":.") {
             return Ok(());
         }
@@ -147,6 +148,8 @@ impl SubjectSync<'_> {
             IdState::Other => MEANS_OTHER,
             IdState::Free => IS_MISSING,
         };
+        let copy = self.replication.known_copy(subject, version)?;
+        self.report.has_other_key_guids |= version.guid.is_none() || copy.is_some_and(|copy| copy.guid != version.guid);
         let options = &self.replication.registries.options;
         let has_no_ids = self.report.topic.as_ref().is_some_and(|it| matches!(is_schemaless(options, it), Ok(true)));
         self.report.has_other_key_ids = !has_no_ids;
@@ -169,6 +172,7 @@ impl SubjectSync<'_> {
     }
 
     fn compare_copy(&mut self, original: &Version, copy: &Version) -> Result<(), Error> {
+        self.report.is_renumbered |= copy.id != original.id || copy.number != original.number;
         self.compare_contract(original, &copy.schema);
         if copy.is_deleted && !original.is_deleted {
             let history = self.replication.target.history(&self.subject.target)?;

@@ -47,6 +47,8 @@ pub(crate) const KEPT_KEY_ID_MAX: i32 = 1 << 24;
 pub struct Transform {
     provenance: Option<ProvenanceHeader>,
     periods: Vec<CompiledPeriod>,
+    /// Whether an untranslated key that begins with an id is resolved too, with `IdMode::Keep`. Its bytes never change.
+    guards_keys: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -104,7 +106,7 @@ impl Transform {
             let filter = if rules.filter.is_empty() { None } else { Some(Filter::shared(&rules.filter)?) };
             periods.push(CompiledPeriod { from: period.from, filter, schemas: rules.schemas.clone() });
         }
-        Ok(Self { provenance, periods })
+        Ok(Self { provenance, periods, guards_keys: false })
     }
 
     /// The step of a route for one of its topics. Without a history, the route is taken to have always had its options.
@@ -122,6 +124,11 @@ impl Transform {
             Some(history) => Self::new(provenance, history),
             None => Self::new(provenance, &RuleHistory::constant(rules_of(&route.options, source_topic)?)),
         }
+    }
+
+    /// For a writer that must hold a table whose keys have other ids at the target.
+    pub fn guard_keys(&mut self) {
+        self.guards_keys = true;
     }
 
     /// Whether `apply` can be left out for the records from this source offset on.
@@ -148,6 +155,12 @@ impl Transform {
         }
         if period.is_some_and(|period| period.drops(&body)) {
             return Ok(Outcome::Dropped);
+        }
+        if self.guards_keys
+            && let Some(schema) = period.and_then(|period| period.untranslated_key(&body))
+            && target_ids(schema).is_none()
+        {
+            return Ok(Outcome::Unresolved(schema));
         }
         buffer.clear();
         if let Some(provenance) = &self.provenance {
@@ -303,7 +316,22 @@ impl CompiledPeriod {
     }
 
     fn schema_of(&self, body: &Body<'_>, field: Field) -> Option<SchemaUse> {
-        let mode = self.mode(field)?;
+        self.schema_with_mode(body, field, self.mode(field)?)
+    }
+
+    /// An id in a header is no part of the key.
+    fn untranslated_key(&self, body: &Body<'_>) -> Option<SchemaUse> {
+        let key = body.key?;
+        if key.first() != Some(&schema_id::NUMBER_MAGIC) || self.schemas.keys.is_some() || self.schemas.values.is_none()
+        {
+            return None;
+        }
+        let schema = self.schema_with_mode(body, Field::Key, IdMode::Keep)?;
+        let (_, data) = found_id::split(body, Field::Key);
+        (data?.len() < key.len()).then_some(schema)
+    }
+
+    fn schema_with_mode(&self, body: &Body<'_>, field: Field, mode: IdMode) -> Option<SchemaUse> {
         let id = schema_id::locate(body, field)?.id;
         if let SchemaId::Number(number) = id {
             let is_binary_key = (field, mode) == (Field::Key, IdMode::Keep) && number > KEPT_KEY_ID_MAX;

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::body::Body;
 
-const NUMBER_MAGIC: u8 = 0;
+pub(super) const NUMBER_MAGIC: u8 = 0;
 const GUID_MAGIC: u8 = 1;
 /// The magic byte and the id.
 pub(super) const PREFIX_BYTES: usize = 5;

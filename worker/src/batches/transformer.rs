@@ -31,6 +31,9 @@ impl Transformer {
         let topic = &grant.partition.topic;
         let rules = rules_of(&route.options, topic)?;
         self.transform = Transform::of(route, topic, &grant.target_topic, Some(history))?;
+        if route.guards_tables {
+            self.transform.guard_keys();
+        }
         self.pending_rules = (history.current() != rules).then(|| Box::new(rules));
         self.counted_until = self.counted_until.max(acked_offset);
         Ok(())

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use common::blocking::call;
 use common::ids::{Revision, RouteName, TopicName};
+use common::plural::listed;
 use kafka::client::schemas::TopicPair;
 use kafka::error::{Error, ErrorKind};
 use kafka::properties::registry;
-use kafka::registry::{Pass, Report, Scope, end_left_imports, make_writable, shared_subjects};
+use kafka::registry::{Pass, Report, Scope, end_left_imports, end_referenced_imports, make_writable, shared_subjects};
 use tokio::time::sleep;
 
 use super::view::Setup;
@@ -119,16 +120,22 @@ impl Cleanup {
         }
         let registries = &self.setup.registries(access)?;
         let previous = &Report::default();
-        make_writable(registries, &self.topics.iter().map(|pair| pair.target.clone()).collect(), previous)?;
+        let targets = BTreeSet::from_iter(self.topics.iter().map(|pair| pair.target.clone()));
+        make_writable(registries, &targets, previous)?;
         if !self.has_source {
-            return Ok(());
+            return end_referenced_imports(registries, &targets, &self.importing).map(drop);
         }
-        // Only the source shows which further subjects a killed writer can have left. It may be lost for good.
         let scope = &Scope::read_only(self.topics.clone());
         let report = Pass { registries, scope, previous, is_full: true, is_cancelled: &|| false }.run();
-        if report.error.is_some() {
+        let Some(error) = &report.error else {
+            return end_left_imports(registries, &shared_subjects(registries, &report, &self.importing)?);
+        };
+        // The source may be lost for good, so it is awaited only for a subject that is in that mode.
+        let locked = end_referenced_imports(registries, &targets, &self.importing)?;
+        if locked.is_empty() {
             return Ok(());
         }
-        end_left_imports(registries, &shared_subjects(registries, &report, &self.importing)?)
+        let text = format!("only the source shows whether it has written {}: {error}", listed(&locked));
+        Err(Error::new(error.kind, text))
     }
 }

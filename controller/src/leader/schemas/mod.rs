@@ -9,6 +9,7 @@
 //! No record depends on this: workers replicate the schemas of their records themselves. The leader adds the versions
 //! that no record has used yet, soft deletions and compatibility levels.
 
+mod guid_keys;
 mod last_pass;
 mod left_imports;
 mod priority;
@@ -26,6 +27,7 @@ use crate::leader::clusters::Pools;
 use crate::state::State;
 use task::SchemasTask;
 
+pub use guid_keys::read_guid_keys;
 pub use last_pass::{LastPass, LastPassResult};
 pub use left_imports::ImportErrors;
 pub(super) use left_imports::run as end_imports;

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use super::guid_keys::read_guid_keys;
 use super::priority::in_background_until;
 use super::view::{Setup, View};
 use crate::leader::base::context::Context;
@@ -27,6 +28,8 @@ const PAUSE: Duration = Duration::from_secs(3);
 const VIEW_INTERVAL: Duration = Duration::from_millis(250);
 /// How many shared subjects one round checks for an IMPORT mode that a killed writer has left.
 const SHARED_PER_ROUND_MAX: usize = 20;
+/// Producers rarely change how their keys name a schema.
+const KEY_SAMPLE_LIFETIME: Duration = Duration::from_secs(3_600);
 /// Before data format 15, how often a removed route tries to end the IMPORT mode: for five minutes.
 const LAST_ATTEMPTS_MAX: usize = 100;
 
@@ -71,6 +74,8 @@ pub(super) struct SchemasTask {
     ended_once: BTreeSet<TopicName>,
     /// The shared subjects whose mode is checked next.
     unchecked: Vec<String>,
+    /// Whether the keys of a source topic have GUIDs, and when they were read.
+    guid_keys: BTreeMap<TopicName, (bool, Instant)>,
     result: RouteResult,
 }
 
@@ -114,6 +119,7 @@ impl RouteTask for SchemasTask {
                 self.compared = Some(scope.clone());
             }
             self.result = RouteResult { switch: view.switch, ..result };
+            self.leave_out_guid_keys(&view.setup, scope).await;
             self.describe_keyed_topics(&view.setup).await;
             if !view.importing.is_empty() && !round.is_awaited() {
                 let checking = self.check_shared_subjects(&registries, &view.setup);
@@ -144,6 +150,7 @@ impl SchemasTask {
             imported: BTreeSet::new(),
             ended_once: BTreeSet::new(),
             unchecked: Vec::new(),
+            guid_keys: BTreeMap::new(),
             result: RouteResult::default(),
         }
     }
@@ -208,6 +215,29 @@ impl SchemasTask {
             took: started_at.elapsed(),
             ..self.result.clone()
         })
+    }
+
+    async fn leave_out_guid_keys(&mut self, setup: &Setup, scope: &Scope) {
+        let Some(report) = &mut self.result.report else { return };
+        let known = &mut self.guid_keys;
+        let topics = BTreeSet::from_iter(scope.topics.iter().map(|pair| &pair.source));
+        known.retain(|topic, _| topics.contains(topic));
+        let mut due = report.topics_with_valid_key_guids();
+        due.retain(|topic| known.get(topic).is_none_or(|(_, read_at)| read_at.elapsed() > KEY_SAMPLE_LIFETIME));
+        if !due.is_empty() {
+            let access = self.access.clone();
+            let config = setup.source.clone();
+            let reading = self.pools.run(
+                [&setup.source],
+                |_| (),
+                move |[source]| read_guid_keys(&*access, &config, source.admin(), &due),
+            );
+            // Until a topic is read, its findings stay.
+            for (topic, has_guids) in reading.await.unwrap_or_default() {
+                known.insert(topic, (has_guids, Instant::now()));
+            }
+        }
+        Arc::make_mut(report).forget_key_ids(|topic| known.get(topic).is_some_and(|(has_guids, _)| *has_guids));
     }
 
     async fn describe_keyed_topics(&mut self, setup: &Setup) {

@@ -26,6 +26,8 @@ pub struct View {
     pub importing: BTreeSet<TopicName>,
     /// Those whose subjects may have been in that mode, and now belong to applications.
     pub handed_over: BTreeSet<TopicName>,
+    /// Whether a route in the opposite direction exists, and has `copy`.
+    pub opposite_copies: bool,
 }
 
 /// What the clients of a route's registries are made from.
@@ -74,6 +76,10 @@ impl View {
             importing.clear();
             handed_over.clear();
         }
+        let opposite_copies = state
+            .routes()
+            .values()
+            .any(|other| other.settings.options.schemas == Schemas::Copy && is_opposite(route, other));
         Some(Self {
             setup,
             scope: (!has_ended).then_some(scope),
@@ -81,6 +87,7 @@ impl View {
             switch: switches().map(|switch| switch.id).max(),
             importing,
             handed_over,
+            opposite_copies,
         })
     }
 }
@@ -93,9 +100,7 @@ fn role_of(state: &State, name: &RouteName, route: &Route) -> Role {
     let mut role = Role::Only;
     for (_, other) in state.routes().iter().filter(|(other_name, other)| *other_name != name && has_schemas(other)) {
         let is_written = |topic: &TopicName| other.sources.contains_key(topic);
-        let is_opposite = other.settings.source == route.settings.target
-            && other.settings.target == route.settings.source
-            && route.sources.values().any(is_written);
+        let is_opposite = is_opposite(route, other);
         if is_opposite && other.offsets_since < route.offsets_since {
             return Role::Reverse;
         }
@@ -104,6 +109,12 @@ fn role_of(state: &State, name: &RouteName, route: &Route) -> Role {
         }
     }
     role
+}
+
+fn is_opposite(route: &Route, other: &Route) -> bool {
+    other.settings.source == route.settings.target
+        && other.settings.target == route.settings.source
+        && route.sources.values().any(|topic| other.sources.contains_key(topic))
 }
 
 impl Setup {

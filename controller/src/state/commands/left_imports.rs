@@ -59,8 +59,8 @@ impl State {
 mod tests {
     use super::*;
     use crate::state::Command;
-    use crate::state::state_test::{done, fleet, route, settings};
-    use crate::state::stored::TARGETS;
+    use crate::state::state_test::{done, envelope, fleet, route, settings};
+    use crate::state::stored::{TARGETS, decode_commands, encode_commands, format_of};
 
     fn importing(mut state: State) -> State {
         let mut to = settings();
@@ -80,10 +80,15 @@ mod tests {
         let mut state = importing(upgraded());
         done(&mut state, Command::RemoveRoute { route: route(0), keep_offsets: false });
         assert!(state.routes().is_empty());
-        let mut state = State::from_bytes(&state.to_bytes()).unwrap();
+        assert_eq!(state.to_bytes()[0], TARGETS);
+        assert_eq!(State::from_bytes(&state.to_bytes()).unwrap(), state);
         let changed = state.left_imports()[0].changed;
         assert_eq!(state.imports_ended(&route(0), Revision(changed.0 - 1)), Effect::Exists);
-        done(&mut state, Command::ImportsEnded { route: route(0), changed });
+        let ended = Command::ImportsEnded { route: route(0), changed };
+        assert_eq!(format_of(&ended, false), TARGETS);
+        let envelopes = vec![envelope(ended.clone())];
+        assert_eq!(decode_commands(&encode_commands(&envelopes)).unwrap(), envelopes);
+        done(&mut state, ended);
         assert!(state.left_imports().is_empty());
     }
 

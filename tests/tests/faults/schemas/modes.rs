@@ -25,6 +25,11 @@ fn import_modes_end_after_a_crash_and_after_a_removal_with_an_outage_and_an_elec
     wait_until_writable(east, "customer");
 
     east.registry.set_fault(Some(Fault::Down));
+    west.registry.set_fault(Some(Fault::Down));
+    // No copy references this record name.
+    let id = west.registry.register("shop.Refund", &avro("Refund"));
+    set_mode("/mode/shop.Refund", "IMPORT");
+    east.registry.register_json("shop.Refund", &json!({"schema": avro("Refund"), "id": id, "version": 1}));
     set_mode("/mode/customer?force=true", "IMPORT");
     fleet.ok(&["route", "remove", topic]);
     setup.wait_for_output(&["status", "-o", "json"], &["may have left subjects"]);
@@ -32,10 +37,13 @@ fn import_modes_end_after_a_crash_and_after_a_removal_with_an_outage_and_an_elec
     let leader = setup.fleet.leader();
     setup.fleet.controllers[leader].kill();
 
-    let Setup { subject, east, .. } = &setup;
+    let Setup { subject, west, east, .. } = &setup;
     east.registry.set_fault(None);
     wait_until_writable(east, subject);
     wait_until_writable(east, "customer");
+    setup.wait_for_output(&["status", "-o", "json"], &["import-mode", "shop.Refund"]);
+    west.registry.set_fault(None);
+    wait_until_writable(east, "shop.Refund");
     assert_eq!(east.registry.mode("unrelated"), "IMPORT");
 }
 

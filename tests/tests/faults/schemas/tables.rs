@@ -20,11 +20,26 @@ fn a_table_that_would_break_is_refused_or_held_and_stops_the_switch() {
 
         west.admin().create_topic(late, 4, COMPACTED);
         add(late, translate_keys).expect(0, &[]);
-        write_row(west, late);
+        let key = west.registry.register(&format!("{late}-key"), &avro("Key"));
+        west.send(late, &[NewRecord::new(0, framed(key, b"customer"), "a value without a schema")]);
         setup.wait_until_held(late, 0, &["compacted", "--schemas copy"]);
         assert_eq!(east.read(late), []);
     }
     setup.wait_for_output(&["route", "list"], &["held"]);
+
+    let by_guid = "schemas-tables-guid";
+    west.admin().create_topic(by_guid, 4, COMPACTED);
+    west.registry.register(&format!("{by_guid}-key"), &avro("Key"));
+    let version = west.registry.get(&format!("/subjects/{by_guid}-key/versions/1")).expect("it is registered");
+    let guid =
+        u128::from_str_radix(&version["guid"].as_str().expect("a GUID").replace('-', ""), 16).expect("hex digits");
+    let headers = vec![("__key_schema_id".to_owned(), Some([&[1][..], &guid.to_be_bytes()].concat()))];
+    west.send(by_guid, &[NewRecord { headers, ..NewRecord::new(2, framed(1, b"no prefix"), "address") }]);
+    add(by_guid, "off").expect(0, &[]);
+    east.wait_for_records(by_guid, 1);
+    let switched = fleet.cli(&["route", "switch", by_guid]);
+    assert!(switched.code == 0 && !switched.to_string().contains("schema-keys"), "{switched}");
+    assert_equal(&west.read(by_guid), &east.read(by_guid));
 
     let single = "schemas-tables-single";
     west.admin().create_topic(single, 1, COMPACTED);

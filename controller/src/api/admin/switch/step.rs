@@ -182,8 +182,8 @@ impl Execution<'_> {
             Err(obstacle) => return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed)),
         };
         let mut proposed = reverse::request(listing, plan);
-        if handed_over.reverse_translates {
-            reverse::use_translate(&mut proposed);
+        if let Some(mode) = handed_over.reverse_mode {
+            reverse::set_schemas(&mut proposed, mode);
         }
         let mut handover = handover::prepare(self.api, route, &topics, proposed, own_topics).await?;
         if !plan.accepted.contains(&Risk::SharedTarget) && handle.state().keeps_topology_state() {

@@ -27,7 +27,7 @@ use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::route_preview::preview;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition, ConditionState};
-use crate::leader::schemas::Setup;
+use crate::leader::schemas::{Setup, read_guid_keys};
 use crate::leader::topics::view::RouteView;
 use crate::state::{Command, State};
 
@@ -168,7 +168,8 @@ pub async fn plan(
         _ => report.doubt(&all_topics).map(doubtful),
     });
     if let Ok(leading) = api.leading().await {
-        let reverse = ReverseMode::inspect(api, &leading.handle, &setup, pairs_of(topics), Arc::new(report)).await;
+        let reverse =
+            ReverseMode::inspect(api, &leading.handle, &setup, false, pairs_of(topics), Arc::new(report)).await;
         conditions.extend(reverse.translates.map(|why| Condition::failed(Code::ReverseTranslates, why, "")));
         conditions.extend(reverse.warnings);
     }
@@ -206,7 +207,8 @@ async fn compare(
         let obstacle = if mode == Schemas::Translate { registration_obstacle(registries, &report)? } else { None };
         Ok((report, obstacle))
     });
-    let (report, obstacle) = response.await.unwrap_or_else(|error| (Report::failed(error), None));
+    let (mut report, obstacle) = response.await.unwrap_or_else(|error| (Report::failed(error), None));
+    leave_out_guid_keys(api, &setup.source, &mut report).await;
     let all_topics = BTreeSet::new();
     let mut conditions = summaries(&report, mode, &all_topics);
     conditions.extend(obstacle.map(|why| Condition::failed(Code::ImportMode, why, "set it to READWRITE")));
@@ -217,6 +219,20 @@ async fn compare(
         keys::add_to(&mut conditions, Some(&found), &setup.options, &all_topics);
     }
     (report, conditions)
+}
+
+/// A topic that cannot be read keeps its findings.
+async fn leave_out_guid_keys(api: &Api, source: &ClusterConfig, report: &mut Report) {
+    let topics = report.topics_with_valid_key_guids();
+    if topics.is_empty() {
+        return;
+    }
+    let access = api.probes.access();
+    let config = source.clone();
+    let reading =
+        api.probes.ask(source.clone(), TIMEOUT, move |admin| read_guid_keys(&*access, &config, admin, &topics));
+    let has_guids = reading.await.unwrap_or_default();
+    report.forget_key_ids(|topic| has_guids.get(topic) == Some(&true));
 }
 
 /// Refuses to take a registry away from a route that needs it.

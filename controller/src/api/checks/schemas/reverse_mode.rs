@@ -21,6 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub struct ReverseMode {
     /// Why it gets `translate` although the route has `copy`.
     pub translates: Option<String>,
+    /// What `copy` needs, and no read shows.
+    pub assumption: Option<&'static str>,
     pub warnings: Vec<Condition>,
 }
 
@@ -30,6 +32,7 @@ impl ReverseMode {
         api: &Api,
         handle: &LeaderHandle,
         setup: &Setup,
+        opposite_copies: bool,
         topics: BTreeSet<TopicPair>,
         report: Arc<Report>,
     ) -> Self {
@@ -39,23 +42,31 @@ impl ReverseMode {
         let found = api
             .probes
             .ask_registries(setup, TIMEOUT, move |registries| Failback::inspect(registries, &topics, &report));
-        Self::of(handle, setup, found.await)
+        Self::of(handle, setup, opposite_copies, found.await)
     }
 
-    pub fn of(handle: &LeaderHandle, setup: &Setup, found: Result<Failback, Error>) -> Self {
+    pub fn of(handle: &LeaderHandle, setup: &Setup, opposite_copies: bool, found: Result<Failback, Error>) -> Self {
         let mut found = match found {
             Ok(found) => found,
             Err(error) => {
                 let detail = format!("the reverse route may hold the records of new schemas: {error}");
-                return Self { translates: None, warnings: vec![Condition::unknown(Code::ReverseSchemas, detail)] };
+                return Self { warnings: vec![Condition::unknown(Code::ReverseSchemas, detail)], ..Self::default() };
             }
         };
-        if setup.options.keeps_offsets() {
+        if opposite_copies {
+            // An operator may have chosen that, and its other topics were not inspected.
+            found.against_translate = Some("it exists with --schemas copy".to_owned());
+        } else if setup.options.keeps_offsets() {
             found.against_translate = Some("the route has --offsets identical".to_owned());
         } else if !can_hold_ambiguous_ids(handle) {
             found.against_translate = Some("the fleet has older workers, or an older data format".to_owned());
         }
-        Self::choose(found)
+        let mut chosen = Self::choose(found);
+        if setup.options.schemas == Schemas::Copy && chosen.translates.is_none() && chosen.warnings.is_empty() {
+            chosen.assumption =
+                Some("new schemas can return with their ids, unless the source has mode.mutability=false");
+        }
+        chosen
     }
 
     fn choose(Failback { against_any, against_copy, against_translate }: Failback) -> Self {

@@ -34,15 +34,11 @@ pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
 /// These routes may no longer exist.
 pub fn left_imports(state: &State, errors: &ImportErrors) -> Vec<Condition> {
     let mut conditions = Vec::new();
-    for (route, target) in
-        BTreeSet::from_iter(state.left_imports().iter().map(|row| (&row.route, &row.settings.target)))
-    {
+    for route in BTreeSet::from_iter(state.left_imports().iter().map(|row| &row.route)) {
         let Some(error) = errors.of(route) else { continue };
         let detail = format!("route {route} may have left subjects in IMPORT mode, which refuse new schemas: {error}");
-        let remedy = format!(
-            "the leader ends it when the registry responds; if that is gone for good: {}",
-            command!("replisome cluster update {} --no-schema-registry", target)
-        );
+        let remedy = "the leader ends it when that registry responds; if it is gone for good, set the subjects to \
+                      READWRITE, or run `replisome cluster update NAME --no-schema-registry`";
         conditions.push(Condition::failed(Code::ImportMode, detail, remedy));
     }
     conditions

@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::route_options::Schemas;
-use kafka::registry::Report;
+use kafka::registry::{Contexts, Report, Role};
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
 
@@ -19,7 +19,7 @@ use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
 use crate::leader::schemas::{LastPass, LastPassResult, RouteResult, View};
-use crate::state::{Risk, SwitchPlan};
+use crate::state::{Risk, State, SwitchPlan};
 use crate::switch::refusal_by;
 
 /// How long one step waits for the last pass.
@@ -58,7 +58,8 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     }
     if !is_failover {
         let topics = view.scope.unwrap_or_default().topics;
-        let reverse = ReverseMode::inspect(api, &handle, &view.setup, topics, report).await;
+        let reverse = ReverseMode::inspect(api, &handle, &view.setup, view.opposite_copies, topics, report).await;
+        checks.extend(reverse.assumption.map(|text| Condition::ok(Code::ReverseSchemas, text)));
         checks.extend(reverse.translates.map(|why| Condition::ok(Code::ReverseSchemas, why)));
         checks.extend(reverse.warnings);
     }
@@ -93,8 +94,8 @@ fn checks(report: &Report, mode: Schemas, moving: &BTreeSet<TopicName>) -> Vec<C
 #[derive(Default)]
 pub struct HandedOver {
     pub notes: Vec<String>,
-    /// Whether the reverse route gets `translate` in place of `copy`.
-    pub reverse_translates: bool,
+    /// The mode of the reverse route, if it is not that of the route.
+    pub reverse_mode: Option<Schemas>,
 }
 
 /// Starts or continues the last pass, until the switch may complete.
@@ -109,13 +110,15 @@ pub async fn hand_over(
     let setup = view.setup.clone();
     let mode = setup.options.schemas;
     let previous = handle.schemas().of(route);
+    let opposite_copies = view.opposite_copies;
+    let may_restore_copy = may_restore_copy(&handle.state(), &view, &plan.back);
     let mut last_pass = match running.take() {
         Some(last_pass) if last_pass.serves(plan) => last_pass,
         _ => LastPass::start(api.probes.access(), view, plan.clone(), previous),
     };
     let result = last_pass.result(STEP_TIMEOUT).await;
     let unwritable = "the target may refuse new schemas until the leader has ended the IMPORT mode of its subjects";
-    let reverse = last_pass.failback().map(|found| ReverseMode::of(handle, &setup, found));
+    let reverse = last_pass.failback().map(|found| ReverseMode::of(handle, &setup, opposite_copies, found));
     let Some(LastPassResult { report, writable }) = result else {
         *running = Some(last_pass);
         if plan.now {
@@ -144,15 +147,30 @@ pub async fn hand_over(
         }
     }
     *running = Some(last_pass);
+    if may_restore_copy && report.has_same_ids() {
+        return Ok(HandedOver { notes, reverse_mode: Some(Schemas::Copy) });
+    }
     Ok(handed_over(notes, reverse.unwrap_or_default(), plan))
 }
 
+/// Whether a reverse route with `translate` returns to its original with `copy`, and a pass shows all ids that it may
+/// have changed.
+fn may_restore_copy(state: &State, view: &View, original: &RouteName) -> bool {
+    let options = &view.setup.options;
+    let Some(original) = state.routes().get(original).map(|route| &route.settings.options) else { return false };
+    view.scope.as_ref().is_some_and(|scope| scope.role == Role::Reverse)
+        && options.schemas == Schemas::Translate
+        && options.schema_topics.is_empty()
+        && original.schemas == Schemas::Copy
+        && original.schema_context == Contexts::reversed(&options.schema_context)
+}
+
 fn handed_over(mut notes: Vec<String>, reverse: ReverseMode, plan: &SwitchPlan) -> HandedOver {
-    let reverse_translates = reverse.translates.is_some();
+    let reverse_mode = reverse.translates.is_some().then_some(Schemas::Translate);
     notes.extend(reverse.translates);
     // Any other switch has shown them among its checks.
     if plan.now {
         notes.extend(reverse.warnings.iter().map(Condition::note));
     }
-    HandedOver { notes, reverse_translates }
+    HandedOver { notes, reverse_mode }
 }
