@@ -116,6 +116,10 @@ impl SubjectSync<'_> {
                 self.replicate(version)?;
             }
         }
+        // With `translate`, only the last versions are due.
+        let copies = self.replication.target.history(&self.subject.target)?;
+        let copies = BTreeSet::from_iter(copies.iter().map(|copy| (copy.id, copy.number)));
+        self.report.is_renumbered |= versions.iter().any(|version| !copies.contains(&(version.id, version.number)));
         if !self.report.deletions.is_empty() && !self.replication.is_replica(self.subject)? {
             self.report.deletions.clear();
         }
