@@ -23,6 +23,7 @@ use crate::offset_syncs::OffsetSyncs;
 use crate::offsets::{NextOffset, StartPosition};
 use crate::reason::{Reason, Side};
 use crate::route_options::Provenance;
+use crate::schema_id::WrittenIds;
 use crate::weight::Weight;
 
 /// The right to copy one partition, under an epoch that fences earlier owners.
@@ -152,6 +153,8 @@ pub struct Progress {
     pub offsets_to_fill: u64,
     /// A description of the latest event that affected identical offsets or schema ids.
     pub offsets_event: Option<String>,
+    /// A report leaves out the pairs that are as in the previous one of its connection.
+    pub schema_ids: Option<Box<WrittenIds>>,
 }
 
 /// The number of foreign or lost records that a worker has detected under one epoch.
@@ -200,6 +203,7 @@ impl Progress {
             offset_syncs: None,
             offsets_to_fill: 0,
             offsets_event: None,
+            schema_ids: None,
         }
     }
 

@@ -29,6 +29,7 @@ pub mod reason;
 pub mod record_rules;
 mod replication_factor;
 pub mod route_options;
+pub mod schema_id;
 pub mod scrape;
 pub mod shell;
 pub mod states;

@@ -43,6 +43,7 @@ const PURE: &[&str] = &[
     "controller/src/topology/",
     "kafka/src/auth/kerberos/schedule.rs",
     "kafka/src/registry/canonical.rs",
+    "kafka/src/registry/descriptor.rs",
     "kafka/src/registry/contexts.rs",
     "kafka/src/registry/names.rs",
     "kafka/src/registry/plan.rs",

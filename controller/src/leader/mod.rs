@@ -122,7 +122,7 @@ impl Leader {
             tasks.spawn(schema_ids::run(
                 context.clone(),
                 kafka.pools(),
-                handle.schemas.clone(),
+                handle.observations.clone(),
                 handle.schema_ids.clone(),
             ));
         }

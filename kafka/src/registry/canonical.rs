@@ -2,23 +2,47 @@
 //!
 //! A registry can normalize or reprint a text. It then qualifies names, sorts what has no order, and expands short forms.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
+use super::descriptor;
 use super::schema::{Schema, hash, protobuf_tokens};
 
 const AVRO_PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 /// The statements and blocks of Protobuf that declare nothing in a record.
-const PROTOBUF_IGNORED: [&str; 6] = ["syntax", "import", "option", "reserved", "extensions", "service"];
+const PROTOBUF_IGNORED: [&str; 7] = ["syntax", "import", "option", "reserved", "extensions", "extend", "service"];
+/// In how many scopes the name of a type is searched. Protobuf's compiler allows 32 levels of messages.
+const SCOPES_MAX: usize = 64;
 
-/// Without the references. It is valid only within one process.
-pub fn text_fingerprint(schema: &Schema) -> u64 {
-    let Ok(json) = serde_json::from_str::<Value>(&schema.text) else { return protobuf(&schema.text) };
-    let as_avro = if schema.schema_type.as_deref() == Some("JSON") { None } else { avro(&json, "") };
-    let mut canonical = as_avro.unwrap_or(json);
-    canonical.sort_all_objects();
-    hash(canonical.to_string())
+/// The hash of a full name in Protobuf.
+type Path = u64;
+const ROOT: Path = 0;
+
+#[derive(Clone)]
+pub struct Canonical {
+    /// Equal for schemas that decode records alike. It is valid only within one process.
+    pub fingerprint: u64,
+    /// The Protobuf types of the schema and of its references.
+    types: BTreeSet<Path>,
+}
+
+impl Canonical {
+    /// `references` has the names that the text gives them.
+    pub fn of(schema: &Schema, references: &BTreeMap<&str, Self>) -> Self {
+        let mut types = BTreeSet::from_iter(references.values().flat_map(|referenced| &referenced.types).copied());
+        let of_text = match serde_json::from_str::<Value>(&schema.text) {
+            Ok(json) => {
+                let as_avro = if schema.schema_type.as_deref() == Some("JSON") { None } else { avro(&json, "") };
+                let mut canonical = as_avro.unwrap_or(json);
+                canonical.sort_all_objects();
+                hash(canonical.to_string())
+            }
+            Err(_) => protobuf(descriptor::print(&schema.text).as_deref().unwrap_or(&schema.text), &mut types),
+        };
+        let of_references = Vec::from_iter(references.iter().map(|(name, referenced)| (name, referenced.fingerprint)));
+        Self { fingerprint: hash((of_text, of_references)), types }
+    }
 }
 
 /// Like the Parsing Canonical Form of Avro's specification, but with logical types. `None` if it is not Avro.
@@ -69,23 +93,44 @@ fn full_name(name: &str, namespace: &str) -> String {
 /// A block in braces.
 #[derive(Clone, Copy, Default)]
 struct Scope {
-    /// A hash of its name and of those around it.
-    path: u64,
+    path: Path,
     messages: usize,
     is_ignored: bool,
 }
 
-/// The hash of each declaration of a Protobuf file, together with its scope.
+/// The content of a Protobuf file.
 #[derive(Default)]
-struct Declarations(BTreeSet<u64>);
+struct Declarations {
+    package: Path,
+    /// The scope around each type, and around each level of the package.
+    outer_paths: BTreeMap<Path, Path>,
+    fields: Vec<ProtobufField>,
+    /// The hash of each other declaration, together with its scope.
+    others: BTreeSet<u64>,
+}
 
-fn protobuf(text: &str) -> u64 {
+struct ProtobufField {
+    scope: Path,
+    /// As it is written. It can be declared further down.
+    type_name: String,
+    /// The hash of the label, the name and the number.
+    rest: u64,
+}
+
+/// Adds the types of the text to the imported ones.
+fn protobuf(text: &str, types: &mut BTreeSet<Path>) -> u64 {
+    let tokens = protobuf_tokens(text);
     let mut declarations = Declarations::default();
-    let mut scope = Scope::default();
+    let mut statements = tokens.split(|token| [";", "}"].contains(token));
+    let package = statements.find(|tokens| tokens.first() == Some(&"package") && !tokens.contains(&"="));
+    for name in package.unwrap_or_default().iter().skip(1).step_by(2) {
+        declarations.package = declarations.add_scope(declarations.package, name);
+    }
+    let mut scope = Scope { path: declarations.package, ..Scope::default() };
     let mut outer_scopes = Vec::new();
     let mut statement = Vec::new();
     let mut open_brackets = 0_usize;
-    for token in protobuf_tokens(text) {
+    for &token in &tokens {
         match token {
             // The options of a field.
             "[" => open_brackets += 1,
@@ -105,46 +150,83 @@ fn protobuf(text: &str) -> u64 {
         }
     }
     declarations.add_statement(scope, &statement);
-    hash(declarations.0)
+    types.extend(declarations.types());
+    let fields = declarations.fields.iter().map(|field| (field.scope, declarations.resolve(field, types), field.rest));
+    hash((BTreeSet::from_iter(fields), &declarations.others))
 }
 
 impl Declarations {
+    fn add_scope(&mut self, outer: Path, name: &str) -> Path {
+        let path = path_of(outer, name);
+        self.outer_paths.insert(path, outer);
+        path
+    }
+
     fn add_block(&mut self, outer: &mut Scope, head: &[&str]) -> Scope {
-        let path = hash((outer.path, head.last().copied().unwrap_or_default()));
         match head {
             _ if outer.ignores(head) => return Scope { is_ignored: true, ..*outer },
             // An `optional` field can be printed as a `oneof`.
             ["oneof", ..] => return *outer,
             // A record names its message by position. The entry type of a map is printed anywhere, or not at all.
-            ["message", name] if outer.path == 0 || !name.ends_with("Entry") => {
-                self.0.insert(hash((path, outer.messages)));
+            ["message", name] if outer.path == self.package || !name.ends_with("Entry") => {
+                self.others.insert(hash((outer.path, name, outer.messages)));
                 outer.messages += 1;
             }
             _ => {}
         }
-        Scope { path, ..Scope::default() }
+        Scope { path: self.add_scope(outer.path, head.last().copied().unwrap_or_default()), ..Scope::default() }
     }
 
-    /// Of a type, only the last part of its name counts.
     fn add_statement(&mut self, scope: Scope, statement: &[&str]) {
         match *statement {
             _ if scope.ignores(statement) => {}
-            ["map", "<", key_type, .., value_type, ">", name, "=", number] => {
+            ["map", "<", key_type, ",", ref value_type @ .., ">", name, "=", number] => {
                 let entry_type = map_entry_type(name);
-                let entry_path = hash((scope.path, entry_type.as_str()));
-                self.add(scope.path, &["repeated", entry_type.as_str(), name, number]);
-                self.add(entry_path, &[key_type, "key", "1"]);
-                self.add(entry_path, &[value_type, "value", "2"]);
+                let entry = self.add_scope(scope.path, &entry_type);
+                self.add_field(scope.path, &["repeated", entry_type.as_str()], name, number);
+                self.add_field(entry, &[key_type], "key", "1");
+                self.add_field(entry, value_type, "value", "2");
             }
-            ["repeated", .., of_type, name, "=", number] => self.add(scope.path, &["repeated", of_type, name, number]),
-            [.., of_type, name, "=", number] => self.add(scope.path, &[of_type, name, number]),
-            _ => self.add(scope.path, statement),
+            [ref head @ .., name, "=", number] if !head.is_empty() => self.add_field(scope.path, head, name, number),
+            _ => {
+                self.others.insert(hash((scope.path, statement)));
+            }
         }
     }
 
-    fn add(&mut self, path: u64, tokens: &[&str]) {
-        self.0.insert(hash((path, tokens)));
+    /// `head` has the label and the type.
+    fn add_field(&mut self, scope: Path, head: &[&str], name: &str, number: &str) {
+        let type_name = match *head {
+            ["repeated" | "optional" | "required", ref rest @ ..] => rest.concat(),
+            _ => head.concat(),
+        };
+        let is_repeated = head.first() == Some(&"repeated");
+        self.fields.push(ProtobufField { scope, type_name, rest: hash((is_repeated, name, number)) });
     }
+
+    fn types(&self) -> Vec<Path> {
+        let packages = self.scopes_from(self.package);
+        self.outer_paths.keys().copied().filter(|path| !packages.contains(path)).collect()
+    }
+
+    /// A relative name means the type in the innermost scope that has it. Scalars and built-in types are at the root.
+    fn resolve(&self, field: &ProtobufField, types: &BTreeSet<Path>) -> Path {
+        let name = field.type_name.as_str();
+        if let Some(full_name) = name.strip_prefix('.') {
+            return path_of(ROOT, full_name);
+        }
+        let mut candidates = self.scopes_from(field.scope).into_iter().map(|scope| path_of(scope, name));
+        candidates.find(|path| types.contains(path)).unwrap_or_else(|| path_of(ROOT, name))
+    }
+
+    /// This scope and those around it.
+    fn scopes_from(&self, inner: Path) -> Vec<Path> {
+        std::iter::successors(Some(inner), |path| self.outer_paths.get(path).copied()).take(SCOPES_MAX).collect()
+    }
+}
+
+fn path_of(outer: Path, name: &str) -> Path {
+    name.split('.').fold(outer, |path, part| hash((path, part)))
 }
 
 impl Scope {
@@ -169,7 +251,11 @@ mod tests {
     use super::*;
 
     fn of(text: &str) -> u64 {
-        text_fingerprint(&Schema { text: text.to_owned(), ..Schema::default() })
+        importing(text, &BTreeMap::new()).fingerprint
+    }
+
+    fn importing(text: &str, references: &BTreeMap<&str, Canonical>) -> Canonical {
+        Canonical::of(&Schema { text: text.to_owned(), ..Schema::default() }, references)
     }
 
     #[test]
@@ -220,5 +306,33 @@ mod tests {
         assert_eq!(of(r#"{"type":"object","title":"a"}"#), of(r#"{ "title": "a", "type": "object" }"#));
         assert_ne!(of(r#"{"type":"object","title":"a"}"#), of(r#"{"type":"object","title":"b"}"#));
         assert_ne!(of("Cg//AA=="), of("Cg//AB=="));
+    }
+
+    #[test]
+    fn a_protobuf_type_counts_by_its_full_name() {
+        let file = |package: &str| importing(&format!("package {package}; message X {{}}"), &BTreeMap::new());
+        let references = BTreeMap::from([("a.proto", file("shop.a")), ("b.proto", file("shop.b"))]);
+        let with = |name: &str| {
+            importing(&format!("package shop; message M {{ {name} x = 1; message X {{}} }}"), &references).fingerprint
+        };
+        assert_eq!(with("a.X"), with(".shop.a.X"));
+        assert_eq!(with("X"), with("shop.M.X"));
+        assert_eq!(with("google.protobuf.Any"), with("optional .google.protobuf.Any"));
+        assert_ne!(with("a.X"), with("b.X"));
+        assert_ne!(with("a.X"), with("X"));
+    }
+
+    #[test]
+    fn a_descriptor_in_base64_equals_its_text() {
+        let descriptor = "CgdwLnByb3RvEgRzaG9wImgKA1BheRILCgNzdW0YASABKBISHQoCYnkYAiADKAsyES5zaG9wLlBheS5CeUVud\
+            HJ5GjUKB0J5RW50cnkSCwoDa2V5GAEgASgJEhkKBXZhbHVlGAIgASgOMgouc2hvcC5LaW5kOgI4ASodCgRLaW\
+            5kEgUKAUEQABIOCgFCEP///////////wFiBnByb3RvMw==";
+        let text =
+            "package shop; message Pay { sint64 sum = 1; map<string, Kind> by = 2; } enum Kind { A = 0; B = -1; }";
+        assert_eq!(of(descriptor), of(text));
+        assert_ne!(of(descriptor), of(&text.replace("sint64", "int64")));
+        for length in 0..descriptor.len() / 2 {
+            assert_ne!(of(&descriptor[..length]), of(text));
+        }
     }
 }

@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use common::ids::TopicName;
+use common::printable;
 use common::reason::Side;
 use common::route_options::Schemas;
 
-use super::canonical::text_fingerprint;
+use super::canonical::Canonical;
 use super::client::{Registry, is_outage};
 use super::reader::REFERENCE_DEPTH_MAX;
 use super::registries::Registries;
-use super::schema::{Reference, Schema, hash, is_base64};
+use super::schema::{Reference, Schema, is_base64};
 use crate::client::schemas::TopicPair;
 use crate::error::{Error, ErrorKind};
 use crate::transform::{Field, FoundId, KEPT_KEY_ID_MAX, SchemaId, is_schemaless};
@@ -24,8 +25,6 @@ use crate::transform::{Field, FoundId, KEPT_KEY_ID_MAX, SchemaId, is_schemaless}
 const FALSE_IDS_MAX: usize = 16;
 /// For the ids and the references of one field. Beyond it, the result is unknown.
 const LOOKUPS_MAX: usize = 10_000;
-/// Under how many subjects a Protobuf descriptor is looked up. Any subject that was copied will do.
-const DESCRIPTOR_SUBJECTS_MAX: usize = 16;
 /// Clients and registries have these Protobuf files built in, so only some list them as references.
 const BUILT_IN_IMPORTS: [&str; 3] = ["google/protobuf/", "google/type/", "confluent/"];
 
@@ -43,7 +42,7 @@ pub struct Judge {
     source_ids: BTreeMap<SchemaId, Option<(Fingerprint, Evidence)>>,
     target_ids: BTreeMap<SchemaId, Option<Fingerprint>>,
     /// For each side, by subject and version.
-    references: [BTreeMap<(String, i32), Option<Fingerprint>>; 2],
+    references: [BTreeMap<(String, i32), Option<Canonical>>; 2],
     false_ids: usize,
     has_skipped_ids: bool,
 }
@@ -134,10 +133,12 @@ impl Judge {
         if self.ignores(id) || !self.may_look_up(id)? {
             return Ok(None);
         }
-        let found = match self.schema(Side::Source, id)? {
-            Some(schema) => Some((self.fingerprint(Side::Source, id, &schema)?, self.evidence(id, &schema)?)),
-            None => None,
-        };
+        let mut found = None;
+        if let Some(schema) = self.schema(Side::Source, id)?
+            && let Some(canonical) = self.canonical(Side::Source, &schema, 0)?
+        {
+            found = Some((canonical.fingerprint, self.evidence(id, &schema)?));
+        }
         self.source_ids.insert(id, found);
         self.false_ids += usize::from(found.and_then(accept).is_none());
         Ok(found.and_then(accept))
@@ -151,8 +152,10 @@ impl Judge {
         if !is_at_source && !self.may_look_up(id)? {
             return Ok(None);
         }
-        let schema = self.schema(Side::Target, id)?;
-        let found = schema.map(|schema| self.fingerprint(Side::Target, id, &schema)).transpose()?;
+        let found = match self.schema(Side::Target, id)? {
+            Some(schema) => self.canonical(Side::Target, &schema, 0)?.map(|canonical| canonical.fingerprint),
+            None => None,
+        };
         self.target_ids.insert(id, found);
         self.false_ids += usize::from(found.is_none() && !is_at_source);
         Ok(found)
@@ -205,7 +208,7 @@ impl Judge {
             return Ok(Evidence::Certain);
         }
         let Registries { options, patterns, .. } = &*self.registries;
-        let subjects = self.subjects_with(Side::Source, id)?;
+        let subjects = self.subjects_with(id)?;
         if self.field == Field::Value && subjects.iter().any(|it| names_record(it, &self.topics.source, schema)) {
             return Ok(Evidence::Certain);
         }
@@ -228,52 +231,37 @@ impl Judge {
         Ok(found)
     }
 
-    fn fingerprint(&mut self, side: Side, id: SchemaId, schema: &Schema) -> Result<Fingerprint, Error> {
-        let mut subjects = vec![self.subject(opposite(side))];
-        if is_base64(&schema.text) {
-            subjects.extend(self.subjects_with(side, id)?.into_iter().take(DESCRIPTOR_SUBJECTS_MAX));
-        }
-        Ok(hash((self.of_text(side, schema, &subjects)?, self.of_references(side, schema, 0)?)))
-    }
-
-    /// Of a Protobuf descriptor in Base64, the other registry may have a printed form under one of these subjects.
-    fn of_text(&self, side: Side, schema: &Schema, subjects: &[String]) -> Result<Fingerprint, Error> {
-        if is_base64(&schema.text) {
-            let other = self.registry(opposite(side));
-            for subject in subjects {
-                if let Some(number) = other.look_up(subject, schema)?
-                    && let Some(printed) = other.version(subject, number)?
-                {
-                    return Ok(text_fingerprint(&printed.schema));
-                }
-            }
-        }
-        Ok(text_fingerprint(schema))
-    }
-
-    fn of_references(&mut self, side: Side, schema: &Schema, depth: usize) -> Result<Fingerprint, Error> {
-        let mut all = BTreeSet::new();
+    /// With its references. `None` if the target lacks one of them.
+    fn canonical(&mut self, side: Side, schema: &Schema, depth: usize) -> Result<Option<Canonical>, Error> {
+        let mut references = BTreeMap::new();
         for reference in &schema.references {
             if !BUILT_IN_IMPORTS.iter().any(|folder| reference.name.starts_with(folder)) {
-                all.insert((&reference.name, self.of_reference(side, reference, depth + 1)?));
+                let Some(referenced) = self.referenced(side, reference, depth + 1)? else { return Ok(None) };
+                references.insert(reference.name.as_str(), referenced);
             }
         }
-        Ok(hash(all))
+        Ok(Some(Canonical::of(schema, &references)))
     }
 
-    fn of_reference(&mut self, side: Side, reference: &Reference, depth: usize) -> Result<Option<Fingerprint>, Error> {
-        let key = (reference.subject.clone(), reference.version);
+    fn referenced(&mut self, side: Side, reference: &Reference, depth: usize) -> Result<Option<Canonical>, Error> {
+        let Reference { subject, version, .. } = reference;
+        let key = (subject.clone(), *version);
         if let Some(known) = self.references[side as usize].get(&key) {
-            return Ok(*known);
+            return Ok(known.clone());
         }
         self.check_limits(depth)?;
-        let mut fingerprint = None;
-        if let Some(version) = self.registry(side).version(&reference.subject, reference.version)? {
-            let text = self.of_text(side, &version.schema, std::slice::from_ref(&reference.subject))?;
-            fingerprint = Some(hash((text, self.of_references(side, &version.schema, depth)?)));
-        }
-        self.references[side as usize].insert(key, fingerprint);
-        Ok(fingerprint)
+        let canonical = match self.registry(side).version(subject, *version)? {
+            Some(found) => self.canonical(side, &found.schema, depth)?,
+            None if side == Side::Target => None,
+            None => {
+                let source = &self.registries.source;
+                let text =
+                    format!("{source} lacks version {version} of the referenced subject {subject} in this context");
+                return Err(Error::new(ErrorKind::Other, printable::line(&text)));
+            }
+        };
+        self.references[side as usize].insert(key, canonical.clone());
+        Ok(canonical)
     }
 
     fn check_limits(&self, depth: usize) -> Result<(), Error> {
@@ -292,10 +280,10 @@ impl Judge {
     }
 
     /// All subjects, if the registry does not tell.
-    fn subjects_with(&self, side: Side, id: SchemaId) -> Result<BTreeSet<String>, Error> {
+    fn subjects_with(&self, id: SchemaId) -> Result<BTreeSet<String>, Error> {
         let SchemaId::Number(number) = id else { return Ok(BTreeSet::new()) };
-        let subjects = self.registry(side).subjects_with(number)?;
-        Ok(if subjects.is_empty() { self.registry(side).subjects()?.names } else { subjects })
+        let subjects = self.registries.source.subjects_with(number)?;
+        Ok(if subjects.is_empty() { self.registries.source.subjects()?.names } else { subjects })
     }
 
     fn ignores(&self, id: SchemaId) -> bool {
@@ -310,10 +298,6 @@ impl Judge {
         let topic = if side == Side::Source { &self.topics.source } else { &self.topics.target };
         format!("{topic}-{}", self.field)
     }
-}
-
-fn opposite(side: Side) -> Side {
-    if side == Side::Source { Side::Target } else { Side::Source }
 }
 
 /// Whether a subject is `TOPIC-RECORDNAME` for this topic and schema.

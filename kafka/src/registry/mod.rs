@@ -8,7 +8,7 @@
 //!   pure: schema, names, contexts, plan, report         reader ──> client ──> transport ──> limiter, session
 //! ```
 //!
-//! `judge` checks the result for `verify` and the leader. It uses only `client`, and the pure `canonical`.
+//! `judge` checks the result for `verify` and the leader. It uses only `client`, and the pure `canonical` and `descriptor`.
 //!
 //! For each subject, a pass runs `subject_sync`, which also uses `aliases`, `associations`, `encryption` and
 //! `settings_sync`.
@@ -22,6 +22,7 @@ mod associations;
 mod canonical;
 mod client;
 mod contexts;
+mod descriptor;
 mod encryption;
 mod failback;
 mod import;
@@ -76,5 +77,6 @@ pub use report::{Finding, FindingKind, Report};
 pub use resolver::Resolver;
 #[cfg(feature = "fuzz")]
 pub use response::fuzz;
+pub use threads::map as map_in_threads;
 #[cfg(feature = "librdkafka")]
 pub(crate) use transport::HttpTransport;

@@ -97,7 +97,7 @@ pub fn fuzz(bytes: &[u8]) {
     }
     let schema = Schema { text: String::from_utf8_lossy(bytes).into_owned(), ..Schema::default() };
     schema.text_hash();
-    super::canonical::text_fingerprint(&schema);
+    super::canonical::Canonical::of(&schema, &std::collections::BTreeMap::new());
 }
 
 #[cfg(test)]

@@ -2,8 +2,6 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use uuid::Uuid;
-
 use super::body::Body;
 use super::schema_id::{Field, PREFIX_BYTES, SchemaId, locate};
 use crate::batch::{Damaged, RawRecord};
@@ -45,16 +43,4 @@ pub(super) fn split<'a>(body: &Body<'a>, field: Field) -> (Option<FoundId>, Opti
     let is_prefix = located.position == body.position_of(bytes) + 1;
     let found = FoundId { field, id: located.id, may_be_integer: is_prefix && bytes.len() == size_of::<i64>() };
     (Some(found), if is_prefix { bytes.get(PREFIX_BYTES..) } else { data })
-}
-
-impl SchemaId {
-    /// An id of the same variant that stands for a hash, and that no registry assigns.
-    #[must_use]
-    pub fn placeholder(self, hash: u64) -> Self {
-        match self {
-            Self::Number(_) => Self::Number(hash as i32 | i32::MIN),
-            Self::Guid(_) => Self::Guid(Uuid::from_u64_pair(0, hash)),
-            Self::ApicurioHeader => self,
-        }
-    }
 }

@@ -7,9 +7,8 @@
 //!
 //! A field with such a header has no prefix. What follows the id, such as Protobuf's message indexes, never changes.
 
-use std::fmt;
-
 use common::record_rules::IdMode;
+pub use common::schema_id::{Field, SchemaId};
 use uuid::Uuid;
 
 use super::body::Body;
@@ -28,21 +27,6 @@ pub struct SchemaUse {
     pub mode: IdMode,
     /// Whether the record suggests binary data. That matters only for a field without a subject of its own.
     pub is_doubtful: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Field {
-    Key,
-    Value,
-}
-
-/// A translated id has the same variant as the original.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum SchemaId {
-    Number(i32),
-    Guid(Uuid),
-    /// An id in a header of Apicurio's own serializers. Confluent's API cannot resolve it.
-    ApicurioHeader,
 }
 
 /// A schema id, and the position of its first byte in the body of a record.
@@ -99,36 +83,5 @@ impl Located {
             _ => unreachable!("schema id {} cannot become {new_id}", self.id),
         };
         body[self.position..][..bytes.len()].copy_from_slice(bytes);
-    }
-}
-
-impl SchemaId {
-    /// The id of the same variant that names no schema.
-    pub(super) fn blank(self) -> Self {
-        match self {
-            Self::Number(_) => Self::Number(0),
-            Self::Guid(_) => Self::Guid(Uuid::nil()),
-            Self::ApicurioHeader => self,
-        }
-    }
-}
-
-impl fmt::Display for SchemaId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Number(number) => number.fmt(f),
-            Self::Guid(guid) => guid.fmt(f),
-            Self::ApicurioHeader => f.write_str("in an Apicurio header"),
-        }
-    }
-}
-
-impl fmt::Display for Field {
-    /// As in the subjects `TOPIC-key` and `TOPIC-value`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Key => "key",
-            Self::Value => "value",
-        })
     }
 }

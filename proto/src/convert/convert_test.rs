@@ -14,6 +14,7 @@ use common::ids::{
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
 use common::route_options::{OnDelete, RouteOptions};
+use common::schema_id::{Field, IdPair, SchemaId, WrittenIds};
 use common::weight::Weight;
 
 use crate::v1;
@@ -61,6 +62,11 @@ fn messages_of_a_worker_survive_the_round_trip() {
         offset_syncs: Some(offset_syncs),
         offsets_to_fill: 16,
         offsets_event: Some("what happened".into()),
+        schema_ids: Some(Box::new(WrittenIds {
+            target_topic_id: TopicId(uuid::Uuid::from_u128(2)),
+            until: [(IdPair { field: Field::Key, source: SchemaId::Number(1), target: SchemaId::Number(4) }, 17)]
+                .into(),
+        })),
     };
     let hello = Hello {
         protocol: PROTOCOL,

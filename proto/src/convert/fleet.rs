@@ -12,10 +12,11 @@ use common::assignment::{
 use common::ids::{Epoch, InvalidName, RouteName};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::NextOffset;
+use common::schema_id::{Field, IdPair, SchemaId, WrittenIds};
 use common::weight::Weight;
 
 use super::malformed::Malformed;
-use super::types::{name, required};
+use super::types::{name, required, topic_id};
 use crate::v1;
 use crate::v1::leader_message::Message as FromLeader;
 use crate::v1::worker_message::Message as FromWorker;
@@ -247,6 +248,7 @@ impl From<Progress> for v1::Progress {
             trail: from.offset_syncs.map(OffsetSyncs::to_text).unwrap_or_default(),
             offsets_to_fill: from.offsets_to_fill,
             offsets_event: from.offsets_event.unwrap_or_default(),
+            schema_ids: from.schema_ids.map(|ids| v1::WrittenIds::from(*ids)),
         }
     }
 }
@@ -278,7 +280,34 @@ impl TryFrom<v1::Progress> for Progress {
             offset_syncs: OffsetSyncs::parse(&from.trail),
             offsets_to_fill: from.offsets_to_fill,
             offsets_event: Some(from.offsets_event).filter(|text| !text.is_empty()),
+            schema_ids: from.schema_ids.map(WrittenIds::try_from).transpose()?.map(Box::new),
         })
+    }
+}
+
+impl From<WrittenIds> for v1::WrittenIds {
+    fn from(from: WrittenIds) -> Self {
+        let pairs = from.until.into_iter().map(|(pair, until)| v1::WrittenPair {
+            is_key: pair.field == Field::Key,
+            source: pair.source.to_bytes(),
+            target: pair.target.to_bytes(),
+            until,
+        });
+        Self { target_topic_id: from.target_topic_id.0.as_bytes().to_vec(), pairs: pairs.collect() }
+    }
+}
+
+impl TryFrom<v1::WrittenIds> for WrittenIds {
+    type Error = Malformed;
+
+    fn try_from(from: v1::WrittenIds) -> Result<Self, Malformed> {
+        let id = |bytes: &[u8]| SchemaId::from_bytes(bytes).map_err(|error| Malformed::new("pairs", error.to_string()));
+        let mut until = BTreeMap::new();
+        for pair in &from.pairs {
+            let field = if pair.is_key { Field::Key } else { Field::Value };
+            until.insert(IdPair { field, source: id(&pair.source)?, target: id(&pair.target)? }, pair.until);
+        }
+        Ok(Self { target_topic_id: topic_id("target_topic_id", &from.target_topic_id)?, until })
     }
 }
 

@@ -1085,6 +1085,7 @@ impl crate::lane::Partition for Partition {
     fn describe(&self, progress: &mut Progress) {
         progress.offset_syncs = self.claim.is_claimed().then(|| self.with_target_state(self.recovery.offset_syncs()));
         progress.dropped = self.transformer.dropped_records();
+        progress.schema_ids = self.written_ids();
         progress.offsets_to_fill = self.gap_status().offsets_to_fill;
         let Some(prefix) = &self.prefix else { return };
         let Some(offset_syncs) = &mut progress.offset_syncs else { return };

@@ -13,7 +13,9 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use common::offset_syncs::OffsetSync;
 use common::reason::Reason;
+use common::schema_id::{IdPair, PAIRS_MAX};
 use kafka::client::batches::RequestId;
 use kafka::client::schemas::Resolved;
 use kafka::transform::{SchemaId, SchemaUse};
@@ -33,6 +35,8 @@ const KNOWN_MAX: usize = 100_000;
 #[derive(Debug, Default)]
 pub(super) struct SchemaIds {
     known: BTreeMap<SchemaUse, Known>,
+    /// The ids that the target has lost. Copies still have them.
+    replaced: BTreeMap<IdPair, Copies>,
     awaited: Option<Box<Awaited>>,
     /// Set while the keys are binary data: what the latest one looked like. Only that one is confirmed. Numbers
     /// of 8 bytes say nothing about other keys, so the index is `SchemaUse::is_doubtful`.
@@ -48,8 +52,18 @@ struct Known {
     target_id: SchemaId,
     /// Whether a record has needed it since its last lookup.
     is_used: Cell<bool>,
-    /// An expired id is only kept to notice if it changes.
+    /// An expired id is only kept for reports, and to notice if it changes.
     is_expired: bool,
+    copies: Copies,
+}
+
+/// Where the copies with one pair of ids are.
+#[derive(Debug, Default)]
+struct Copies {
+    /// The first and the last source offset of those that may not be acknowledged yet.
+    unacked: Cell<Option<(i64, i64)>>,
+    /// The target offset before which the others are.
+    until: Cell<Option<i64>>,
 }
 
 /// The schema of the next record.
@@ -64,14 +78,28 @@ struct Awaited {
 }
 
 impl SchemaIds {
-    pub(super) fn get(&self, schema: SchemaUse) -> Option<SchemaId> {
+    /// `copied_offset` is the source offset of the record, if it is about to be copied.
+    pub(super) fn get(&self, schema: SchemaUse, copied_offset: Option<i64>) -> Option<SchemaId> {
         if self.binary_key(schema).get().is_some_and(|key| is_alike(key, schema)) {
             self.binary_key(schema).set(Some(schema));
             return Some(schema.id);
         }
         let known = self.known.get(&schema).filter(|known| !known.is_expired)?;
         known.is_used.set(true);
+        if let Some(offset) = copied_offset {
+            known.copies.add(offset);
+        }
         Some(known.target_id)
+    }
+
+    /// The latest pairs of ids in the copies up to `acked`, and the target offsets before which they are.
+    pub(super) fn written(&self, acked: OffsetSync) -> BTreeMap<IdPair, i64> {
+        let replaced = self.replaced.iter().map(|(pair, copies)| (*pair, copies));
+        let known = self.known.iter().map(|(schema, known)| (pair_of(*schema, known.target_id), &known.copies));
+        let all = replaced.chain(known).filter_map(|(pair, copies)| Some((pair, copies.update(acked)?)));
+        let mut written = Vec::from_iter(all);
+        written.sort_by_key(|(_, until)| *until);
+        written.drain(written.len().saturating_sub(PAIRS_MAX)..).collect()
     }
 
     fn binary_key(&self, schema: SchemaUse) -> &Cell<Option<SchemaUse>> {
@@ -157,13 +185,10 @@ impl SchemaIds {
         for Resolution { schema, result } in resolutions {
             match result {
                 Ok(Resolved::Id(target_id)) => {
-                    let earlier =
-                        self.known.insert(schema, Known { target_id, is_used: Cell::new(false), is_expired: false });
-                    if let Some(earlier) = earlier.filter(|earlier| earlier.target_id != target_id) {
+                    if let Some(lost_id) = self.insert(schema, target_id) {
                         warning = Some(format!(
-                            "the target's schema registry has lost id {}, so consumers cannot decode earlier copies with \
-                             it, or misread them; its schema now has id {target_id}; copy the topic again",
-                            earlier.target_id
+                            "the target's schema registry has lost id {lost_id}, so consumers cannot decode earlier \
+                             copies with it, or misread them; its schema now has id {target_id}; copy the topic again"
                         ));
                     }
                     self.binary_keys[usize::from(schema.is_doubtful)].get_mut().take_if(|key| is_alike(*key, schema));
@@ -186,6 +211,43 @@ impl SchemaIds {
         }
         warning
     }
+
+    /// Returns the earlier id at the target, if that was another one.
+    fn insert(&mut self, schema: SchemaUse, target_id: SchemaId) -> Option<SchemaId> {
+        let new = || Known { target_id, is_used: Cell::new(false), is_expired: false, copies: Copies::default() };
+        let known = self.known.entry(schema).or_insert_with(new);
+        let earlier = std::mem::replace(known, new());
+        if earlier.target_id == target_id {
+            known.copies = earlier.copies;
+            return None;
+        }
+        if self.replaced.len() < PAIRS_MAX {
+            self.replaced.insert(pair_of(schema, earlier.target_id), earlier.copies);
+        }
+        Some(earlier.target_id)
+    }
+}
+
+impl Copies {
+    fn add(&self, offset: i64) {
+        let (first, last) = self.unacked.get().unwrap_or((offset, offset));
+        self.unacked.set(Some((first.min(offset), last.max(offset))));
+    }
+
+    /// Returns `until`.
+    fn update(&self, acked: OffsetSync) -> Option<i64> {
+        if let Some((first, last)) = self.unacked.get()
+            && first < acked.source
+        {
+            self.until.set(Some(acked.target));
+            self.unacked.set((last >= acked.source).then_some((acked.source, last)));
+        }
+        self.until.get()
+    }
+}
+
+fn pair_of(schema: SchemaUse, target: SchemaId) -> IdPair {
+    IdPair { field: schema.field, source: schema.id, target }
 }
 
 fn is_alike(one: SchemaUse, other: SchemaUse) -> bool {
@@ -230,10 +292,10 @@ mod tests {
 
         respond(&mut ids, key(1), Ok(Resolved::Id(key(1).id)), now + RETRY_BACKOFF);
         assert!(!ids.is_waiting());
-        assert_eq!(ids.get(key(1)), Some(key(1).id));
+        assert_eq!(ids.get(key(1), None), Some(key(1).id));
 
         respond(&mut ids, key(1), failure(), now + CONFIRM_INTERVAL);
-        assert_eq!(ids.get(key(1)), None);
+        assert_eq!(ids.get(key(1), None), None);
     }
 
     #[test]
@@ -243,7 +305,7 @@ mod tests {
         ids.wait_for(key(1), 0);
         assert_eq!(respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(6))), now), None);
         assert_eq!(ids.next_lookup(RequestId(2), now + CONFIRM_INTERVAL), None);
-        assert_eq!((ids.get(key(1)), ids.timer()), (None, None));
+        assert_eq!((ids.get(key(1), None), ids.timer()), (None, None));
 
         ids.wait_for(key(1), 1);
         let warning = respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(2))), now + CONFIRM_INTERVAL);
@@ -256,11 +318,27 @@ mod tests {
         let mut ids = SchemaIds::default();
         ids.wait_for(key(1), 0);
         respond(&mut ids, key(1), Ok(Resolved::BinaryKeys), now);
-        assert_eq!(ids.get(key(2)), Some(key(2).id));
-        assert_eq!(ids.get(SchemaUse { field: Field::Value, ..key(3) }), None);
-        assert_eq!(ids.get(SchemaUse { is_doubtful: true, ..key(3) }), None);
+        assert_eq!(ids.get(key(2), None), Some(key(2).id));
+        assert_eq!(ids.get(SchemaUse { field: Field::Value, ..key(3) }, None), None);
+        assert_eq!(ids.get(SchemaUse { is_doubtful: true, ..key(3) }, None), None);
 
         respond(&mut ids, key(2), Ok(Resolved::Id(key(2).id)), now + CONFIRM_INTERVAL);
-        assert_eq!(ids.get(key(3)), None);
+        assert_eq!(ids.get(key(3), None), None);
+    }
+
+    #[test]
+    fn a_pair_is_reported_from_its_first_acknowledged_copy_on_even_if_its_id_changes() {
+        let now = Instant::now();
+        let acked = |source: i64| OffsetSync { source, sequence: 0, target: source + 100 };
+        let mut ids = SchemaIds::default();
+        ids.wait_for(key(1), 5);
+        respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(6))), now);
+        ids.get(key(1), Some(5));
+        ids.get(key(1), Some(8));
+        assert!(ids.written(acked(5)).is_empty());
+        respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(2))), now + CONFIRM_INTERVAL);
+        for (source, until) in [(6, 106), (9, 109), (50, 109)] {
+            assert_eq!(ids.written(acked(source)), BTreeMap::from([(pair_of(key(1), SchemaId::Number(6)), until)]));
+        }
     }
 }

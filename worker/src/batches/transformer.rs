@@ -58,7 +58,7 @@ impl Transformer {
     ) -> Result<Outcome<'a>, Damaged> {
         let target_ids = |schema: SchemaUse| match schema.mode {
             IdMode::Keep if is_copied => Some(schema.id),
-            IdMode::Keep | IdMode::Translate => self.schema_ids.get(schema),
+            IdMode::Keep | IdMode::Translate => self.schema_ids.get(schema, Some(record.offset)),
         };
         let outcome = self.transform.apply(record, &target_ids, buffer)?;
         match outcome {
@@ -74,7 +74,9 @@ impl Transformer {
 
     /// Notes the schema of a later record, so that it does not cost another fetch.
     pub(super) fn look_ahead(&mut self, record: &RawRecord<'_>, buffer: &mut BytesMut) {
-        if let Ok(Outcome::Unresolved(schema)) = self.transform.apply(record, &|it| self.schema_ids.get(it), buffer) {
+        if let Ok(Outcome::Unresolved(schema)) =
+            self.transform.apply(record, &|it| self.schema_ids.get(it, None), buffer)
+        {
             self.schema_ids.expect(schema);
         }
     }

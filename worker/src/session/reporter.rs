@@ -78,7 +78,7 @@ impl Reporter {
         supervisor: &Supervisor<E>,
         link: &LeaderLink,
     ) -> Result<(), Closed> {
-        let changed: Vec<Progress> = supervisor
+        let mut changed: Vec<Progress> = supervisor
             .progress()
             .into_iter()
             .filter(|progress| self.progress.get(&progress.partition) != Some(progress))
@@ -86,7 +86,15 @@ impl Reporter {
         if changed.is_empty() {
             return Ok(());
         }
-        self.progress.extend(changed.iter().map(|progress| (progress.partition.clone(), progress.clone())));
+        for progress in &mut changed {
+            if let Some(sent) = self.progress.insert(progress.partition.clone(), progress.clone())
+                && sent.epoch == progress.epoch
+                && let Some(sent_ids) = sent.schema_ids
+                && let Some(ids) = &mut progress.schema_ids
+            {
+                ids.until.retain(|pair, until| sent_ids.until.get(pair) != Some(&*until));
+            }
+        }
         send(link, Up::Progress(changed)).await
     }
 

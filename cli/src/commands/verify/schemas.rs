@@ -1,7 +1,7 @@
 //! Replaces the schema ids in compared records by what they mean to consumers. Blocks.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use common::config::ClusterConfig;
@@ -28,6 +28,8 @@ struct State {
     registries: Option<Arc<Registries>>,
     /// By source topic: for its keys and for its values.
     judges: BTreeMap<TopicName, [Judge; 2]>,
+    /// The topics whose keys the route leaves untranslated, with ids that are not valid at the target.
+    untranslated_keys: BTreeSet<TopicName>,
     error: Option<Error>,
 }
 
@@ -83,6 +85,14 @@ impl SchemaComparison {
                 }
             }
         }
+        let untranslated_keys = &self.0.borrow().untranslated_keys;
+        if !untranslated_keys.is_empty() {
+            notes.push(format!(
+                "without --translate-keys, keys were compared as bytes; at the target, consumers get another schema or \
+                 none for the keys of these topics: {}",
+                listed(untranslated_keys)
+            ));
+        }
         notes
     }
 }
@@ -104,6 +114,11 @@ impl State {
         }
         // Other keys must keep their bytes, because those identify them in a table.
         let is_wrong = side == Side::Source && !was_ignored && judge.compare(found, found.id)? == Verdict::Wrong;
+        // The route does what its options say, and the switch only warns. Differences would hide those of the values.
+        if is_wrong && plan.options.schemas == Schemas::Translate && !plan.options.translate_keys {
+            self.untranslated_keys.insert(partition.source.topic.clone());
+            return Ok(found.id);
+        }
         if is_wrong { judge.comparable_id(side, found) } else { Ok(found.id) }
     }
 

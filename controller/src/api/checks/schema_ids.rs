@@ -1,18 +1,23 @@
 //! Copies with wrong schema ids: the problem, and the check of a switch.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use common::command;
-use common::ids::{RouteName, TopicName};
-use tokio::time::timeout;
+use common::ids::{Revision, RouteName, TopicName};
+use common::route_options::Schemas;
+use tokio::time::Instant;
 
+use super::task_result;
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::TIMEOUT;
 use crate::condition::{Code, Condition};
-use crate::leader::schema_ids::{Results, RouteResult};
+use crate::leader::schema_ids::{FullRound, Results, RouteResult};
 use crate::leader::schemas::has_schemas;
 use crate::state::State;
+
+/// For how long a slow round counts before the pause of a switch. The switch repeats its check every few seconds.
+const SLOW_ROUND_AGE_MAX: Duration = Duration::from_secs(10);
 
 pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
     let routes = state.routes().iter().filter(|(_, route)| has_schemas(route) && !route.leaving);
@@ -20,39 +25,82 @@ pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
 }
 
 /// `None` if there is nothing to say. `moving` is empty for the whole route.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
+pub async fn check(api: &Api, name: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
     let handle = api.leading().await?.handle;
-    if !api.probes.has_lost_cluster() {
-        // If the round takes longer, the previous one will do.
-        let _ = timeout(TIMEOUT, handle.schema_ids().refresh(route)).await;
+    let request = Request::of(&handle.state(), name, moving);
+    let results = handle.schema_ids();
+    let Some(request) = request else { return Ok(wrong(&handle.state(), name, &results.of(name), moving)) };
+    let is_failover = api.probes.has_lost_cluster();
+    if !is_failover {
+        task_result::wait(api, name, results.refresh_unless(name, |result| request.is_served_by(result))).await;
     }
-    let result = handle.schema_ids().last(route);
-    Ok(at_switch(&handle.state(), route, result, moving))
+    let result = results.of(name);
+    let wrong = wrong(&handle.state(), name, &result, moving);
+    Ok(wrong.or_else(|| request.condition(&result, is_failover)))
 }
 
-fn at_switch(
-    state: &State,
-    name: &RouteName,
-    result: Option<RouteResult>,
-    moving: &BTreeSet<TopicName>,
-) -> Option<Condition> {
-    let route = state.routes().get(name).filter(|route| has_schemas(route))?;
-    let has_result = result.is_some();
-    let result = result.unwrap_or_default();
-    if let Some(condition) = wrong(state, name, &result, moving) {
-        return Some(condition);
+/// What a check needs from the leader's rounds.
+struct Request {
+    made_at: Instant,
+    /// Without those that wait, because other checks name their cause.
+    topics: BTreeSet<TopicName>,
+    /// The revision that has started the switch. `None` in a dry run.
+    switch_id: Option<Revision>,
+    is_paused: bool,
+    translates_since_update: bool,
+}
+
+impl Request {
+    /// `None` if the route writes no schemas.
+    fn of(state: &State, name: &RouteName, moving: &BTreeSet<TopicName>) -> Option<Self> {
+        let route = state.routes().get(name)?;
+        if !has_schemas(route) || route.settings.options.schemas == Schemas::Check {
+            return None;
+        }
+        let is_moving = |topic: &TopicName| moving.is_empty() || moving.contains(topic);
+        let topics = state.switchable_topics(name).filter(|(topic, row)| is_moving(topic) && row.waiting.is_none());
+        let switch = route.switch_of(moving);
+        Some(Self {
+            made_at: Instant::now(),
+            topics: topics.map(|(topic, _)| topic.clone()).collect(),
+            switch_id: switch.map(|switch| switch.id),
+            is_paused: switch.is_some_and(|switch| switch.pause.is_some()),
+            translates_since_update: route.settings.translates_since_update,
+        })
     }
-    let is_moving = |topic: &TopicName| moving.is_empty() || moving.contains(topic);
-    if let Some((topic, error)) = result.errors.iter().find(|(topic, _)| is_moving(topic)) {
-        let detail = format!("the schema ids in the copies of topic {topic} cannot be checked: {error}");
-        return Some(Condition::unknown(Code::WrongSchemaIds, detail));
+
+    /// A slow round can have begun with an earlier check of the same switch. It is not repeated during the pause,
+    /// where it would interrupt the last pass over the subjects again and again.
+    fn is_served_by(&self, result: &RouteResult) -> bool {
+        let is_of_switch = |round: FullRound| {
+            self.switch_id.is_some_and(|id| id <= round.revision)
+                && (self.is_paused || self.made_at < round.ended_at + SLOW_ROUND_AGE_MAX)
+        };
+        let counts = |round: FullRound| round.started_at >= self.made_at || (round.is_slow() && is_of_switch(round));
+        result.full_round.is_some_and(counts) && !result.errors.keys().any(|topic| self.topics.contains(topic))
     }
-    if !has_result {
-        return Some(Condition::unknown(Code::WrongSchemaIds, "the schema ids in the copies are not checked yet"));
+
+    /// If no id is known to be wrong.
+    fn condition(&self, result: &RouteResult, is_failover: bool) -> Option<Condition> {
+        if let Some((topic, error)) = result.errors.iter().find(|(topic, _)| self.topics.contains(*topic)) {
+            let detail = format!("the schema ids in the copies of topic {topic} are not checked: {error}");
+            return Some(Condition::unknown(Code::WrongSchemaIds, detail));
+        }
+        if is_failover {
+            return None;
+        }
+        if !self.is_served_by(result) {
+            // A dry run cannot wait, and would always fail on a large route.
+            let code = if self.switch_id.is_some() { Code::WrongSchemaIds } else { Code::SchemaIds };
+            return Some(Condition::unknown(
+                code,
+                "the schema ids in the copies are being checked; a switch waits for that",
+            ));
+        }
+        // This replaces the general warning of the switch.
+        let is_cleared = self.translates_since_update && result.partly_sampled.is_disjoint(&self.topics);
+        is_cleared.then(|| Condition::ok(Code::WrongSchemaIds, "the ids in all copies are valid or dismissed"))
     }
-    // This replaces the general warning of the switch.
-    let is_cleared = route.settings.translates_since_update && !result.unchecked.iter().any(is_moving);
-    is_cleared.then(|| Condition::ok(Code::WrongSchemaIds, "the ids in samples of the copies are valid or dismissed"))
 }
 
 fn wrong(state: &State, route: &RouteName, result: &RouteResult, moving: &BTreeSet<TopicName>) -> Option<Condition> {
@@ -74,4 +122,38 @@ fn wrong(state: &State, route: &RouteName, result: &RouteResult, moving: &BTreeS
     );
     let topics = found.iter().map(|(topic, _)| *topic);
     Some(Condition::failed(Code::WrongSchemaIds, detail, remedy).on_route(route).about_topics(topics))
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka::error::{Error, ErrorKind};
+
+    use super::*;
+    use crate::condition::Effect;
+    use crate::state::state_test::topic;
+
+    #[test]
+    fn a_switch_waits_for_a_round_of_its_own_without_errors() {
+        let start = Instant::now();
+        let at = |seconds: u64| start + Duration::from_secs(seconds);
+        let request = Request {
+            made_at: at(100),
+            topics: [topic(0)].into(),
+            switch_id: Some(Revision(7)),
+            is_paused: false,
+            translates_since_update: false,
+        };
+        let waits = |result: &RouteResult| {
+            request.condition(result, false).is_some_and(|found| found.code.rule().effect(found.state) == Effect::Wait)
+        };
+        for (revision, from, until, counts) in
+            [(7, 100, 101, true), (7, 60, 98, true), (6, 60, 98, false), (7, 20, 60, false), (7, 97, 98, false)]
+        {
+            let round = FullRound { revision: Revision(revision), started_at: at(from), ended_at: at(until) };
+            let mut result = RouteResult { full_round: Some(round), ..RouteResult::default() };
+            assert_eq!(waits(&result), !counts, "revision {revision}, from {from} s until {until} s");
+            result.errors.insert(topic(0), Error::new(ErrorKind::Unreachable, "timeout"));
+            assert!(waits(&result));
+        }
+    }
 }

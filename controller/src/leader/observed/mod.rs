@@ -9,6 +9,7 @@ pub(crate) mod previous_assignments;
 pub(crate) mod quick_returns;
 pub(crate) mod registry;
 pub(crate) mod releases;
+pub(crate) mod reported_ids;
 mod reports;
 mod search_hint;
 pub(crate) mod shares;
@@ -32,6 +33,7 @@ pub(crate) struct Observations {
     pub previous_assignments: previous_assignments::PreviousAssignments,
     pub quick_returns: quick_returns::QuickReturns,
     pub releases: releases::Releases,
+    pub reported_ids: reported_ids::ReportedIds,
     pub shares: shares::Shares,
     pub route_throughput: throughput::Throughput<RouteName>,
     pub session_throughput: throughput::Throughput<SessionId>,

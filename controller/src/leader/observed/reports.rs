@@ -234,6 +234,7 @@ impl CompactProgress {
             foreign: None,
             lost: None,
             offsets_event: None,
+            schema_ids: None,
             // See `Positions`.
             offset_syncs: None,
         }

@@ -59,7 +59,8 @@ impl Sample {
         candidates.retain(|_, equal| originals.is_at_end || equal[0].timestamp_ms < last_ms);
         for (content, equal_copies) in copies.by_content() {
             let equal = candidates.remove(&content).unwrap_or_default();
-            let is_unambiguous = equal.iter().all(|original| original.ids == equal[0].ids);
+            // At the target, an equal record with another id can be that of another producer.
+            let is_unambiguous = have_same_ids(&equal) && have_same_ids(&equal_copies);
             for (index, copy) in equal_copies.iter().enumerate() {
                 let original = match equal.len() {
                     _ if is_unambiguous => equal.first(),
@@ -103,10 +104,21 @@ impl Sample {
             && !self.ends.iter().any(|(id, end)| *end > offsets.start && may_match(id))
     }
 
+    /// Whether all copies were read, and the originals of all with ids were found.
+    pub fn is_complete(&self) -> bool {
+        self.complete_until >= self.offsets.end
+            && self.cut_fields.is_empty()
+            && self.ends.keys().all(|id| id.original.is_some())
+    }
+
     /// Whether copies have ids, and none of their originals was found.
     pub fn is_inconclusive(&self) -> bool {
         !self.ends.is_empty() && self.ends.keys().all(|id| id.original.is_none())
     }
+}
+
+fn have_same_ids(records: &[&SampledRecord]) -> bool {
+    records.windows(2).all(|pair| pair[0].ids == pair[1].ids)
 }
 
 pub(super) struct Sighting {

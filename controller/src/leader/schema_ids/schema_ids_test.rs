@@ -48,6 +48,7 @@ fn a_copy_is_paired_only_with_a_certain_original() {
     };
     assert_eq!(pairs(&[(7, 11), (9, 13)], window(&[(6, 2), (7, 1)])), [pair(1, 11)]);
     assert_eq!(pairs(&[(7, 11), (7, 12)], window(&[(7, 1), (7, 2)])), [pair(1, 11), pair(2, 12)]);
+    assert!(pairs(&[(7, 11), (7, 5)], window(&[(7, 1)])).is_empty(), "another producer");
     assert!(pairs(&[(7, 12)], window(&[(7, 1), (7, 2)])).is_empty());
     assert!(pairs(&[(7, 12)], Window { is_at_end: false, ..window(&[(7, 1)]) }).is_empty());
 }
@@ -87,4 +88,22 @@ fn binary_data_is_bounded_and_not_stored() {
     assert_eq!(sampled.pairs(true).len(), 32);
     assert!(judge(&sampled, Verdict::NoSchema).is_empty());
     assert!(sampled.due_partitions().is_empty());
+}
+
+#[test]
+fn reported_pairs_need_no_sample_and_last_until_their_copies_have_expired_in_each_partition() {
+    let mut topic = SampledTopic::default();
+    topic.offsets.extend((0..100).map(|number| (Partition(number), 0..50)));
+    let offsets = BTreeMap::from_iter(topic.offsets.keys().map(|partition| (*partition, 20)));
+    topic.reported.extend((1..=300).map(|id| (pair(id, id + 1), offsets.clone())));
+    let rows = |ids: &[CopiedIds]| ids.iter().map(|ids| ids.until.len()).sum::<usize>();
+    topic.ids = judge(&topic, Verdict::Same);
+    assert_eq!(rows(&topic.ids), 300);
+    assert_eq!(rows(&judge(&topic, Verdict::Wrong)), 900);
+    assert!(!topic.is_complete());
+
+    topic.offsets.extend((0..99).map(|number| (Partition(number), 20..50)));
+    assert_eq!(rows(&judge(&topic, Verdict::Wrong)), 300);
+    topic.offsets.insert(Partition(99), 20..50);
+    assert!(judge(&topic, Verdict::Wrong).is_empty());
 }

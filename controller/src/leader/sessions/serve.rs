@@ -132,6 +132,7 @@ async fn listen(
             }
             Up::Progress(progress) => {
                 server.events.note(&progress);
+                server.observations.reported_ids.note(&progress);
                 server.observations.positions.note_report(&progress, now_ms());
                 server.events.add(server.observations.incidents.note(&progress, || context.log.read(), now_ms()));
                 server.observations.add_copied(session, registry.add_progress(session, progress), Instant::now());

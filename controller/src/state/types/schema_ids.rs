@@ -7,18 +7,9 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use common::ids::Partition;
-use kafka::transform::{Field, SchemaId};
-
-/// The id of an original, and that of its copy.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct IdPair {
-    pub field: Field,
-    pub source: SchemaId,
-    pub target: SchemaId,
-}
+pub use common::schema_id::IdPair;
 
 /// Copies with one pair of ids. They can be judged when the source no longer has their originals.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -45,11 +36,5 @@ impl CopiedIds {
     /// Whether it is wrong, and these earlier ones do not say so.
     pub fn is_newly_wrong(&self, earlier: &[Self]) -> bool {
         self.is_wrong() && earlier.iter().all(|known| known.pair != self.pair || known.validity == Validity::Valid)
-    }
-}
-
-impl fmt::Display for IdPair {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}s with id {} (id {} at the source)", self.field, self.target, self.source)
     }
 }

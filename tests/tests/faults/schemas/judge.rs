@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use common::config::ClusterConfig;
 use common::reason::Side;
 use common::route_options::{RouteOptions, Schemas};
 use kafka::client::Clients;
-use kafka::client::schemas::TopicPair;
+use kafka::client::schemas::{RegistryTransport, Response, TopicPair};
 use kafka::clients::KafkaClients;
+use kafka::error::Error;
 use kafka::registry::{Judge, Registries, Registry, Verdict};
 use kafka::transform::{Field, FoundId, SchemaId};
 use replisome_tests::schema_registry::{FakeRegistry, avro};
@@ -61,6 +63,28 @@ fn numbers_are_equal_only_if_they_are_unchanged_and_need_few_requests() {
         let requests = west.request_count() + east.request_count() - requests_before;
         assert!(requests <= requests_max, "{requests} requests for {field}s");
     }
+}
+
+/// Has one schema under each id, and lacks its reference.
+struct DanglingReference;
+
+impl RegistryTransport for DanglingReference {
+    fn send(&self, _method: &str, path: &str, _body: Bytes) -> Result<Response, Error> {
+        if path.starts_with("/schemas/ids/") {
+            return Ok(Response { status: 200, body: referring_to("shop.Gone", 1).to_string().into() });
+        }
+        Ok(Response { status: 404, body: json!({"error_code": 40401, "message": "no subject"}).to_string().into() })
+    }
+}
+
+#[test]
+fn a_reference_that_the_source_lacks_makes_the_result_unknown() {
+    let registry = |name: &str| Registry::new(name.parse().unwrap(), Box::new(DanglingReference));
+    let registries = Registries::new(registry("west"), registry("east"), &RouteOptions::default()).unwrap();
+    let topics = TopicPair { source: "pay".parse().unwrap(), target: "pay".parse().unwrap() };
+    let original = FoundId { field: Field::Value, id: SchemaId::Number(1), may_be_integer: false };
+    let error = Judge::new(Arc::new(registries), topics, Field::Value).compare(original, original.id).unwrap_err();
+    assert!(error.text.contains("shop.Gone"), "{error}");
 }
 
 /// For the topic `pay` of a route with `--schemas translate`.

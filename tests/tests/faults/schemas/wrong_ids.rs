@@ -75,6 +75,7 @@ fn a_late_translation_is_a_problem_only_if_earlier_ids_are_wrong_and_so_is_a_rea
     let key = framed(west.registry.register(&format!("{keys}-key"), &avro("Key")), b"customer");
     west.send(keys, &[NewRecord::new(0, key.clone(), "address")]);
     add(keys, "translate");
+    fleet.cli(&["verify", "--route", keys]).expect(0, &["without --translate-keys"]);
     fleet.ok(&["route", "update", keys, "--translate-keys", "on"]);
     wait_for_wrong_topics(fleet, &[wrong, keys]);
     for site in [west, east] {
@@ -86,7 +87,7 @@ fn a_late_translation_is_a_problem_only_if_earlier_ids_are_wrong_and_so_is_a_rea
     assert_eq!(differences[0]["key_hex"], key.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
 
     fleet.cli(&["route", "switch", wrong]).expect(4, &["--accept missing-schemas"]);
-    let checks = setup.wait_for_output(&["route", "switch", valid, "--dry-run"], &["samples"]);
+    let checks = setup.wait_for_output(&["route", "switch", valid, "--dry-run"], &["all copies are valid"]);
     assert!(!checks.stdout.contains("misread"), "{checks}");
 
     // The source no longer knows the ids of the other topics, which clears neither.
@@ -96,7 +97,7 @@ fn a_late_translation_is_a_problem_only_if_earlier_ids_are_wrong_and_so_is_a_rea
 }
 
 #[test]
-fn with_copy_a_wiped_target_heals() {
+fn a_wiped_target_heals_with_copy_and_with_translate_one_lost_id_stops_the_next_switch() {
     let setup = Setup::start("schemas-healing");
     let id = setup.evolve(&setup.west, "A");
     setup.add_route("copy", &[]);
@@ -106,6 +107,35 @@ fn with_copy_a_wiped_target_heals() {
     setup.assert_same_meaning(setup.topic);
     setup.assert_verified();
     setup.fleet.ok(&["route", "switch", setup.topic]);
+
+    // The id is in the last of many topics, and between the leader's samples.
+    let Setup { fleet, west, east, .. } = &setup;
+    let route = "schemas-rare-id";
+    for number in 0..20 {
+        create_with_record(west, &format!("{route}.{number:02}"), "Usual");
+    }
+    let topic = format!("{route}.19");
+    let subject = format!("{topic}-value");
+    let usual = west.registry.register(&subject, &avro("Usual"));
+    let rare = west.registry.register(&subject, &avro("Rare"));
+    for ids in [vec![usual; 2_000], vec![rare], vec![usual; 2_000]] {
+        west.send(&topic, &records(0, &ids));
+    }
+    let include = format!("{route}.*");
+    let command = ["route", "add", route, "--source", "west", "--target", "east", "--include", &include];
+    fleet.ok(&[&command[..], &["--schemas", "translate"]].concat());
+    east.wait_for_records(&topic, 4_002);
+    fleet.ok(&["route", "wait", route]);
+    let lost_id = east.registry.register(&subject, &avro("Rare"));
+    fleet.ok(&["route", "pause", route]);
+    for query in ["", "?permanent=true"] {
+        east.registry.ok("DELETE", &format!("/subjects/{subject}/versions/2{query}"), &Value::Null);
+    }
+    east.registry.occupy_ids(1);
+    assert_ne!(east.registry.register(&subject, &avro("Rare")), lost_id);
+    fleet.ok(&["route", "resume", route]);
+    fleet.cli(&["route", "switch", route]).expect(4, &["wrong schema ids"]);
+    wait_for_wrong_topics(fleet, &[topic.as_str()]);
 }
 
 fn create_with_record(site: &Site, topic: &str, record_name: &str) {

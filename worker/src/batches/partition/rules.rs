@@ -11,6 +11,7 @@ use common::offset_syncs::OffsetSyncs;
 use common::offsets::Position;
 use common::reason::Reason;
 use common::record_rules::RuleHistory;
+use common::schema_id::WrittenIds;
 use tracing::Level;
 
 use super::{Context, Partition, Request, Stage};
@@ -115,6 +116,12 @@ impl Partition {
         if let Some(warning) = self.transformer.schema_ids.on_response(response, now.instant) {
             self.claim.report.log_event(warning, now);
         }
+    }
+
+    pub(super) fn written_ids(&self) -> Option<Box<WrittenIds>> {
+        let until = self.transformer.schema_ids.written(self.recovery.offset_syncs().newest());
+        let target_topic_id = self.claim.assignment.grant.target_topic_id;
+        (!until.is_empty()).then(|| Box::new(WrittenIds { target_topic_id, until }))
     }
 
     /// Why the next record cannot be copied, if its schema is the cause.

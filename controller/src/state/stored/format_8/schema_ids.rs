@@ -19,18 +19,10 @@ enumerations! {
 
 impl Stored<Vec<u8>> for SchemaId {
     fn store(&self) -> Vec<u8> {
-        match self {
-            Self::Number(number) => number.to_be_bytes().to_vec(),
-            Self::Guid(guid) => guid.as_bytes().to_vec(),
-            Self::ApicurioHeader => Vec::new(),
-        }
+        self.to_bytes()
     }
 
     fn load(bytes: Vec<u8>) -> Result<Self, Unreadable> {
-        match <[u8; 4]>::try_from(bytes.as_slice()) {
-            Ok(number) => Ok(Self::Number(i32::from_be_bytes(number))),
-            Err(_) if bytes.is_empty() => Ok(Self::ApicurioHeader),
-            Err(_) => uuid::Uuid::from_slice(&bytes).map(Self::Guid).map_err(damaged),
-        }
+        Self::from_bytes(&bytes).map_err(damaged)
     }
 }
