@@ -221,4 +221,6 @@ pub struct RouteConfig {
     pub left_out: Option<BTreeSet<ClusterName>>,
     /// Whether a compacted topic is held if other schema ids in its keys would break it.
     pub guards_tables: bool,
+    /// The route whose stranded records this one copies.
+    pub recovers: Option<RouteName>,
 }

@@ -7,14 +7,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use common::command;
 use common::config::RouteConfig;
 use common::ids::{Revision, RouteName};
 use common::record_rules::IdMode;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use kafka::client::Clients;
 use kafka::client::batches::RequestId;
-use kafka::client::schemas::{Resolved, SchemaResolver, TopicPair};
-use kafka::error::Error;
+use kafka::client::schemas::{KeyIds, Resolved, SchemaResolver, TopicPair};
+use kafka::error::{Error, ErrorKind};
 use kafka::registry::KeyedTopic;
 use kafka::transform::{Field, SchemaId, SchemaUse};
 
@@ -64,8 +65,7 @@ pub struct SchemaThread<C> {
 
 struct RouteResolver {
     resolver: Box<dyn SchemaResolver>,
-    /// By `SchemaUse::is_doubtful`: a key that may be a number does not stand for the others.
-    tables: [TableGuard; 2],
+    tables: TableGuard,
     /// The configurations of its running partitions.
     routes: Vec<Weak<RouteConfig>>,
 }
@@ -105,7 +105,9 @@ impl<C: Clients> SchemaThread<C> {
         let mut resolutions = Vec::new();
         for schema in schemas {
             let Some(assignment) = assignment.upgrade() else { break };
-            resolutions.push(Resolution { schema, result: self.resolve(&assignment, schema) });
+            let result =
+                self.resolve(&assignment, schema).map_err(|error| with_recovery_steps(error, &assignment.route));
+            resolutions.push(Resolution { schema, result });
         }
         LookupResponse { id, resolutions }
     }
@@ -113,7 +115,9 @@ impl<C: Clients> SchemaThread<C> {
     fn resolve(&mut self, Assignment { route, grant }: &Assignment, schema: SchemaUse) -> Result<Resolved, Error> {
         let key = (route.name.clone(), route.incarnation);
         if !self.resolvers.contains_key(&key) {
-            let resolver = self.clients.schema_resolver(&route.name, &route.source, &route.target, &route.options)?;
+            // Remedies name the route that can be updated.
+            let name = route.recovers.as_ref().unwrap_or(&route.name);
+            let resolver = self.clients.schema_resolver(name, &route.source, &route.target, &route.options)?;
             self.resolvers
                 .insert(key.clone(), RouteResolver { resolver, tables: Default::default(), routes: Vec::new() });
         }
@@ -125,7 +129,6 @@ impl<C: Clients> SchemaThread<C> {
         if !route.guards_tables || schema.field != Field::Key {
             return resolver.resolve(&topics, schema);
         }
-        let tables = &mut tables[usize::from(schema.is_doubtful)];
         let clients = &self.clients;
         let find_table = || -> Result<Option<KeyedTopic>, Error> {
             let source = clients.admin(&route.source)?;
@@ -133,12 +136,15 @@ impl<C: Clients> SchemaThread<C> {
             Ok(found.into_values().find(|topic| topic.breaks(route.options.translate_keys)))
         };
         if schema.mode == IdMode::Keep && !route.options.translate_keys {
-            // One key stands for all, because binary keys can look like any number of ids.
-            tables.check(&topics.source, || {
-                let Some(table) = find_table()? else { return Ok(None) };
-                Ok(resolver.is_other_key_id(&topics, schema)?.then_some(table))
-            })?;
-            return Ok(Resolved::BinaryKeys);
+            return match tables.check(&topics.source, find_table) {
+                Ok(()) => Ok(Resolved::BinaryKeys(KeyIds::default())),
+                Err(harm) if harm.kind == ErrorKind::InvalidRecord => {
+                    let remedy = "if the keys are other data, such as numbers, add --ignore-schema-id";
+                    let hold = || Error::new(ErrorKind::InvalidRecord, format!("{harm}; {remedy} {}", schema.id));
+                    resolver.check_key(&topics, schema)?.ok_or_else(hold)
+                }
+                Err(error) => Err(error),
+            };
         }
         let resolved = resolver.resolve(&topics, schema)?;
         if matches!(resolved, Resolved::Id(id @ SchemaId::Number(_)) if id != schema.id) {
@@ -153,6 +159,16 @@ impl<C: Clients> SchemaThread<C> {
         }
         self.resolvers.retain(|_, resolver| !resolver.routes.is_empty());
     }
+}
+
+/// A recovery keeps the options that its route had when it began.
+fn with_recovery_steps(error: Error, route: &RouteConfig) -> Error {
+    if route.recovers.is_none() || error.kind != ErrorKind::InvalidRecord {
+        return error;
+    }
+    let remove = command!("replisome route remove {}", route.name);
+    let text = format!("{error}; after an update of the switched route, run {remove} and recover with a new --to");
+    Error::new(ErrorKind::InvalidRecord, text)
 }
 
 impl<C: Clients> Work for SchemaThread<C> {

@@ -156,6 +156,7 @@ pub(super) fn route() -> RouteConfig {
         commit_interval: Duration::from_secs(1),
         left_out: None,
         guards_tables: false,
+        recovers: None,
     }
 }
 

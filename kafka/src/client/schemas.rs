@@ -1,5 +1,8 @@
 //! Finds out which id a schema has at the target, before a record with that schema is copied.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use common::command;
 use common::ids::{ClusterName, TopicName};
@@ -18,19 +21,23 @@ pub trait SchemaResolver: Send {
     /// Why the record cannot be copied now, with the remedy.
     fn resolve(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Resolved, Error>;
 
-    /// Whether a key has a schema whose id means something else at the target, or nothing. It writes nothing.
+    /// For a key that `translate` leaves unchanged. `None` if it has a schema whose id means something else at the
+    /// target, or nothing. It writes nothing.
     ///
     /// # Errors
     /// If the result is unknown.
-    fn is_other_key_id(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<bool, Error>;
+    fn check_key(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Option<Resolved>, Error>;
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// The ids in kept keys that need a lookup.
+pub type KeyIds = Arc<BTreeSet<i32>>;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Resolved {
     Id(SchemaId),
-    /// The keys of the topic only look as if they had ids, or the route leaves their ids alone. Those with the same
-    /// `SchemaUse::is_doubtful` are copied unchanged.
-    BinaryKeys,
+    /// This key is copied unchanged, and so is each other key of the topic whose id is not one of these. A lookup of
+    /// `SchemaUse::BINARY_KEY` renews them.
+    BinaryKeys(KeyIds),
 }
 
 /// The names of a topic in both clusters.

@@ -406,8 +406,17 @@ impl Registry {
 
     /// Of each subject whose name or alias begins with `prefix`. Some registries list the others too.
     pub(super) fn latest_versions(&self, prefix: &str) -> Result<Vec<ListedVersion>, Error> {
+        self.listed_versions(prefix, "aliases=true&latestOnly=true")
+    }
+
+    /// With the soft-deleted ones. A list of more than `SUBJECTS_MAX` is incomplete.
+    pub(super) fn all_versions(&self) -> Result<Vec<ListedVersion>, Error> {
+        self.listed_versions("", "deleted=true")
+    }
+
+    fn listed_versions(&self, prefix: &str, query: &str) -> Result<Vec<ListedVersion>, Error> {
         let prefix = self.encoded(prefix);
-        let path = format!("/schemas?subjectPrefix={prefix}&aliases=true&latestOnly=true&limit={SCHEMAS_PER_PAGE}");
+        let path = format!("/schemas?subjectPrefix={prefix}&{query}&limit={SCHEMAS_PER_PAGE}");
         let page_at =
             |offset| self.get::<Vec<ListedVersion>>(&paging::with_offset(&path, offset)).map(Option::unwrap_or_default);
         let localized = |listed: ListedVersion| ListedVersion {

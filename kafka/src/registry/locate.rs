@@ -227,7 +227,8 @@ impl Locator<'_, '_> {
         if self.used.field != Field::Value || !is_topic_record_name(subject, topic, &schema.text) {
             return Ok(false);
         }
-        Ok(!self.used.is_doubtful || self.replication.registries.source.has_versions(&subject_of(topic, Field::Key))?)
+        Ok(!self.used.is_beside_key_id
+            || self.replication.registries.source.has_versions(&subject_of(topic, Field::Key))?)
     }
 
     fn unknown_id(&self, has_own_subject: bool) -> Location {

@@ -27,6 +27,7 @@ mod encryption;
 mod failback;
 mod import;
 mod judge;
+mod key_index;
 mod key_subjects;
 mod keys;
 mod lag;

@@ -12,13 +12,14 @@ use common::printable;
 use common::record_rules::IdMode;
 
 use super::client::Registry;
+use super::key_index::KeyIndex;
 use super::locate::{Location, Locator, RecentSubjects, remedy_for_binary_data};
 use super::names::{SubjectPair, subject_of};
 use super::registries::Registries;
 use super::replication::{IdState, Outcome, Replication};
 use super::report::describe;
 use super::schema::{Schema, Version};
-use crate::client::schemas::{Resolved, SchemaResolver, TopicPair};
+use crate::client::schemas::{KeyIds, Resolved, SchemaResolver, TopicPair};
 use crate::error::{Error, ErrorKind};
 use crate::transform::{Field, SchemaId, SchemaUse};
 
@@ -26,8 +27,6 @@ use crate::transform::{Field, SchemaId, SchemaUse};
 const CONFIRM_AFTER: Duration = Duration::from_secs(30);
 /// For how long a failure is returned to all partitions that retry. If it took longer to find, that time applies.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(1);
-/// Each binary key can look like another id. Keys with schemas have only a few false ones, as those of erased versions.
-const FALSE_KEY_IDS_MAX: usize = 16;
 /// A few megabytes.
 const CACHE_ENTRIES_MAX: usize = 50_000;
 /// All workers meet a new id at the same moment, and Apicurio makes a version of each concurrent write.
@@ -40,18 +39,13 @@ pub struct Resolver {
     cache: BTreeMap<(TopicPair, SchemaUse), Entry>,
     /// The `Schema::text_hash` that each id had in a source topic when it was first resolved.
     source_hashes: BTreeMap<(TopicName, Field, SchemaId), u64>,
-    /// By source topic and `SchemaUse::is_doubtful`.
-    false_key_ids: BTreeMap<(TopicName, bool), FalseIds>,
+    key_index: KeyIndex,
+    /// The source topics with a key that has neither a subject nor a schema. No other topic needs the index.
+    indexed_topics: BTreeSet<TopicName>,
+    /// The results of `compare_key`, and when they expire.
+    compared_keys: BTreeMap<(TopicPair, SchemaUse), (Confirmation, Instant)>,
     /// The fields whose alias is copied, or that have none. The leader follows later changes.
     checked_aliases: BTreeSet<(TopicPair, Field)>,
-}
-
-/// The ids without a schema since the last one that had one.
-#[derive(Default)]
-struct FalseIds {
-    ids: BTreeSet<SchemaId>,
-    /// When a lookup last exceeded the bound.
-    exhausted_at: Option<Instant>,
 }
 
 #[derive(Clone)]
@@ -67,7 +61,7 @@ enum Resolution {
     /// The id at the target, and `Schema::text_hash` of its schema there.
     Present(SchemaId, u64),
     NoSchema,
-    BinaryKeys,
+    BinaryKeys(KeyIds),
     /// It can be written.
     Missing,
     /// With the reason and the remedy.
@@ -90,36 +84,53 @@ impl Resolver {
             subjects: RecentSubjects::default(),
             cache: BTreeMap::new(),
             source_hashes: BTreeMap::new(),
-            false_key_ids: BTreeMap::new(),
+            key_index: KeyIndex::default(),
+            indexed_topics: BTreeSet::new(),
+            compared_keys: BTreeMap::new(),
             checked_aliases: BTreeSet::new(),
         }
     }
 
     /// Writes nothing.
     ///
-    /// Unless a subject or the operator says that keys have schemas, their lookups have a bound.
+    /// Unless a subject or the operator says that keys have schemas, an id counts only if the index has it.
     fn look_up(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
-        let is_kept_key = used.field == Field::Key && used.mode == IdMode::Keep;
-        if !is_kept_key || self.registries.schema_topics.matches(topics.source.as_str()) {
+        if used.kept_key_id().is_none() || self.registries.schema_topics.matches(topics.source.as_str()) {
             return self.look_up_id(topics, used);
         }
-        let key = (topics.source.clone(), used.is_doubtful);
-        let resolution = match self.false_key_ids.get(&key).and_then(|found| found.exhausted_at) {
-            Some(exhausted_at) if exhausted_at.elapsed() < CONFIRM_AFTER => return Ok(Resolution::BinaryKeys),
-            Some(_) => self.look_up_id(topics, used).unwrap_or(Resolution::NoSchema),
-            None => self.look_up_id(topics, used)?,
-        };
-        if !matches!(resolution, Resolution::NoSchema) {
-            self.false_key_ids.remove(&key);
-            return Ok(resolution);
+        if !self.indexed_topics.contains(&topics.source) {
+            let resolution = self.look_up_id(topics, used)?;
+            if !matches!(resolution, Resolution::NoSchema) {
+                return Ok(resolution);
+            }
+            self.indexed_topics.insert(topics.source.clone());
+            self.remember(topics, SchemaUse::BINARY_KEY, &Ok(resolution), Instant::now());
         }
-        let found = self.false_key_ids.entry(key).or_default();
-        if found.ids.len() < FALSE_KEY_IDS_MAX {
-            found.ids.insert(used.id);
-            return Ok(resolution);
+        if matches!(self.look_up_id(topics, SchemaUse::BINARY_KEY), Ok(Resolution::Impossible(_))) {
+            // The keys have got a subject.
+            self.indexed_topics.remove(&topics.source);
+        } else if let Some(ids) = self.key_index.without(&self.registries.source, used.id) {
+            // The next index may have the id, and an earlier result must not hide its schema then.
+            if used != SchemaUse::BINARY_KEY {
+                self.cache.remove(&(topics.clone(), used));
+            }
+            return Ok(Resolution::BinaryKeys(ids));
         }
-        found.exhausted_at = Some(Instant::now());
-        Ok(Resolution::BinaryKeys)
+        self.look_up_id(topics, used)
+    }
+
+    /// What the id of a key means at the target. `Absent` if the source has no such schema for keys.
+    fn compare_key(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Confirmation, Error> {
+        let may_write = || false;
+        let mut replication = Replication::new(&self.registries, IdMode::Translate, Some(topics), &may_write);
+        let locator =
+            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
+        let Location::Found { subject, version, .. } = locator.locate()? else { return Ok(Confirmation::Absent) };
+        if subject.source.ends_with("-value") {
+            return Ok(Confirmation::Absent);
+        }
+        let is_same = matches!(replication.id_state_for_consumers(&subject, &version)?, IdState::Same(_));
+        Ok(if is_same { Confirmation::Same } else { Confirmation::Other })
     }
 
     fn look_up_id(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
@@ -322,22 +333,34 @@ impl SchemaResolver for Resolver {
                 self.copy_alias(topics, used)?;
                 Ok(Resolved::Id(id))
             }
-            Resolution::BinaryKeys => Ok(Resolved::BinaryKeys),
+            Resolution::BinaryKeys(ids) => Ok(Resolved::BinaryKeys(ids)),
             Resolution::NoSchema => Ok(Resolved::Id(used.id)),
             Resolution::Impossible(why) => Err(Error::new(ErrorKind::InvalidRecord, printable::line(&why))),
             Resolution::Missing => unreachable!("schema id {} could be written", used.id),
         }
     }
 
-    fn is_other_key_id(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<bool, Error> {
-        let may_write = || false;
-        let mut replication = Replication::new(&self.registries, IdMode::Translate, Some(topics), &may_write);
-        let locator =
-            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
-        let Location::Found { subject, version, is_ambiguous } = locator.locate()? else { return Ok(false) };
-        if subject.source.ends_with("-value") || (is_ambiguous && used.is_doubtful) {
-            return Ok(false);
+    fn check_key(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Option<Resolved>, Error> {
+        let key = (topics.clone(), used);
+        let found = match self.compared_keys.get(&key).copied() {
+            _ if used == SchemaUse::BINARY_KEY => Confirmation::Absent,
+            Some((found, expires_at)) if Instant::now() < expires_at => found,
+            expired => {
+                let earlier = expired.map(|(found, _)| found);
+                let found = self.compare_key(topics, used).or_else(|error| earlier.ok_or(error))?;
+                let lifetime = if found == Confirmation::Same { CONFIRM_AFTER } else { FAILURE_LIFETIME };
+                if self.compared_keys.len() >= CACHE_ENTRIES_MAX {
+                    self.compared_keys.pop_last();
+                }
+                self.compared_keys.insert(key, (found, Instant::now() + lifetime));
+                found
+            }
+        };
+        if found == Confirmation::Absent
+            && let Some(ids) = self.key_index.without(&self.registries.source, used.id)
+        {
+            return Ok(Some(Resolved::BinaryKeys(ids)));
         }
-        Ok(!matches!(replication.id_state_for_consumers(&subject, &version)?, IdState::Same(_)))
+        Ok((found != Confirmation::Other).then_some(Resolved::Id(used.id)))
     }
 }

@@ -339,7 +339,9 @@ impl CompiledPeriod {
                 return None;
             }
         }
-        Some(SchemaUse { field, id, mode, is_doubtful: schema_id::is_doubtful(body, field, mode) })
+        let is_beside_key_id = (field, mode) == (Field::Value, IdMode::Translate)
+            && self.schema_with_mode(body, Field::Key, IdMode::Keep).is_some();
+        Some(SchemaUse { field, id, mode, is_beside_key_id })
     }
 }
 

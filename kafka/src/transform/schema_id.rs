@@ -25,8 +25,26 @@ pub struct SchemaUse {
     /// The id at the source.
     pub id: SchemaId,
     pub mode: IdMode,
-    /// Whether the record suggests binary data. That matters only for a field without a subject of its own.
-    pub is_doubtful: bool,
+    /// Whether this is a translated value whose key seems to have an id too. A subject `TOPIC-RECORDNAME` may then be
+    /// only for the keys.
+    pub is_beside_key_id: bool,
+}
+
+impl SchemaUse {
+    /// No record has it. Its lookup tells whether the keys of a topic still lack a subject.
+    pub const BINARY_KEY: Self = Self::kept_key(i32::MAX);
+
+    pub const fn kept_key(id: i32) -> Self {
+        Self { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep, is_beside_key_id: false }
+    }
+
+    /// The inverse of `kept_key`.
+    pub fn kept_key_id(self) -> Option<i32> {
+        match (self.field, self.mode, self.id) {
+            (Field::Key, IdMode::Keep, SchemaId::Number(id)) => Some(id),
+            _ => None,
+        }
+    }
 }
 
 /// A schema id, and the position of its first byte in the body of a record.
@@ -57,20 +75,6 @@ pub(super) fn locate(body: &Body<'_>, field: Field) -> Option<Located> {
         _ => return None,
     };
     Some(Located { id, position: body.position_of(encoded) })
-}
-
-/// A kept key is doubtful if it can be a number of 8 bytes. A translated value is doubtful if its key has an id, and it
-/// can be such a number or has the same id: a subject `TOPIC-RECORDNAME` may then be only for the keys.
-pub(super) fn is_doubtful(body: &Body<'_>, field: Field, mode: IdMode) -> bool {
-    match (field, mode, body.key, body.value) {
-        (Field::Key, IdMode::Keep, Some(key @ [NUMBER_MAGIC, ..]), _) => key.len() == size_of::<i64>(),
-        (Field::Value, IdMode::Translate, Some(key), Some(value @ [NUMBER_MAGIC, ..])) => {
-            let is_alike = value.len() == size_of::<i64>()
-                || key.first_chunk::<PREFIX_BYTES>() == value.first_chunk::<PREFIX_BYTES>();
-            is_alike && locate(body, Field::Key).is_some()
-        }
-        _ => false,
-    }
 }
 
 impl Located {

@@ -130,6 +130,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         commit_interval: Duration::from_secs(1),
         left_out: None,
         guards_tables: true,
+        recovers: Some("switched".parse().unwrap()),
     };
     let snapshot = Snapshot {
         session: SessionId::from_number(77),

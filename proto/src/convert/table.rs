@@ -74,6 +74,7 @@ impl From<RouteConfig> for v1::RouteConfig {
             commit_interval_ms: u64::try_from(from.commit_interval.as_millis()).unwrap_or(u64::MAX),
             options: Some(from.options.into()),
             guards_tables: from.guards_tables,
+            recovers: from.recovers.as_ref().map(ToString::to_string),
             origins: from
                 .left_out
                 .map(|left_out| v1::Origins { left_out: left_out.into_iter().map(Into::into).collect() }),
@@ -99,6 +100,7 @@ impl TryFrom<v1::RouteConfig> for RouteConfig {
             commit_interval: Duration::from_millis(from.commit_interval_ms),
             options: from.options.unwrap_or_default().into(),
             guards_tables: from.guards_tables,
+            recovers: from.recovers.map(|route| name("recovers", &route)).transpose()?,
             left_out: from
                 .origins
                 .map(|origins| origins.left_out.iter().map(|cluster| name("left_out", cluster)).collect())

@@ -20,6 +20,7 @@
 //! - The *successor* of a producer id replaces it. Each owner can compute it from the id and its last sequence.
 //! - A *marker* is a transaction marker. A *filler* is a placeholder record that is written and then deleted.
 
+mod binary_keys;
 mod codecs;
 mod digest;
 mod fetch_scheduler;

@@ -9,7 +9,7 @@
 //!
 //! A registry can lose its schemas. So the ids in use are confirmed while the partition copies, and the others expire.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use kafka::client::schemas::Resolved;
 use kafka::transform::{SchemaId, SchemaUse};
 use tokio::time::Instant;
 
+use super::binary_keys::BinaryKeys;
 use crate::schemas::{LookupResponse, Resolution};
 
 /// The delay before a failed lookup is repeated.
@@ -38,9 +39,10 @@ pub(super) struct SchemaIds {
     /// The ids that the target has lost. Copies still have them.
     replaced: BTreeMap<IdPair, Copies>,
     awaited: Option<Box<Awaited>>,
-    /// Set while the keys are binary data: what the latest one looked like. Only that one is confirmed. Numbers
-    /// of 8 bytes say nothing about other keys, so the index is `SchemaUse::is_doubtful`.
-    binary_keys: [Cell<Option<SchemaUse>>; 2],
+    /// Set while only some ids in keys need a lookup.
+    binary_keys: Option<Box<RefCell<BinaryKeys>>>,
+    /// The keys that were copied before their schema was known, and whether a failure to copy it was reported.
+    late: BTreeMap<SchemaUse, bool>,
     /// The lookup that is in flight.
     lookup: Option<RequestId>,
     /// When the known ids are confirmed next.
@@ -80,11 +82,10 @@ struct Awaited {
 impl SchemaIds {
     /// `copied_offset` is the source offset of the record, if it is about to be copied.
     pub(super) fn get(&self, schema: SchemaUse, copied_offset: Option<i64>) -> Option<SchemaId> {
-        if self.binary_key(schema).get().is_some_and(|key| is_alike(key, schema)) {
-            self.binary_key(schema).set(Some(schema));
-            return Some(schema.id);
-        }
-        let known = self.known.get(&schema).filter(|known| !known.is_expired)?;
+        let Some(known) = self.known.get(&schema).filter(|known| !known.is_expired) else {
+            let passes = self.binary_keys.as_ref()?.borrow_mut().pass(schema.kept_key_id()?);
+            return passes.then_some(schema.id);
+        };
         known.is_used.set(true);
         if let Some(offset) = copied_offset {
             known.copies.add(offset);
@@ -100,10 +101,6 @@ impl SchemaIds {
         let mut written = Vec::from_iter(all);
         written.sort_by_key(|(_, until)| *until);
         written.drain(written.len().saturating_sub(PAIRS_MAX)..).collect()
-    }
-
-    fn binary_key(&self, schema: SchemaUse) -> &Cell<Option<SchemaUse>> {
-        &self.binary_keys[usize::from(schema.is_doubtful)]
     }
 
     pub(super) fn wait_for(&mut self, schema: SchemaUse, offset: i64) {
@@ -157,7 +154,8 @@ impl SchemaIds {
                     known.is_expired |= !known.is_used.get();
                 }
                 let in_use = self.known.iter().filter(|(_, known)| !known.is_expired).map(|(schema, _)| *schema);
-                in_use.chain(self.binary_keys.iter().filter_map(Cell::get)).collect()
+                let renewal = self.binary_keys.is_some().then_some(SchemaUse::BINARY_KEY);
+                in_use.chain(self.late.keys().copied()).chain(renewal).collect()
             }
         };
         if schemas.is_empty() {
@@ -167,7 +165,7 @@ impl SchemaIds {
         Some(schemas)
     }
 
-    /// Returns a warning if a schema has got another id at the target.
+    /// Returns a warning if a schema has got another id at the target, or cannot follow its keys.
     pub(super) fn on_response(
         &mut self,
         LookupResponse { id, resolutions }: LookupResponse,
@@ -183,7 +181,11 @@ impl SchemaIds {
             self.known.clear();
         }
         for Resolution { schema, result } in resolutions {
+            if result.is_ok() {
+                self.late.remove(&schema);
+            }
             match result {
+                Ok(Resolved::Id(_)) | Err(_) if schema == SchemaUse::BINARY_KEY => self.binary_keys = None,
                 Ok(Resolved::Id(target_id)) => {
                     if let Some(lost_id) = self.insert(schema, target_id) {
                         warning = Some(format!(
@@ -191,15 +193,21 @@ impl SchemaIds {
                              copies with it, or misread them; its schema now has id {target_id}; copy the topic again"
                         ));
                     }
-                    self.binary_keys[usize::from(schema.is_doubtful)].get_mut().take_if(|key| is_alike(*key, schema));
                     self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
-                Ok(Resolved::BinaryKeys) => {
-                    self.known.retain(|known, _| !is_alike(*known, schema));
-                    self.binary_key(schema).set(Some(schema));
+                Ok(Resolved::BinaryKeys(index)) => {
+                    self.known.entry(schema).and_modify(|known| known.is_expired = true);
+                    for id in self.binary_keys.get_or_insert_default().get_mut().update(index) {
+                        self.late.insert(SchemaUse::kept_key(id), false);
+                        self.confirm_at = Some(now + RETRY_BACKOFF);
+                    }
                     self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
                 Err(error) => {
+                    if self.late.get(&schema) == Some(&false) {
+                        self.late.insert(schema, true);
+                        warning = Some(format!("copied keys may need schema id {}: {error}", schema.id));
+                    }
                     self.known.entry(schema).and_modify(|known| known.is_expired = true);
                     if let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.schema == schema) {
                         let text =
@@ -250,20 +258,16 @@ fn pair_of(schema: SchemaUse, target: SchemaId) -> IdPair {
     IdPair { field: schema.field, source: schema.id, target }
 }
 
-fn is_alike(one: SchemaUse, other: SchemaUse) -> bool {
-    SchemaUse { id: other.id, ..one } == other
-}
-
 #[cfg(test)]
 mod tests {
-    use common::record_rules::IdMode;
+    use kafka::client::schemas::KeyIds;
     use kafka::error::{Error, ErrorKind};
     use kafka::transform::Field;
 
     use super::*;
 
     fn key(id: i32) -> SchemaUse {
-        SchemaUse { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep, is_doubtful: false }
+        SchemaUse::kept_key(id)
     }
 
     /// Responds to the lookup that is due, which must be for this schema.
@@ -313,17 +317,19 @@ mod tests {
     }
 
     #[test]
-    fn binary_keys_need_no_lookups_until_the_latest_one_has_a_schema() {
+    fn only_keys_in_the_index_wait_and_a_newer_schema_follows_its_keys() {
+        let index = |ids: &[i32]| Ok(Resolved::BinaryKeys(KeyIds::new(ids.iter().copied().collect())));
         let now = Instant::now();
         let mut ids = SchemaIds::default();
         ids.wait_for(key(1), 0);
-        respond(&mut ids, key(1), Ok(Resolved::BinaryKeys), now);
-        assert_eq!(ids.get(key(2), None), Some(key(2).id));
-        assert_eq!(ids.get(SchemaUse { field: Field::Value, ..key(3) }, None), None);
-        assert_eq!(ids.get(SchemaUse { is_doubtful: true, ..key(3) }, None), None);
-
-        respond(&mut ids, key(2), Ok(Resolved::Id(key(2).id)), now + CONFIRM_INTERVAL);
+        respond(&mut ids, key(1), index(&[3]), now);
+        assert_eq!(ids.get(key(4), None), Some(key(4).id));
+        assert_eq!(ids.get(SchemaUse { field: Field::Value, ..key(4) }, None), None);
         assert_eq!(ids.get(key(3), None), None);
+
+        respond(&mut ids, SchemaUse::BINARY_KEY, index(&[3, 4, 5]), now + CONFIRM_INTERVAL);
+        let due = ids.next_lookup(RequestId(2), now + CONFIRM_INTERVAL + RETRY_BACKOFF);
+        assert_eq!(due, Some(vec![key(4), SchemaUse::BINARY_KEY]));
     }
 
     #[test]

@@ -118,6 +118,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         commit_interval: Duration::from_secs(1),
         left_out: None,
         guards_tables: false,
+        recovers: None,
     };
     let grant = |(number, epoch): &(u32, u64)| Grant {
         partition: partition(*number),

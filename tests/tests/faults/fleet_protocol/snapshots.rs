@@ -61,6 +61,7 @@ impl Wanted {
             commit_interval_ms: 1_000,
             origins: None,
             guards_tables: false,
+            recovers: None,
         };
         Self { session: session.to_owned(), route, ids: (topic_id(source), topic_id(target)) }
     }

@@ -254,4 +254,13 @@ fn stranded_records_are_recovered_with_their_schema_although_its_id_is_taken() {
     let values = |records: Vec<Record>| Vec::from_iter(records.into_iter().map(|record| record.value));
     assert_eq!(values(east.decode(&format!("{topic}.recovered"))), values(west.decode(topic))[10..]);
     assert!(east.read(&format!("{buyers}.recovered")).is_empty());
+
+    let update = format!("replisome route update {topic} --schema-topics");
+    let status = setup.wait_for_output(&["status"], &[update.as_str(), "route remove recovery-"]).stdout;
+    let (_, rest) = status.split_once("route remove recovery-").expect("it was awaited");
+    let revision: String = rest.chars().take_while(char::is_ascii_digit).collect();
+    fleet.ok(&["route", "update", topic, "--schema-topics", buyers]);
+    fleet.ok(&["route", "remove", &format!("recovery-{revision}")]);
+    fleet.ok(&["route", "recover", topic, "--to", "{topic}.again"]);
+    assert_eq!(values(east.decode(&format!("{buyers}.again"))), values(west.decode(buyers))[1..]);
 }

@@ -195,8 +195,14 @@ fn the_record_name_of_the_keys_makes_no_id_of_a_number() {
         assert!(reason.contains("--schema-topics") && reason.contains("--schemaless-topics"), "{reason}");
     }
     let id = sites.west.register("pay-shop.Payment", &avro("Payment"));
-    for (key, data) in [(&key[..], &b"a payment"[..]), (&b"text"[..], &b"ann"[..])] {
-        assert_eq!(worker.copy(&body(key, &framed(id, data))), Ok(body(key, &framed(6, data))));
+    for data in [&b"a payment"[..], b"ann"] {
+        let original = body(&key, &framed(id, data));
+        assert!(worker.copy(&original).unwrap_err().contains("--schema-topics"));
+        let mut naming = sites.worker(&mode(Schemas::Translate).assuming_schemas());
+        assert_eq!(naming.copy(&original), Ok(body(&key, &framed(6, data))));
+        for key in [&b"text"[..], &7_i64.to_be_bytes()] {
+            assert_eq!(worker.copy(&body(key, &framed(id, data))), Ok(body(key, &framed(6, data))));
+        }
     }
 }
 
@@ -215,6 +221,7 @@ fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_ke
     let sites = Sites::start();
     let with_key = |id| body(&framed(id, b"key"), b"text");
     let id = sites.west.register("shop.Key", &avro("Key"));
+    let rare = sites.west.register("shop.RareKey", &avro("RareKey"));
     let mut worker = sites.worker(&mode(Schemas::Copy));
     // The first may be the id of an erased version.
     for id in [99, id] {
@@ -226,13 +233,12 @@ fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_ke
     for false_id in 100..1_100 {
         assert_eq!(worker.copy(&with_key(false_id)), Ok(with_key(false_id)));
     }
-    assert!(sites.west.request_count() - requests < 200);
+    assert!(sites.west.request_count() - requests < 20);
 
-    // Those had the size of numbers, and say nothing about other keys.
-    let longer = sites.west.register("shop.LongerKey", &avro("LongerKey"));
-    let record = body(&framed(longer, b"a longer key"), b"text");
-    assert_eq!(worker.copy(&record), Ok(record));
-    assert_eq!(sites.east.schema(longer), sites.west.schema(longer));
+    // Binary keys say nothing about the next key.
+    assert_eq!(sites.east.schema(rare), None);
+    assert_eq!(worker.copy(&with_key(rare)), Ok(with_key(rare)));
+    assert_eq!(sites.east.schema(rare), sites.west.schema(rare));
 
     // In a named topic, each id is looked up.
     let later = sites.west.register("shop.LaterKey", &avro("LaterKey"));
@@ -294,7 +300,7 @@ impl Worker {
             };
             let id = match self.resolver.resolve(&self.topics, used).map_err(|error| error.to_string())? {
                 Resolved::Id(id) => id,
-                Resolved::BinaryKeys => used.id,
+                Resolved::BinaryKeys(_) => used.id,
             };
             ids.insert(used, id);
         }
