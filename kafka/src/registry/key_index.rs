@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::client::{Registry, SUBJECTS_MAX, is_outage};
+use super::client::{Registry, SUBJECTS_MAX};
 use super::threads;
 use crate::client::schemas::KeyIds;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::transform::SchemaId;
 
 const LIFETIME_MIN: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ impl KeyIndex {
         let started_at = Instant::now();
         if self.expires_at.is_none_or(|expires_at| expires_at <= started_at) {
             match read(source) {
-                Err(error) if is_outage(&error) => {}
+                Err(error) if error.kind != ErrorKind::ClusterDenied => {}
                 result => self.ids = result.ok().flatten().map(Arc::new),
             }
             self.expires_at = Some(Instant::now() + LIFETIME_MIN.max(started_at.elapsed() * LIFETIME_FACTOR));
