@@ -17,7 +17,7 @@ pub(crate) fn route(number: u8) -> RouteName {
     RouteName::new(format!("r{number}")).unwrap()
 }
 
-pub(super) fn topic(number: u8) -> TopicName {
+pub(crate) fn topic(number: u8) -> TopicName {
     TopicName::new(format!("t{number}")).unwrap()
 }
 

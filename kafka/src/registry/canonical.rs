@@ -45,6 +45,11 @@ impl Canonical {
     }
 }
 
+/// The fingerprint of the text alone. The names of referenced types count as they are written.
+pub fn text_fingerprint(schema: &Schema) -> u64 {
+    Canonical::of(schema, &BTreeMap::new()).fingerprint
+}
+
 /// Like the Parsing Canonical Form of Avro's specification, but with logical types. `None` if it is not Avro.
 fn avro(schema: &Value, namespace: &str) -> Option<Value> {
     match schema {
