@@ -261,31 +261,32 @@ codes! {
     StateTopicLeftOut = "state-topic-left-out" => Rule::at_switch(Topics).warns("state-topics").action("skip").noted(),
     /// A schema is in conflict with the target's registry.
     SchemaConflict = "schema-conflict" =>
-        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs"),
+        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs").with_sentences(),
     /// The subject of a topic is in another context of the source's registry than the one that the route reads.
     SubjectInOtherContext = "subject-in-other-context" =>
-        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("lacks"),
+        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences(),
     /// Because of a context, the consumers of a topic may get no schema at the target, or another one.
-    SchemaContext = "schema-context" => Rule::new(Routes, Warning).warns("schemas").action("differs"),
+    SchemaContext = "schema-context" => Rule::new(Routes, Warning).warns("schemas").action("differs").with_sentences(),
     /// The target's registry lacks schemas.
     SchemasMissing = "schemas-missing" =>
-        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks"),
+        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences(),
     /// Schemas are not compared or copied yet.
-    SchemasPending = "schemas-pending" => Rule::new(Routes, Info).warns("schemas").action("schemas"),
+    SchemasPending = "schemas-pending" => Rule::new(Routes, Info).warns("schemas").action("schemas").with_sentences(),
     /// The source lists no subject of the route's topics, or not all its subjects.
     SubjectsNotFound = "subjects-not-found" => Rule::at_switch(Routes).warns("schemas"),
     /// The schema ids in keys are not translated.
-    SchemaKeys = "schema-keys" => Rule::new(Routes, Warning).warns("schema-keys").action("differs"),
+    SchemaKeys = "schema-keys" => Rule::new(Routes, Warning).warns("schema-keys").action("differs").with_sentences(),
     /// A setting, an alias, an association, the rules or the latest version of a subject are different at the target.
     SchemaSettings = "schema-settings" =>
-        Rule::new(Routes, Warning).stops("schema-settings", Risk::MissingSchemas).action("differs"),
+        Rule::new(Routes, Warning).stops("schema-settings", Risk::MissingSchemas).action("differs").with_sentences(),
     /// A subject differs in a way that few applications notice, such as its metadata or the number of a version.
-    SchemaDetails = "schema-details" => Rule::new(Routes, Info).warns("schema-settings").action("differs"),
+    SchemaDetails = "schema-details" =>
+        Rule::new(Routes, Info).warns("schema-settings").action("differs").with_sentences(),
     /// A rule of a schema encrypts, and the target's registry lacks its data keys.
     EncryptionKeys = "encryption-keys" =>
-        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks"),
+        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences(),
     /// A schema has another GUID at the target, so `--schemas copy` holds records that have the GUID in a header.
-    SchemaGuids = "schema-guids" => Rule::new(Routes, Info).warns("schemas").action("differs"),
+    SchemaGuids = "schema-guids" => Rule::new(Routes, Info).warns("schemas").action("differs").with_sentences(),
     /// Copies have schema ids for which consumers at the target get another schema than at the source, or none.
     WrongSchemaIds = "wrong-schema-ids" =>
         Rule::new(Topics, Critical).stops("schema-ids", Risk::MissingSchemas),

@@ -28,7 +28,7 @@ pub use codes::Code;
 pub use merge::{merge_topics, refresh, remember};
 pub use onsets::Onsets;
 pub use rule::{Area, Effect, Rule};
-pub use views::{add_outlook, notes, problems};
+pub use views::{add_outlook, followed_by_names, notes, problems};
 
 /// How many names one condition keeps.
 const NAMES_MAX: usize = 1_000;

@@ -13,6 +13,8 @@ pub struct Rule {
     pub severity: Option<Severity>,
     /// Whether `status` has a note, and no problem, if the state is unknown or there is no severity.
     pub is_noted: bool,
+    /// Whether the names of its conditions are sentences, which follow the detail.
+    pub has_sentences: bool,
     pub if_failed: Effect,
     pub if_unknown: Effect,
     /// A failover accepts each obstacle unless this is `Stop`. With `Warn`, it warns even if the state is ok.
@@ -62,6 +64,7 @@ impl Rule {
             area,
             severity: None,
             is_noted: false,
+            has_sentences: false,
             if_failed: Effect::None,
             if_unknown: Effect::None,
             in_failover: Effect::None,
@@ -73,6 +76,10 @@ impl Rule {
 
     pub const fn noted(self) -> Self {
         Self { is_noted: true, ..self }
+    }
+
+    pub const fn with_sentences(self) -> Self {
+        Self { has_sentences: true, ..self }
     }
 
     pub const fn warns(self, check: &'static str) -> Self {

@@ -84,11 +84,7 @@ impl Condition {
         let names = &self.scope.names;
         match self.scope.topics.len() {
             _ if names.is_empty() => detail.clone(),
-            0 => {
-                let (named, others) = names.split_at(names.len().min(NAMED_MAX));
-                let more = and_more(others.len()).map(|more| format!("; {more}")).unwrap_or_default();
-                format!("{detail}: {}{more}", named.join("; "))
-            }
+            0 => followed_by_names(detail, names),
             1 => format!("topic {}: {detail}", listed(names)),
             count => format!("{} ({}): {detail}", counted(count, "topic"), listed(names)),
         }
@@ -101,6 +97,12 @@ impl Condition {
     fn topic_names(&self) -> Vec<String> {
         self.scope.topics.iter().take(NAMES_MAX).map(ToString::to_string).collect()
     }
+}
+
+pub fn followed_by_names(detail: &str, names: &[String]) -> String {
+    let (named, others) = names.split_at(names.len().min(NAMED_MAX));
+    let more = and_more(others.len()).map(|more| format!("; {more}")).unwrap_or_default();
+    format!("{detail}: {}{more}", named.join("; "))
 }
 
 /// The most severe first. A lost site also takes controllers and workers with it, but its cluster needs the first

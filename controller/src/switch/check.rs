@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use common::plural::listed;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
-use crate::condition::{Area, Code, Condition, ConditionState, Effect, Rule};
+use crate::condition::{Area, Code, Condition, ConditionState, Effect, Rule, followed_by_names};
 use crate::state::{Risk, SwitchPlan};
 
 /// A line in the list of a switch.
@@ -70,7 +70,14 @@ impl Check {
     }
 
     pub fn text(&self) -> String {
-        if self.names.is_empty() { self.detail.clone() } else { format!("{}: {}", listed(&self.names), self.detail) }
+        if self.names.is_empty() {
+            return self.detail.clone();
+        }
+        if !Code::parse(&self.code).is_some_and(|code| code.rule().has_sentences) {
+            return format!("{}: {}", listed(&self.names), self.detail);
+        }
+        let (summary, remedy) = self.detail.split_at(self.detail.find("; ").unwrap_or(self.detail.len()));
+        followed_by_names(summary, &self.names) + remedy
     }
 }
 
@@ -96,7 +103,13 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
     let risks: BTreeSet<&str> = obstacles.iter().filter_map(|check| check.risk).map(Risk::name).collect();
     if !risks.is_empty() {
         let names = Vec::from_iter(risks);
-        texts.push(format!("to switch although records can be lost or skipped, add --accept {}", names.join(",")));
+        let is_about_schemas = names == [Risk::MissingSchemas.name()];
+        let harm = if is_about_schemas {
+            "applications can fail or misread records"
+        } else {
+            "records can be lost or skipped"
+        };
+        texts.push(format!("to switch although {harm}, add --accept {}", names.join(",")));
     }
     (!texts.is_empty()).then(|| texts.join("; "))
 }
@@ -124,5 +137,25 @@ impl From<v1::SwitchCheck> for Check {
             names,
             risk: Risk::parse(&risk),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_for_schemas_has_the_summary_then_the_findings_then_the_remedy() {
+        let check = Check {
+            check: "schemas".to_owned(),
+            code: Code::SchemasMissing.to_string(),
+            result: Verdict::Stop,
+            detail: "2 schemas are absent; import them".to_owned(),
+            names: vec!["id 1 is missing".to_owned(), "id 2 is missing".to_owned()],
+            risk: Some(Risk::MissingSchemas),
+        };
+        let expected = "2 schemas are absent: id 1 is missing; id 2 is missing; import them; to switch although \
+                        applications can fail or misread records, add --accept missing-schemas";
+        assert_eq!(refusal(&[check]).as_deref(), Some(expected));
     }
 }

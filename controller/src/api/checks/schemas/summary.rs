@@ -45,7 +45,7 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             Code::SchemasPending,
             "schema",
             "not copied yet",
-            "the route copies them while it runs, and at a switch",
+            "the route copies schemas while it runs, and at a switch",
         ),
         (
             FindingKind::ContextLookup,
@@ -66,7 +66,7 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             Code::SchemaSettings,
             "schema setting",
             "different at the target",
-            "change it there, or switch with --accept missing-schemas if no application depends on it",
+            "if applications depend on it, change the target's registry before a switch",
         ),
         (
             FindingKind::Guid,
