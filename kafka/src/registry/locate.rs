@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 
 use common::bug::{self, Bug};
 use common::command;
-use common::ids::RouteName;
+use common::ids::{RouteName, TopicName};
 use common::record_rules::IdMode;
+use common::route_options::RouteOptions;
 
 use super::client::{Registry, SubjectList, is_outage};
 use super::contexts::{ForeignSubject, foreign_subject, has_subject};
@@ -203,8 +204,6 @@ impl Locator<'_, '_> {
         if has_schemas && !is_of_other_topic {
             return Ok(self.found(subject, version, false));
         }
-        // An update replaces a whole list.
-        let extended = |patterns: &[String], name: &str| [patterns, &[regex::escape(name)]].concat();
         let options = &self.replication.registries.options;
         let mut update = command!("replisome route update {}", self.route);
         if is_of_other_topic {
@@ -217,7 +216,7 @@ impl Locator<'_, '_> {
             "a {field} seems to have schema id {id} of subject {subject}, but there is no subject {}; {}; if the \
              records have that schema: {update}",
             subject_of(topic, field),
-            remedy_for_binary_data(self.used)
+            remedy_for_binary_data(self.route, options, topic, self.used)
         )))
     }
 
@@ -236,7 +235,9 @@ impl Locator<'_, '_> {
         let source = &self.replication.registries.source;
         let remedy = match (field, mode, id) {
             (Field::Key, IdMode::Keep, _) if !has_own_subject => return Location::NoSchema,
-            (Field::Key, IdMode::Translate, _) if !has_own_subject => remedy_for_binary_data(self.used),
+            (Field::Key, IdMode::Translate, _) if !has_own_subject => {
+                remedy_for_binary_data(self.route, &self.replication.registries.options, &self.topics.source, self.used)
+            }
             (_, _, SchemaId::Number(_)) => {
                 format!("to copy such records unchanged, add --ignore-schema-id {id} or --schemaless-topics")
             }
@@ -255,18 +256,26 @@ impl Locator<'_, '_> {
 }
 
 /// What releases a field that has no schemas. The values of a topic with such keys may have them.
-pub fn remedy_for_binary_data(SchemaUse { field, id, mode, .. }: SchemaUse) -> String {
-    let for_topic = "add the topic to --schemaless-topics";
-    let for_keys = match mode {
-        IdMode::Keep => format!("add --ignore-schema-id {id}"),
-        IdMode::Translate => "set --translate-keys off".to_owned(),
-    };
-    match field {
-        Field::Key => {
-            format!("if the keys are other data, such as numbers, {for_keys}; if the values are too, {for_topic}")
+pub fn remedy_for_binary_data(route: &RouteName, options: &RouteOptions, topic: &TopicName, used: SchemaUse) -> String {
+    let update = || command!("replisome route update {}", route);
+    let for_topic = update().with("--schemaless-topics", extended(&options.schemaless_topics, topic.as_str()));
+    let for_keys = match used.mode {
+        IdMode::Keep => {
+            update().with("--ignore-schema-id", [used.id]).with("--ignore-schema-id", &options.ignore_schema_id)
         }
-        Field::Value => format!("if the values are other data, such as numbers, {for_topic}"),
+        IdMode::Translate => update().and("--translate-keys off"),
+    };
+    match used.field {
+        Field::Key => {
+            format!("if the keys are other data, such as numbers: {for_keys}; if the values are too: {for_topic}")
+        }
+        Field::Value => format!("if the values are other data, such as numbers: {for_topic}"),
     }
+}
+
+/// An update replaces a whole list.
+fn extended(patterns: &[String], name: &str) -> Vec<String> {
+    [patterns, &[regex::escape(name)]].concat()
 }
 
 fn version_with(history: Vec<Rc<Version>>, id: SchemaId, schema: &Schema) -> Option<Rc<Version>> {

@@ -230,7 +230,8 @@ impl Resolver {
         };
         let resolution = match resolution(&mut replication, topics, used, &subject, &version)? {
             Resolution::Impossible(why) if is_ambiguous => {
-                Resolution::Impossible(format!("{why}; {}", remedy_for_binary_data(used)))
+                let remedy = remedy_for_binary_data(&self.route, &self.registries.options, &topics.source, used);
+                Resolution::Impossible(format!("{why}; {remedy}"))
             }
             resolution => resolution,
         };

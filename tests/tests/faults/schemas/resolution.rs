@@ -174,6 +174,10 @@ fn an_association_gives_schemas_only_to_its_field() {
     let reason = sites.worker(&options).copy(&with_value(id)).unwrap_err();
     let update = r"`replisome route update r --subjects 'sales\-value' --schema-topics 'a.*' --schema-topics pay`";
     assert!(reason.contains(update), "{reason}");
+    let with_others = RouteOptions { schemaless_topics: vec!["counts".into()], ..options.clone() };
+    let reason = sites.worker(&with_others).copy(&with_value(id)).unwrap_err();
+    let update = "`replisome route update r --schemaless-topics counts --schemaless-topics pay`";
+    assert!(reason.contains(update), "{reason}");
 
     sites.west.associate(TOPIC, "sales-value");
     let mut worker = sites.worker(&options);
