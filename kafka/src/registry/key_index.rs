@@ -1,10 +1,13 @@
 //! The ids that a key without a subject can have: those of all subjects of the source but `*-value`.
+//!
+//! A schema can be newer than the index. Registries count upwards, so the index also has the ids that come next, each
+//! until a key has it and the source does not.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::client::{Registry, SUBJECTS_MAX};
+use super::client::{Registry, SUBJECTS_MAX, is_outage};
 use super::threads;
 use crate::client::schemas::KeyIds;
 use crate::error::{Error, ErrorKind};
@@ -13,11 +16,22 @@ use crate::transform::SchemaId;
 const LIFETIME_MIN: Duration = Duration::from_secs(10);
 /// An index lasts so many times as long as it took to read, so a large registry is read less often.
 const LIFETIME_FACTOR: u32 = 10;
+/// More than a registry usually assigns between two readings. Binary keys cost one request for each, once.
+const NEXT_IDS: i32 = 64;
 
 #[derive(Default)]
 pub struct KeyIndex {
     ids: Option<KeyIds>,
+    /// The greatest id that any subject had.
+    last_id: i32,
+    /// Those of the next ids that binary keys have.
+    false_ids: BTreeSet<i32>,
     expires_at: Option<Instant>,
+}
+
+struct SourceIds {
+    of_keys: BTreeSet<i32>,
+    last: i32,
 }
 
 impl KeyIndex {
@@ -28,43 +42,72 @@ impl KeyIndex {
         if self.expires_at.is_none_or(|expires_at| expires_at <= started_at) {
             match read(source) {
                 Err(error) if error.kind != ErrorKind::ClusterDenied => {}
-                result => self.ids = result.ok().flatten().map(Arc::new),
+                Ok(Some(found)) => self.replace(found),
+                Ok(None) | Err(_) => self.ids = None,
             }
             self.expires_at = Some(Instant::now() + LIFETIME_MIN.max(started_at.elapsed() * LIFETIME_FACTOR));
         }
+        let ids = self.ids.as_mut()?;
+        if number > self.last_id && ids.contains(&number) && !matches!(source.schema(id, None), Ok(Some(_))) {
+            self.false_ids.insert(number);
+            Arc::make_mut(ids).remove(&number);
+        }
         self.ids.clone().filter(|ids| !ids.contains(&number))
+    }
+
+    fn replace(&mut self, SourceIds { of_keys, last }: SourceIds) {
+        // The greatest number is that of `SchemaUse::BINARY_KEY`, which no index may have.
+        let next = last.saturating_add(1)..last.saturating_add(1 + NEXT_IDS);
+        self.false_ids.retain(|id| next.contains(id));
+        let ids = next.filter(|id| !self.false_ids.contains(id)).chain(of_keys).collect();
+        self.ids = Some(Arc::new(ids));
+        self.last_id = last;
+    }
+}
+
+impl SourceIds {
+    fn add(&mut self, subject: &str, id: i32) {
+        self.last = self.last.max(id);
+        if !subject.ends_with("-value") {
+            self.of_keys.insert(id);
+        }
     }
 }
 
 /// `None` if the registry does not list all its subjects.
-fn read(source: &Registry) -> Result<Option<BTreeSet<i32>>, Error> {
+fn read(source: &Registry) -> Result<Option<SourceIds>, Error> {
     let list = source.subjects()?;
     if !list.is_complete {
         return Ok(None);
     }
     let mut subjects = list.names;
-    subjects.retain(|subject| !subject.ends_with("-value"));
-    if subjects.is_empty() {
-        return Ok(Some(BTreeSet::new()));
-    }
     // This list only saves requests. Not every registry has it, or permits it.
     let mut listed = source.all_versions().ok().filter(|all| all.len() <= SUBJECTS_MAX).unwrap_or_default();
     listed.retain(|version| subjects.contains(&version.subject));
-    let mut ids = BTreeSet::new();
+    let mut ids = SourceIds { of_keys: BTreeSet::new(), last: 0 };
     for version in listed {
         subjects.remove(&version.subject);
-        ids.insert(version.id);
+        ids.add(&version.subject, version.id);
     }
     // An outage ends the reading after one round.
     for round in Vec::from_iter(subjects).chunks(threads::THREADS_MAX) {
-        for found in threads::map(round, |subject| ids_of(source, subject)) {
-            ids.extend(found?);
+        for (subject, found) in threads::map(round, |subject| (subject.clone(), ids_of(source, subject))) {
+            for id in found? {
+                ids.add(&subject, id);
+            }
         }
     }
     Ok(Some(ids))
 }
 
 fn ids_of(source: &Registry, subject: &str) -> Result<Vec<i32>, Error> {
+    // It only shows how far the registry has counted, so the user need not have access to it.
+    if subject.ends_with("-value") {
+        return match source.latest(subject) {
+            Err(error) if is_outage(&error) => Err(error),
+            result => Ok(Vec::from_iter(result.unwrap_or_default().map(|(_, id)| id))),
+        };
+    }
     let mut ids = Vec::new();
     for number in source.version_numbers(subject, true)? {
         ids.extend(source.version(subject, number)?.map(|version| version.id));

@@ -253,6 +253,20 @@ fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_ke
     assert_eq!(sites.east.schema(later), sites.west.schema(later));
 }
 
+#[test]
+fn a_key_schema_that_is_newer_than_the_index_precedes_its_record() {
+    let sites = Sites::start();
+    let last = sites.west.register("sales-value", &avro("Sale"));
+    let Worker { topics, mut resolver, .. } = sites.worker(&mode(Schemas::Copy));
+    let false_id = last + 5;
+    let resolved = resolver.resolve(&topics, SchemaUse::kept_key(false_id));
+    let Ok(Resolved::BinaryKeys(needing_lookup)) = resolved else { panic!("{resolved:?}") };
+    let id = sites.west.register("shop.Key", &avro("Key"));
+    assert_eq!([last, false_id, id].map(|id| needing_lookup.contains(&id)), [false, false, true]);
+    resolver.resolve(&topics, SchemaUse::kept_key(id)).unwrap();
+    assert_eq!(sites.east.schema(id), sites.west.schema(id));
+}
+
 struct Sites {
     west: FakeRegistry,
     east: FakeRegistry,
