@@ -6,6 +6,7 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use common::ids::TopicName;
 use common::printable;
@@ -45,6 +46,10 @@ pub struct Judge {
     references: [BTreeMap<(String, i32), Option<Canonical>>; 2],
     false_ids: usize,
     has_skipped_ids: bool,
+    /// For the ids in kept keys without a subject: whether they name a schema that the target lacks.
+    possible_key_ids: BTreeMap<SchemaId, bool>,
+    /// Set if it waits for followers.
+    has_waited_in_vain: Option<Arc<AtomicBool>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -79,7 +84,46 @@ impl Judge {
             references: Default::default(),
             false_ids: 0,
             has_skipped_ids: false,
+            possible_key_ids: BTreeMap::new(),
+            has_waited_in_vain: None,
         }
+    }
+
+    /// Requests a missing id again for a few seconds, because a follower may lag. Judges share the flag, so that a
+    /// wiped registry costs that time once.
+    #[must_use]
+    pub fn waiting_for_followers(self, has_waited_in_vain: Arc<AtomicBool>) -> Self {
+        Self { has_waited_in_vain: Some(has_waited_in_vain), ..self }
+    }
+
+    /// Looks at an original key that `copy` keeps. Without a subject it may be binary data, so it gets no verdict.
+    ///
+    /// # Errors
+    /// If the result is unknown.
+    pub fn inspect_key(&mut self, FoundId { id, may_be_integer, .. }: FoundId) -> Result<(), Error> {
+        let is_named = self.registries.schema_topics.matches(self.topics.source.as_str());
+        let may_be_id =
+            matches!(id, SchemaId::Number(number) if number <= KEPT_KEY_ID_MAX) && (is_named || !may_be_integer);
+        let is_exempt = self.is_schemaless || self.ignores(id);
+        if !may_be_id || is_exempt || self.possible_key_ids.contains_key(&id) || self.has_subject()? {
+            return Ok(());
+        }
+        let false_ids_max = if is_named { LOOKUPS_MAX } else { FALSE_IDS_MAX };
+        if self.false_ids >= false_ids_max {
+            self.has_skipped_ids = true;
+            return Ok(());
+        }
+        let is_for_keys = self.schema_now(Side::Source, id)?.is_some()
+            && self.subjects_with(id)?.iter().any(|subject| !subject.ends_with("-value"));
+        let is_missing = is_for_keys && self.fingerprint(Side::Source, id)? != self.fingerprint(Side::Target, id)?;
+        self.false_ids += usize::from(!is_for_keys);
+        self.possible_key_ids.insert(id, is_missing);
+        Ok(())
+    }
+
+    /// The ids of inspected keys whose schemas the target lacks.
+    pub fn missing_key_ids(&self) -> Vec<SchemaId> {
+        self.possible_key_ids.iter().filter(|(_, is_missing)| **is_missing).map(|(id, _)| *id).collect()
     }
 
     /// # Errors
@@ -118,9 +162,9 @@ impl Judge {
         })
     }
 
-    /// Whether it has taken ids for binary data without a lookup, although other ids had schemas.
-    pub fn may_have_missed_schemas(&self) -> bool {
-        self.has_skipped_ids && self.source_ids.values().flatten().any(|(_, evidence)| *evidence != Evidence::Lacking)
+    /// Whether it has taken ids for binary data without a lookup.
+    pub fn has_skipped_ids(&self) -> bool {
+        self.has_skipped_ids
     }
 
     fn at_source(&mut self, FoundId { id, may_be_integer, .. }: FoundId) -> Result<Option<Fingerprint>, Error> {
@@ -152,10 +196,7 @@ impl Judge {
         if !is_at_source && !self.may_look_up(id)? {
             return Ok(None);
         }
-        let found = match self.schema(Side::Target, id)? {
-            Some(schema) => self.canonical(Side::Target, &schema, 0)?.map(|canonical| canonical.fingerprint),
-            None => None,
-        };
+        let found = self.fingerprint(Side::Target, id)?;
         self.target_ids.insert(id, found);
         self.false_ids += usize::from(found.is_none() && !is_at_source);
         Ok(found)
@@ -221,7 +262,28 @@ impl Judge {
         Ok(if is_assumed { Evidence::Assumed } else { Evidence::Lacking })
     }
 
+    fn fingerprint(&mut self, side: Side, id: SchemaId) -> Result<Option<Fingerprint>, Error> {
+        let Some(schema) = self.schema(side, id)? else { return Ok(None) };
+        Ok(self.canonical(side, &schema, 0)?.map(|canonical| canonical.fingerprint))
+    }
+
     fn schema(&self, side: Side, id: SchemaId) -> Result<Option<Schema>, Error> {
+        let is_replicated = match self.registries.options.schemas {
+            Schemas::Copy => true,
+            Schemas::Translate => !self.is_kept_key(),
+            Schemas::Check | Schemas::None => false,
+        };
+        match &self.has_waited_in_vain {
+            Some(in_vain) if is_replicated && !self.ignores(id) && !in_vain.load(Ordering::Relaxed) => {
+                let found = Registry::read_after_write(|| self.schema_now(side, id), Option::is_some)?;
+                in_vain.fetch_or(found.is_none(), Ordering::Relaxed);
+                Ok(found)
+            }
+            _ => self.schema_now(side, id),
+        }
+    }
+
+    fn schema_now(&self, side: Side, id: SchemaId) -> Result<Option<Schema>, Error> {
         self.check_limits(0)?;
         let found = self.registry(side).schema(id, Some(&self.subject(side)))?;
         // In a named context, consumers of a topic without a subject must be given its name strategy.

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use common::config::ClusterConfig;
 use common::ids::TopicName;
@@ -30,6 +31,7 @@ struct State {
     judges: BTreeMap<TopicName, [Judge; 2]>,
     /// The topics whose keys the route leaves untranslated, with ids that are not valid at the target.
     untranslated_keys: BTreeSet<TopicName>,
+    has_waited_in_vain: Arc<AtomicBool>,
     error: Option<Error>,
 }
 
@@ -77,10 +79,19 @@ impl SchemaComparison {
                         listed(&unmatched)
                     ));
                 }
-                if judge.may_have_missed_schemas() {
+                let missing = judge.missing_key_ids();
+                if !missing.is_empty() {
                     notes.push(format!(
-                        "topic {topic} has no subject, and many {field}s with unknown schema ids, so further ids were \
-                         compared as bytes; to look all up, give it to the route's --schema-topics"
+                        "topic {topic}: keys seem to have schema ids that are not valid at the target: {}; unless they \
+                         are binary data, give their subjects to the route's --subjects",
+                        listed(&missing)
+                    ));
+                }
+                if judge.has_skipped_ids() {
+                    notes.push(format!(
+                        "topic {topic} has no subject for its {field}s, and many only look like schema ids, so further \
+                         {field}s were compared as bytes, and their schemas were not judged; if they have any, give \
+                         the topic to the route's --schema-topics"
                     ));
                 }
             }
@@ -112,6 +123,9 @@ impl State {
         if found.field == Field::Value || partition.transform.translates(Field::Key) {
             return judge.comparable_id(if was_ignored { Side::Source } else { side }, found);
         }
+        if side == Side::Source && !was_ignored && plan.options.schemas == Schemas::Copy {
+            judge.inspect_key(found)?;
+        }
         // Other keys must keep their bytes, because those identify them in a table.
         let is_wrong = side == Side::Source && !was_ignored && judge.compare(found, found.id)? == Verdict::Wrong;
         // The route does what its options say, and the switch only warns. Differences would hide those of the values.
@@ -127,8 +141,11 @@ impl State {
         if !self.judges.contains_key(topic) {
             let registries = self.registries(plan)?;
             let topics = TopicPair { source: topic.clone(), target: partition.target.topic.clone() };
-            self.judges
-                .insert(topic.clone(), FIELDS.map(|field| Judge::new(registries.clone(), topics.clone(), field)));
+            let judges = FIELDS.map(|field| {
+                Judge::new(registries.clone(), topics.clone(), field)
+                    .waiting_for_followers(self.has_waited_in_vain.clone())
+            });
+            self.judges.insert(topic.clone(), judges);
         }
         Ok(&mut self.judges.get_mut(topic).expect("just inserted")[field as usize])
     }

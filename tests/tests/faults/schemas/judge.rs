@@ -1,6 +1,7 @@
 //! How `verify` and the leader judge a pair of schema ids. These tests need no Kafka.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use common::config::ClusterConfig;
@@ -12,7 +13,7 @@ use kafka::clients::KafkaClients;
 use kafka::error::Error;
 use kafka::registry::{Judge, Registries, Registry, Verdict};
 use kafka::transform::{Field, FoundId, SchemaId};
-use replisome_tests::schema_registry::{FakeRegistry, avro};
+use replisome_tests::schema_registry::{FakeRegistry, Variant, avro};
 use serde_json::json;
 
 use super::referring_to;
@@ -62,7 +63,53 @@ fn numbers_are_equal_only_if_they_are_unchanged_and_need_few_requests() {
         }
         let requests = west.request_count() + east.request_count() - requests_before;
         assert!(requests <= requests_max, "{requests} requests for {field}s");
+        assert_eq!(judge.has_skipped_ids(), field == Field::Value);
     }
+}
+
+#[test]
+fn a_follower_that_lags_makes_no_copy_wrong() {
+    let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+    let original = found(Field::Value, west.register("pay-value", &avro("Payment")));
+    let mut judge = judge_of(&west, &east, Field::Value).waiting_for_followers(Arc::default());
+    east.set_lag(Duration::from_secs(1));
+    let copy = SchemaId::Number(east.register("pay-value", &avro("Payment")));
+    assert_eq!(judge.compare(original, copy), Ok(Verdict::Same));
+}
+
+#[test]
+fn keys_without_a_subject_show_a_missing_record_name_and_the_end_of_lookups() {
+    let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+    assert_eq!(west.register("shop.Key", &avro("Key")), east.register("shop.Key", &avro("Key")));
+    west.register("sales-value", &avro("Sale"));
+    let missing = west.register("shop.NewKey", &avro("NewKey"));
+    let options = RouteOptions { schemas: Schemas::Copy, ..RouteOptions::default() };
+    let mut judge = judge_with(&west, &east, Field::Key, &options);
+    for (ids, has_skipped) in [(1..10, false), (10..100, true)] {
+        for id in ids {
+            judge.inspect_key(found(Field::Key, id)).unwrap();
+        }
+        assert_eq!(judge.missing_key_ids(), [SchemaId::Number(missing)]);
+        assert_eq!(judge.has_skipped_ids(), has_skipped);
+    }
+}
+
+#[test]
+fn a_record_name_beside_the_subject_of_a_topic_is_wrong_in_a_context() {
+    let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+    let options =
+        RouteOptions { schemas: Schemas::Copy, schema_context: ".west".to_owned(), ..RouteOptions::default() };
+    for (subject, name, verdict) in [("pay-value", "Payment", Verdict::Same), ("shop.Refund", "Refund", Verdict::Wrong)]
+    {
+        let id = west.register(subject, &avro(name));
+        assert_eq!(east.register(&format!(":.west:{subject}"), &avro(name)), id);
+        let mut judge = judge_with(&west, &east, Field::Value, &options);
+        assert_eq!(judge.compare(found(Field::Value, id), SchemaId::Number(id)), Ok(verdict));
+    }
+}
+
+fn found(field: Field, id: i32) -> FoundId {
+    FoundId { field, id: SchemaId::Number(id), may_be_integer: false }
 }
 
 /// Has one schema under each id, and lacks its reference.
@@ -89,14 +136,17 @@ fn a_reference_that_the_source_lacks_makes_the_result_unknown() {
 
 /// For the topic `pay` of a route with `--schemas translate`.
 fn judge_of(west: &FakeRegistry, east: &FakeRegistry, field: Field) -> Judge {
+    judge_with(west, east, field, &RouteOptions { schemas: Schemas::Translate, ..RouteOptions::default() })
+}
+
+fn judge_with(west: &FakeRegistry, east: &FakeRegistry, field: Field, options: &RouteOptions) -> Judge {
     let connect = |name: &str, registry: &FakeRegistry| {
         let url = registry.url();
         let properties = [("schema.registry.url", url.as_str())].into_iter().collect();
         let cluster = ClusterConfig { name: name.parse().expect("a valid name"), properties };
         Registry::new(cluster.name.clone(), KafkaClients.registry_transport(&cluster).expect("it sends no request"))
     };
-    let options = RouteOptions { schemas: Schemas::Translate, ..RouteOptions::default() };
-    let registries = Registries::new(connect("west", west), connect("east", east), &options).expect("valid options");
+    let registries = Registries::new(connect("west", west), connect("east", east), options).expect("valid options");
     let topic = || "pay".parse().expect("a valid name");
     Judge::new(Arc::new(registries), TopicPair { source: topic(), target: topic() }, field)
 }
