@@ -31,7 +31,8 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
         Code::parse(&found.code) == Some(Code::WrongSchemaIds) && found.outcome() != CheckOutcome::Unknown
     });
     if observed.translates_since_update && !are_ids_checked {
-        let detail = "copies from before --schemas translate have the ids of the source, so consumers can misread them";
+        let detail = "copies from before --schemas translate or --translate-keys on have the ids of the source, so \
+                      consumers can misread them; the leader checks only samples, and `replisome verify` reads all";
         conditions.push(Condition::failed(Code::SchemaIds, detail, ""));
     }
     // What the clusters say about a subject is more recent than a good result from the lists.

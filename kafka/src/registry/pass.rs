@@ -107,6 +107,8 @@ impl<'a> Pass<'a> {
             defaults: self.previous.defaults.clone(),
             listing: self.previous.listing.clone(),
             topic_findings: self.previous.topic_findings.clone(),
+            target_subjects: self.previous.target_subjects,
+            may_have_lost_ids: self.previous.may_have_lost_ids && !self.scope.switching.is_empty(),
             ..Report::default()
         };
         if let Err(error) = self.sync_all(&mut report) {
@@ -115,6 +117,7 @@ impl<'a> Pass<'a> {
                 report.subjects.entry(subject.clone()).or_insert_with(|| known.clone());
             }
         }
+        report.may_have_lost_ids |= report.has_other_ids_than(self.previous);
         report
     }
 
@@ -122,6 +125,8 @@ impl<'a> Pass<'a> {
         let Registries { source, target, options, .. } = self.registries;
         let at_source = source.subjects()?;
         let at_target = target.subjects()?;
+        report.target_subjects = at_target.names.len();
+        report.may_have_lost_ids |= report.target_subjects < self.previous.target_subjects;
         source.check_context()?;
         target.check_context()?;
         report.is_list_cut = !at_source.is_complete;

@@ -24,6 +24,11 @@ pub struct Report {
     pub(super) defaults: Defaults,
     /// It can be from an earlier pass.
     pub(super) listing: Listing,
+    /// How many subjects the target has, with the soft-deleted ones.
+    pub(super) target_subjects: usize,
+    /// Whether the target has fewer subjects than in the previous pass, or a copy has another id. It stays set while a
+    /// switch waits.
+    pub may_have_lost_ids: bool,
     /// The number of the pass.
     pub(super) pass: u64,
     /// Whether the source lists only some of its subjects. `TOPIC-key` and `TOPIC-value` are found anyway.
@@ -48,6 +53,8 @@ pub(super) struct SubjectReport {
     pub is_for_keys: bool,
     /// Whether a copy has another id or number than its original.
     pub is_renumbered: bool,
+    /// The ids of the copies, by those of their originals.
+    pub copy_ids: BTreeMap<i32, i32>,
     /// The number and the id of the source's last live version.
     pub latest: Option<(i32, i32)>,
     /// The source subjects that its versions reference.
@@ -169,6 +176,14 @@ impl Report {
         self.error.is_none()
             && open.iter().all(|kind| self.findings(*kind, &BTreeSet::new()).is_empty())
             && !self.subjects.values().any(|subject| subject.is_renumbered)
+    }
+
+    /// Whether a copy had another id in that report.
+    pub(super) fn has_other_ids_than(&self, earlier: &Self) -> bool {
+        self.subjects.iter().any(|(subject, found)| {
+            let Some(known) = earlier.subjects.get(subject) else { return false };
+            found.copy_ids.iter().any(|(original, copy)| known.copy_ids.get(original).is_some_and(|id| id != copy))
+        })
     }
 
     /// Its name at the target.

@@ -177,6 +177,7 @@ impl SubjectSync<'_> {
 
     fn compare_copy(&mut self, original: &Version, copy: &Version) -> Result<(), Error> {
         self.report.is_renumbered |= copy.id != original.id || copy.number != original.number;
+        self.report.copy_ids.insert(original.id, copy.id);
         self.compare_contract(original, &copy.schema);
         if copy.is_deleted && !original.is_deleted {
             let history = self.replication.target.history(&self.subject.target)?;

@@ -151,7 +151,11 @@ pub fn updated(
     to.has_target_defaults |= to.options.widen_topics == WidenTopics::On;
     let old_filter = from.options.record_filter();
     to.had_record_filter |= !old_filter.is_empty() && old_filter != to.options.record_filter();
-    let has_source_ids = from.translates_since_update || matches!(from.options.schemas, Schemas::None | Schemas::Check);
+    let begins_with_keys =
+        from.options.schemas == Schemas::Translate && !from.options.translate_keys && to.options.translate_keys;
+    let has_source_ids = from.translates_since_update
+        || begins_with_keys
+        || matches!(from.options.schemas, Schemas::None | Schemas::Check);
     to.translates_since_update = has_source_ids && to.options.schemas == Schemas::Translate;
     checked(to)
 }

@@ -6,12 +6,13 @@ use std::time::Duration;
 use common::command;
 use common::ids::{Revision, RouteName, TopicName};
 use common::route_options::Schemas;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::task_result;
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::schema_ids::{FullRound, Results, RouteResult};
 use crate::leader::schemas::has_schemas;
 use crate::state::State;
@@ -39,6 +40,24 @@ pub async fn check(api: &Api, name: &RouteName, moving: &BTreeSet<TopicName>) ->
     Ok(wrong.or_else(|| request.condition(&result, is_failover)))
 }
 
+/// As `check`, but no round counts that has begun before `since`.
+pub async fn check_since(
+    handle: &LeaderHandle,
+    name: &RouteName,
+    moving: &BTreeSet<TopicName>,
+    since: Instant,
+    max_wait: Duration,
+) -> Option<Condition> {
+    let request = Request::of(&handle.state(), name, moving)?;
+    let request = Request { made_at: since, takes_earlier_round: false, ..request };
+    let results = handle.schema_ids();
+    // The result shows whether the round has ended.
+    let _ = timeout(max_wait, results.refresh_unless(name, |result| request.is_served_by(result))).await;
+    let result = results.of(name);
+    let wrong = wrong(&handle.state(), name, &result, moving);
+    wrong.or_else(|| request.condition(&result, false))
+}
+
 /// What a check needs from the leader's rounds.
 struct Request {
     made_at: Instant,
@@ -47,6 +66,7 @@ struct Request {
     /// The revision that has started the switch. `None` in a dry run.
     switch_id: Option<Revision>,
     is_paused: bool,
+    takes_earlier_round: bool,
     translates_since_update: bool,
 }
 
@@ -65,6 +85,7 @@ impl Request {
             topics: topics.map(|(topic, _)| topic.clone()).collect(),
             switch_id: switch.map(|switch| switch.id),
             is_paused: switch.is_some_and(|switch| switch.pause.is_some()),
+            takes_earlier_round: true,
             translates_since_update: route.settings.translates_since_update,
         })
     }
@@ -73,7 +94,8 @@ impl Request {
     /// where it would interrupt the last pass over the subjects again and again.
     fn is_served_by(&self, result: &RouteResult) -> bool {
         let is_of_switch = |round: FullRound| {
-            self.switch_id.is_some_and(|id| id <= round.revision)
+            self.takes_earlier_round
+                && self.switch_id.is_some_and(|id| id <= round.revision)
                 && (self.is_paused || self.made_at < round.ended_at + SLOW_ROUND_AGE_MAX)
         };
         let counts = |round: FullRound| round.started_at >= self.made_at || (round.is_slow() && is_of_switch(round));
@@ -113,13 +135,16 @@ fn wrong(state: &State, route: &RouteName, result: &RouteResult, moving: &BTreeS
     let detail = format!(
         "copies have wrong schema ids, so consumers at the target misread them or cannot decode them, such as {pair}"
     );
-    let remedy = format!(
+    let mut remedy = format!(
         "restore a registry that has lost its data; or, before a switch, delete a target topic that has only this \
          route's copies, and when the topic waits: {}; to list the copies: {}; to keep them: {}",
         command!("replisome topic resume --route {} {} --from-start", route, topic),
         command!("replisome verify --route {} --topic {}", route, topic),
         command!("replisome route recover {} --dismiss-schema-ids", route)
     );
+    if state.routes().get(route).is_some_and(|route| !route.settings.options.schema_context.is_empty()) {
+        remedy += "; in a context, consumers of record names also need the producer's subject name strategy";
+    }
     let topics = found.iter().map(|(topic, _)| *topic);
     Some(Condition::failed(Code::WrongSchemaIds, detail, remedy).on_route(route).about_topics(topics))
 }
@@ -141,6 +166,7 @@ mod tests {
             topics: [topic(0)].into(),
             switch_id: Some(Revision(7)),
             is_paused: false,
+            takes_earlier_round: true,
             translates_since_update: false,
         };
         let waits = |result: &RouteResult| {
@@ -152,6 +178,9 @@ mod tests {
             let round = FullRound { revision: Revision(revision), started_at: at(from), ended_at: at(until) };
             let mut result = RouteResult { full_round: Some(round), ..RouteResult::default() };
             assert_eq!(waits(&result), !counts, "revision {revision}, from {from} s until {until} s");
+            let after_loss =
+                Request { is_paused: true, takes_earlier_round: false, topics: request.topics.clone(), ..request };
+            assert_eq!(after_loss.is_served_by(&result), from == 100);
             result.errors.insert(topic(0), Error::new(ErrorKind::Unreachable, "timeout"));
             assert!(waits(&result));
         }

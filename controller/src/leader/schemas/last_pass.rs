@@ -43,6 +43,7 @@ pub struct LastPassResult {
     pub report: Arc<Report>,
     /// The result of `make_writable`. `None` if the report stops the switch.
     pub writable: Option<Result<Option<String>, Error>>,
+    pub ended_at: Instant,
 }
 
 impl LastPass {
@@ -113,7 +114,7 @@ async fn run(
         }
         writable = Some(end_import(access, &view.setup, targets, with_subjects).await);
     }
-    LastPassResult { report, writable }
+    LastPassResult { report, writable, ended_at: Instant::now() }
 }
 
 async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous: Arc<Report>) -> Result<Report, Error> {

@@ -346,6 +346,51 @@ fn the_producers_form_of_a_lost_map_may_become_the_latest_version() {
     }
 }
 
+#[test]
+fn a_wipe_is_noticed_even_if_the_subjects_are_back_and_is_remembered_during_a_switch() {
+    for is_back in [false, true] {
+        let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+        west.register(SUBJECT, &avro("Sale"));
+        let mut route = Route::new(&west, &east, Schemas::Translate);
+        route.scope.switching.clone_from(&route.scope.topics);
+        for _ in 0..2 {
+            route.pass(&[]);
+            assert!(!route.report.may_have_lost_ids);
+        }
+        east.wipe();
+        if is_back {
+            east.occupy_ids(1);
+            east.register(SUBJECT, &avro("Sale"));
+        }
+        for _ in 0..2 {
+            route.pass(&[]);
+            assert!(route.report.may_have_lost_ids);
+        }
+        route.scope.switching.clear();
+        route.pass(&[]);
+        assert!(!route.report.may_have_lost_ids);
+    }
+}
+
+#[test]
+fn a_conflict_that_a_comparison_has_not_reached_is_unknown_and_then_held_without_a_write() {
+    let [west, east] = sites();
+    let id = west.register(SUBJECT, &avro("Sale"));
+    assert_eq!(east.register("refunds-value", &avro("Refund")), id);
+    let writes = east.writes();
+    let mut route = Route::new(&west, &east, Schemas::Copy);
+    let Route { registries, scope, report } = &route;
+    let cut = Pass { registries, scope, previous: report, is_full: true, is_cancelled: &|| true }.run();
+    assert_eq!(cut.doubt(&BTreeSet::new()), Some("not all subjects were compared in time"));
+
+    route.pass(&[Conflict]);
+    let used = SchemaUse { field: Field::Value, ..SchemaUse::kept_key(id) };
+    let mut resolver = Resolver::new("route".parse().unwrap(), route.registries);
+    let hold = resolver.resolve(&pair("sales", "sales"), used).unwrap_err();
+    assert!(hold.text.contains("means another schema"), "{hold}");
+    assert_eq!(east.writes(), writes);
+}
+
 /// The leader's part of a route, by default for the topic `sales`.
 struct Route {
     registries: Registries,

@@ -16,7 +16,8 @@ use super::summary::{doubtful, summaries};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
-use crate::condition::{Code, Condition};
+use crate::api::checks::schema_ids;
+use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::LeaderHandle;
 use crate::leader::schemas::{LastPass, LastPassResult, RouteResult, View};
 use crate::state::{Risk, State, SwitchPlan};
@@ -110,6 +111,7 @@ pub async fn hand_over(
     let setup = view.setup.clone();
     let mode = setup.options.schemas;
     let previous = handle.schemas().of(route);
+    let had_lost_ids = previous.report.as_ref().is_some_and(|report| report.may_have_lost_ids);
     let opposite_copies = view.opposite_copies;
     let may_restore_copy = may_restore_copy(&handle.state(), &view, &plan.back);
     let mut last_pass = match running.take() {
@@ -119,7 +121,7 @@ pub async fn hand_over(
     let result = last_pass.result(STEP_TIMEOUT).await;
     let unwritable = "the target may refuse new schemas until the leader has ended the IMPORT mode of its subjects";
     let reverse = last_pass.failback().map(|found| ReverseMode::of(handle, &setup, opposite_copies, found));
-    let Some(LastPassResult { report, writable }) = result else {
+    let Some(LastPassResult { report, writable, ended_at }) = result else {
         *running = Some(last_pass);
         if plan.now {
             let mut notes = vec![format!("{unwritable}; see `replisome status`")];
@@ -147,6 +149,14 @@ pub async fn hand_over(
         }
     }
     *running = Some(last_pass);
+    // The check of the ids in the copies can be older than that loss.
+    if (had_lost_ids || report.may_have_lost_ids) && !plan.now && !plan.accepted.contains(&Risk::MissingSchemas) {
+        let found = schema_ids::check_since(handle, route, &plan.topics, ended_at, STEP_TIMEOUT).await;
+        if let Some(why) = refusal_by(found.as_slice(), plan) {
+            let is_wrong = found.is_some_and(|found| found.state == ConditionState::Failed);
+            return Err(if is_wrong { Obstacle::Refusal(why) } else { Obstacle::WaitingFor(why) });
+        }
+    }
     if may_restore_copy && report.has_same_ids() {
         return Ok(HandedOver { notes, reverse_mode: Some(Schemas::Copy) });
     }
