@@ -8,7 +8,11 @@
 //!   pure: schema, names, contexts, plan, report         reader ──> client ──> transport ──> limiter, session
 //! ```
 //!
-//! `judge` checks the result for `verify` and the leader. It uses only `client`, and the pure `canonical` and `descriptor`.
+//! `judge` checks the result for `verify` and the leader. It uses only `client`, `lag`, and the pure `canonical` and
+//! `descriptor`. `failback` finds out what a reverse route could write.
+//!
+//! The resolver finds the subject of an id with `locate`, and tells binary keys by `key_index`. `keys` and
+//! `key_subjects` find the topics whose keys need care.
 //!
 //! For each subject, a pass runs `subject_sync`, which also uses `aliases`, `associations`, `encryption` and
 //! `settings_sync`.
