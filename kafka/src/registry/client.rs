@@ -1,12 +1,6 @@
 //! The calls of Confluent's API for one context of one registry. Callers name subjects without the context.
 //!
-//! This file sends requests and qualifies names. Each module below has the calls for one part of the API.
-
-mod config;
-mod ids;
-mod lists;
-mod mode;
-mod versions;
+//! This file sends requests and qualifies names. Each `client_*` module has the calls for one part of the API.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -38,7 +32,7 @@ pub struct Registry {
     pub(super) cluster: ClusterName,
     transport: Box<dyn RegistryTransport>,
     /// The start of each subject's name, such as `:.west:`. Empty for the default context.
-    context_prefix: String,
+    pub(super) context_prefix: String,
     /// Whether messages name the cluster.
     is_named: bool,
 }
@@ -145,7 +139,7 @@ impl Registry {
     }
 
     /// Puts a value, or deletes it.
-    fn change(&self, path: &str, value: Option<Value>) -> Result<(), Error> {
+    pub(super) fn change(&self, path: &str, value: Option<Value>) -> Result<(), Error> {
         let deletes = value.is_none();
         let response = self.send(if deletes { "DELETE" } else { "PUT" }, path, value)?;
         if response.is_success() || (deletes && response.is_absence()) {
@@ -154,38 +148,38 @@ impl Registry {
         Err(response.error().context(self))
     }
 
-    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
+    pub(super) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
         let response = self.send("GET", path, None)?;
         if response.is_absence() { Ok(None) } else { self.decode(&response).map(Some) }
     }
 
-    fn get_if_supported<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
+    pub(super) fn get_if_supported<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
         match self.get(path) {
             Err(error) if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::InvalidConfig) => Ok(None),
             result => result,
         }
     }
 
-    fn send(&self, method: &str, path: &str, body: Option<Value>) -> Result<Response, Error> {
+    pub(super) fn send(&self, method: &str, path: &str, body: Option<Value>) -> Result<Response, Error> {
         let body = body.map(|json| json.to_string().into()).unwrap_or_default();
         self.transport.send(method, path, body).map_err(|error| error.context(self))
     }
 
-    fn decode<T: DeserializeOwned>(&self, response: &Response) -> Result<T, Error> {
+    pub(super) fn decode<T: DeserializeOwned>(&self, response: &Response) -> Result<T, Error> {
         response.decode().map_err(|error| error.context(self))
     }
 
-    fn encoded(&self, subject: &str) -> String {
+    pub(super) fn encoded(&self, subject: &str) -> String {
         format!("{}{}", self.context_prefix, percent_encode(subject))
     }
 
     /// `None` for a subject of another context.
-    fn unqualified(&self, subject: &str) -> Option<String> {
+    pub(super) fn unqualified(&self, subject: &str) -> Option<String> {
         subject.strip_prefix(&self.context_prefix).filter(|name| !name.starts_with(":.")).map(str::to_owned)
     }
 
     /// A reference without a context is in that of its schema.
-    fn with_local_references(&self, mut schema: Schema) -> Schema {
+    pub(super) fn with_local_references(&self, mut schema: Schema) -> Schema {
         for reference in &mut schema.references {
             if let Some(name) = self.unqualified(&reference.subject) {
                 reference.subject = name;

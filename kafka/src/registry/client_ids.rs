@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use common::bug::{self, Bug};
 use serde::Deserialize;
 
-use super::{Registry, is_outage};
+use super::client::{Registry, is_outage};
+use super::schema::Schema;
 use crate::error::{Error, ErrorKind};
 use crate::percent::percent_encode;
-use crate::registry::schema::Schema;
 use crate::transform::SchemaId;
 
 #[derive(Deserialize)]
@@ -21,7 +21,7 @@ impl Registry {
     /// other context, and then the bare id. A named context tries only the subject.
     ///
     /// Without a subject, it is the schema that has the id in this context.
-    pub(in crate::registry) fn schema(&self, id: SchemaId, subject: Option<&str>) -> Result<Option<Schema>, Error> {
+    pub(super) fn schema(&self, id: SchemaId, subject: Option<&str>) -> Result<Option<Schema>, Error> {
         let found = match id {
             SchemaId::Number(id) => self.schema_by_number(id, subject)?,
             SchemaId::Guid(guid) => self.get_if_supported(&format!("/schemas/guids/{guid}"))?,
@@ -32,11 +32,7 @@ impl Registry {
 
     /// What a consumer of the topic with this subject decodes with. Where the id is outside that subject, a consumer in a
     /// named context needs the producer's strategy, and then gets the schema that has the id there.
-    pub(in crate::registry) fn schema_for_consumer(
-        &self,
-        id: SchemaId,
-        subject: &str,
-    ) -> Result<Option<Schema>, Error> {
+    pub(super) fn schema_for_consumer(&self, id: SchemaId, subject: &str) -> Result<Option<Schema>, Error> {
         if bug::is(Bug::BareSchemaId) {
             return self.schema(id, None);
         }
@@ -64,7 +60,7 @@ impl Registry {
     }
 
     /// Only a hint: not every registry has this call, or permits it.
-    pub(in crate::registry) fn subjects_with(&self, id: i32) -> Result<BTreeSet<String>, Error> {
+    pub(super) fn subjects_with(&self, id: i32) -> Result<BTreeSet<String>, Error> {
         let path = format!("/schemas/ids/{id}/versions?deleted=true{}", self.context_parameter('&'));
         let found: Vec<WithSubject> = match self.get(&path) {
             Err(error) if is_outage(&error) => return Err(error),

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{ListedVersion, Registry, SUBJECTS_MAX, SubjectList, VERSIONS_MAX};
+use super::client::{ListedVersion, Registry, SUBJECTS_MAX, SubjectList, VERSIONS_MAX};
+use super::contexts::ForeignSubject;
+use super::paging::{self, List};
 use crate::error::{Error, ErrorKind};
-use crate::registry::contexts::ForeignSubject;
-use crate::registry::paging::{self, List};
 
 /// With 40 kB for each schema, a page still fits into a response.
 const SCHEMAS_PER_PAGE: usize = 200;
 
 impl Registry {
     /// With the soft-deleted ones.
-    pub(in crate::registry) fn subjects(&self) -> Result<SubjectList, Error> {
+    pub(super) fn subjects(&self) -> Result<SubjectList, Error> {
         let contexts = if self.context_prefix.is_empty() { "" } else { "&subjectPrefix=:*:" };
         let path = format!("/subjects?deleted=true{contexts}");
         let page_at = |offset| {
@@ -32,25 +32,17 @@ impl Registry {
         Ok(SubjectList { names, foreign: foreign.collect(), is_complete })
     }
 
-    pub(in crate::registry) fn version_numbers(
-        &self,
-        subject: &str,
-        with_deleted: bool,
-    ) -> Result<BTreeSet<i32>, Error> {
+    pub(super) fn version_numbers(&self, subject: &str, with_deleted: bool) -> Result<BTreeSet<i32>, Error> {
         Ok(self.list_versions(subject, with_deleted, |_| false)?.items)
     }
 
     /// Soft-deleted ones count.
-    pub(in crate::registry) fn has_versions(&self, subject: &str) -> Result<bool, Error> {
+    pub(super) fn has_versions(&self, subject: &str) -> Result<bool, Error> {
         Ok(!self.list_versions(subject, true, |found| !found.is_empty())?.items.is_empty())
     }
 
     /// Those of these versions that are not soft-deleted.
-    pub(in crate::registry) fn live_among(
-        &self,
-        subject: &str,
-        numbers: &BTreeSet<i32>,
-    ) -> Result<BTreeSet<i32>, Error> {
+    pub(super) fn live_among(&self, subject: &str, numbers: &BTreeSet<i32>) -> Result<BTreeSet<i32>, Error> {
         let list = || self.list_versions(subject, false, |found| found.is_superset(numbers));
         let mut live = list()?;
         // A deletion between two pages hides a live version.
@@ -78,12 +70,12 @@ impl Registry {
     }
 
     /// Of each subject whose name or alias begins with `prefix`. Some registries list the others too.
-    pub(in crate::registry) fn latest_versions(&self, prefix: &str) -> Result<Vec<ListedVersion>, Error> {
+    pub(super) fn latest_versions(&self, prefix: &str) -> Result<Vec<ListedVersion>, Error> {
         self.listed_versions(prefix, "aliases=true&latestOnly=true")
     }
 
     /// With the soft-deleted ones. A list of more than `SUBJECTS_MAX` is incomplete.
-    pub(in crate::registry) fn all_versions(&self) -> Result<Vec<ListedVersion>, Error> {
+    pub(super) fn all_versions(&self) -> Result<Vec<ListedVersion>, Error> {
         self.listed_versions("", "deleted=true")
     }
 

@@ -3,9 +3,9 @@
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Registry;
+use super::client::Registry;
+use super::modes::{self, ImportSupport};
 use crate::error::Error;
-use crate::registry::modes::{self, ImportSupport};
 
 /// An error code of Confluent's API.
 const SUBJECT_MODE_NOT_CONFIGURED: i64 = 40_409;
@@ -17,7 +17,7 @@ struct WithMode {
 
 impl Registry {
     /// `None` if the registry has no modes.
-    pub(in crate::registry) fn default_mode(&self) -> Result<Option<String>, Error> {
+    pub(super) fn default_mode(&self) -> Result<Option<String>, Error> {
         let of_default_context = || Ok::<_, Error>(self.get_if_supported("/mode")?.map(|found: WithMode| found.mode));
         if self.context_prefix.is_empty() {
             return of_default_context();
@@ -36,7 +36,7 @@ impl Registry {
     }
 
     /// Only reads. A registry that imports has a mode for a subject without versions. Karapace has none, and no contexts.
-    pub(in crate::registry) fn import_support(&self) -> Result<ImportSupport, Error> {
+    pub(super) fn import_support(&self) -> Result<ImportSupport, Error> {
         let path = format!("/mode/{}?defaultToGlobal=true", self.encoded(modes::SCRATCH_SUBJECT));
         let response = self.send("GET", &path, None)?;
         if response.is_success() || response.error_code() == SUBJECT_MODE_NOT_CONFIGURED {
@@ -51,11 +51,11 @@ impl Registry {
     }
 
     /// The subject's own mode.
-    pub(in crate::registry) fn mode(&self, subject: &str) -> Result<Option<String>, Error> {
+    pub(super) fn mode(&self, subject: &str) -> Result<Option<String>, Error> {
         Ok(self.get_if_supported(&format!("/mode/{}", self.encoded(subject)))?.map(|found: WithMode| found.mode))
     }
 
-    pub(in crate::registry) fn set_mode(&self, subject: &str, mode: Option<&str>) -> Result<(), Error> {
+    pub(super) fn set_mode(&self, subject: &str, mode: Option<&str>) -> Result<(), Error> {
         // Without `force`, IMPORT erases soft-deleted versions for good.
         let query = if mode.is_some() { "?force=true" } else { "" };
         self.change(&format!("/mode/{}{query}", self.encoded(subject)), mode.map(|mode| json!({ "mode": mode })))

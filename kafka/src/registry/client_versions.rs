@@ -3,9 +3,9 @@
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Placement, Registration, Registry, is_outage};
+use super::client::{Placement, Registration, Registry, is_outage};
+use super::schema::{Schema, Version};
 use crate::error::Error;
-use crate::registry::schema::{Schema, Version};
 
 #[derive(Deserialize)]
 struct WithId {
@@ -19,20 +19,20 @@ struct Compatibility {
 
 impl Registry {
     /// Also finds a soft-deleted one.
-    pub(in crate::registry) fn version(&self, subject: &str, number: i32) -> Result<Option<Version>, Error> {
+    pub(super) fn version(&self, subject: &str, number: i32) -> Result<Option<Version>, Error> {
         let found = self.get(&format!("/subjects/{}/versions/{number}?deleted=true", self.encoded(subject)))?;
         let found = found.filter(|version| self.is_in_context(version));
         Ok(found.map(|version: Version| Version { schema: self.with_local_references(version.schema), ..version }))
     }
 
     /// The number and the id of the last live version.
-    pub(in crate::registry) fn latest(&self, subject: &str) -> Result<Option<(i32, i32)>, Error> {
+    pub(super) fn latest(&self, subject: &str) -> Result<Option<(i32, i32)>, Error> {
         let found = self.get(&format!("/subjects/{}/versions/latest", self.encoded(subject)))?;
         Ok(found.map(|version: Version| (version.number, version.id)))
     }
 
     /// The number of the version that the registry takes for this schema. Writes nothing.
-    pub(in crate::registry) fn look_up(&self, subject: &str, schema: &Schema) -> Result<Option<i32>, Error> {
+    pub(super) fn look_up(&self, subject: &str, schema: &Schema) -> Result<Option<i32>, Error> {
         let path = format!("/subjects/{}?deleted=true", self.encoded(subject));
         let response = self.send("POST", &path, Some(json!(schema)))?;
         if response.is_refusal() {
@@ -43,13 +43,13 @@ impl Registry {
     }
 
     /// Whether the registry refuses even to look for this schema. Writes nothing.
-    pub(in crate::registry) fn is_invalid(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
+    pub(super) fn is_invalid(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
         let response = self.send("POST", &format!("/subjects/{}", self.encoded(subject)), Some(json!(schema)))?;
         Ok(response.is_refusal() && !response.is_absence())
     }
 
     /// Whether the registry says that this schema cannot follow the latest version. Writes nothing.
-    pub(in crate::registry) fn is_incompatible(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
+    pub(super) fn is_incompatible(&self, subject: &str, schema: &Schema) -> Result<bool, Error> {
         let path = format!("/compatibility/subjects/{}/versions/latest", self.encoded(subject));
         match self.decode::<Compatibility>(&self.send("POST", &path, Some(json!(schema)))?) {
             Err(error) if is_outage(&error) => Err(error),
@@ -57,7 +57,7 @@ impl Registry {
         }
     }
 
-    pub(in crate::registry) fn register(
+    pub(super) fn register(
         &self,
         subject: &str,
         schema: &Schema,
@@ -80,7 +80,7 @@ impl Registry {
         })
     }
 
-    pub(in crate::registry) fn soft_delete(&self, subject: &str, number: i32) -> Result<(), Error> {
+    pub(super) fn soft_delete(&self, subject: &str, number: i32) -> Result<(), Error> {
         self.change(&format!("/subjects/{}/versions/{number}", self.encoded(subject)), None)
     }
 

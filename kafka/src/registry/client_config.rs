@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Association, Registry};
+use super::client::{Association, Registry};
+use super::paging;
+use super::settings::Settings;
 use crate::error::{Error, ErrorKind};
 use crate::percent::percent_encode;
-use crate::registry::paging;
-use crate::registry::settings::Settings;
 
 /// A daily rotation for 27 years.
 const KEY_VERSIONS_MAX: usize = 10_000;
@@ -22,46 +22,41 @@ struct DataKey {
 
 impl Registry {
     /// The subject's own settings. This call does not follow an alias.
-    pub(in crate::registry) fn settings(&self, subject: &str) -> Result<Option<Settings>, Error> {
+    pub(super) fn settings(&self, subject: &str) -> Result<Option<Settings>, Error> {
         self.get_if_supported(&format!("/config/{}", self.encoded(subject)))
     }
 
     /// What a subject without settings gets. A named context does not inherit from the default one.
-    pub(in crate::registry) fn default_settings(&self) -> Result<Settings, Error> {
+    pub(super) fn default_settings(&self) -> Result<Settings, Error> {
         let separator = if self.context_prefix.is_empty() { "" } else { "/" };
         let path = format!("/config{separator}{}?defaultToGlobal=true", self.context_prefix);
         Ok(self.get_if_supported(&path)?.unwrap_or_default())
     }
 
     /// Leaves other settings as they are. The response lacks those that the registry does not know.
-    pub(in crate::registry) fn put_settings(&self, subject: &str, settings: &Settings) -> Result<Settings, Error> {
+    pub(super) fn put_settings(&self, subject: &str, settings: &Settings) -> Result<Settings, Error> {
         self.decode(&self.send("PUT", &format!("/config/{}", self.encoded(subject)), Some(json!(settings.0)))?)
     }
 
-    pub(in crate::registry) fn delete_settings(&self, subject: &str) -> Result<(), Error> {
+    pub(super) fn delete_settings(&self, subject: &str) -> Result<(), Error> {
         self.change(&format!("/config/{}", self.encoded(subject)), None)
     }
 
     /// The subject that this name stands for. It begins with `:.` if it is in another context.
-    pub(in crate::registry) fn alias(&self, subject: &str) -> Result<Option<String>, Error> {
+    pub(super) fn alias(&self, subject: &str) -> Result<Option<String>, Error> {
         let settings = self.settings(subject)?.unwrap_or_default();
         Ok(settings.alias().map(|alias| self.local_name(alias)).filter(|alias| alias != subject))
     }
 
     /// Those of a topic with this name in any Kafka cluster.
-    pub(in crate::registry) fn associations(&self, topic: &str) -> Result<Vec<Association>, Error> {
+    pub(super) fn associations(&self, topic: &str) -> Result<Vec<Association>, Error> {
         let path = format!("/associations/resources/-/{}?resourceType=topic", percent_encode(topic));
         let found: Vec<Association> = self.get_if_supported(&path)?.unwrap_or_default();
         Ok(found.into_iter().map(|it| Association { subject: self.local_name(&it.subject), ..it }).collect())
     }
 
     /// The encrypted form of each version of a data key. Consumers also use the soft-deleted ones.
-    pub(in crate::registry) fn data_keys(
-        &self,
-        subject: &str,
-        kek: &str,
-        algorithm: &str,
-    ) -> Result<BTreeMap<i32, String>, Error> {
+    pub(super) fn data_keys(&self, subject: &str, kek: &str, algorithm: &str) -> Result<BTreeMap<i32, String>, Error> {
         let path = format!("/dek-registry/v1/keks/{}/deks/{}", percent_encode(kek), self.encoded(subject));
         let query = format!("?algorithm={}&deleted=true", percent_encode(algorithm));
         let list_path = format!("{path}/versions{query}");
