@@ -24,7 +24,7 @@ use crate::leader::base::each_route::each_route;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
 use crate::leader::observed::Observations;
-use crate::leader::schemas::has_schemas;
+use crate::leader::schemas::routes_with_schemas;
 use crate::state::State;
 use task::SchemaIdsTask;
 
@@ -36,10 +36,7 @@ pub(super) async fn run(
     observations: Arc<Observations>,
     results: Results,
 ) -> Option<End> {
-    let routes = |state: &State| {
-        let routes = state.routes().iter().filter(|(_, route)| has_schemas(route));
-        routes.map(|(name, route)| (name.clone(), route.incarnation)).collect()
-    };
+    let routes = |state: &State| routes_with_schemas(state).collect();
     each_route(context.clone(), routes, results, move |route| {
         SchemaIdsTask::new(context.clone(), pools.clone(), observations.clone(), route)
     })

@@ -33,17 +33,14 @@ pub use left_imports::ImportErrors;
 pub(super) use left_imports::run as end_imports;
 pub(super) use priority::in_background_until;
 pub use task::{KeyedTopics, Results, RouteResult};
-pub use view::{Setup, View, has_schemas};
+pub use view::{Setup, View, has_schemas, routes_with_schemas};
 
 /// How many routes have a pass at once. Each has several threads.
 const PASSES_MAX: usize = 16;
 
 pub(super) async fn run(context: Context, pools: Pools<1>, results: Results) -> Option<End> {
     let permits = Arc::new(Semaphore::new(PASSES_MAX));
-    let routes = |state: &State| {
-        let routes = state.routes().iter().filter(|(_, route)| has_schemas(route));
-        routes.map(|(name, route)| (name.clone(), route.incarnation)).collect()
-    };
+    let routes = |state: &State| routes_with_schemas(state).collect();
     each_route(context.clone(), routes, results, move |route| {
         SchemasTask::new(context.clone(), pools.clone(), permits.clone(), route)
     })

@@ -43,6 +43,12 @@ pub fn has_schemas(route: &Route) -> bool {
     route.settings.options.schemas != Schemas::None && route.recovers.is_none()
 }
 
+/// With their incarnations.
+pub fn routes_with_schemas(state: &State) -> impl Iterator<Item = (RouteName, Revision)> {
+    let routes = state.routes().iter().filter(|(_, route)| has_schemas(route));
+    routes.map(|(name, route)| (name.clone(), route.incarnation))
+}
+
 impl View {
     pub fn of(state: &State, name: &RouteName) -> Option<Self> {
         let route = state.routes().get(name).filter(|route| has_schemas(route))?;
