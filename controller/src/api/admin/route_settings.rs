@@ -358,6 +358,17 @@ mod tests {
     }
 
     #[test]
+    fn a_late_translation_of_keys_is_remembered_for_the_switch() {
+        let options =
+            |translate_keys| RouteOptions { schemas: Schemas::Translate, translate_keys, ..RouteOptions::default() };
+        for (before, after, is_late) in [(false, true, true), (true, true, false), (false, false, false)] {
+            let from = with_options(with_groups(&["a"]), options(before).into()).unwrap();
+            let asked = v1::UpdateRouteRequest { options: Some(options(after).into()), ..Default::default() };
+            assert_eq!(updated(&"r".parse().unwrap(), &from, asked).unwrap().translates_since_update, is_late);
+        }
+    }
+
+    #[test]
     fn an_empty_pattern_for_a_shorter_retention_is_refused() {
         for (pattern, is_valid) in [("", false), (" ", false), ("a", true)] {
             let mut settings = with_groups(&["a"]);
