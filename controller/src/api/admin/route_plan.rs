@@ -46,7 +46,8 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let earlier = if is_unchanged { standing_conditions(api, &route).await? } else { Vec::new() };
     let name = route.clone();
     let mut stalls = api.look(move |leading| stalled_partitions(leading, &name)).await?;
-    let preview = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await??;
+    let name = route.clone();
+    let preview = api.look(move |leading| preview(&leading.handle.state(), &name, command)).await??;
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let settings = preview.view.settings.clone();
     let view = preview.view.clone();
@@ -65,7 +66,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let (mut trial, advice, of_schemas) = tokio::join!(
         try_filter(api, sampler, topics.keys().cloned().collect()),
         speed_advice(api, view, topics.keys().cloned().collect()),
-        schemas::plan(api, registries, &topics, received_at)
+        schemas::plan(api, &route, registries, &topics, received_at)
     );
     // The preview has named each topic that is still wider.
     conditions.push(Condition::cleared(Code::TargetWider));

@@ -133,6 +133,20 @@ impl Setup {
         routes.filter_map(|(name, _)| View::of(state, name)).flat_map(|view| view.importing).collect()
     }
 
+    /// Another route between the same clusters that translates the ids of this context of the source.
+    pub fn translating_neighbour(&self, state: &State, route: &RouteName) -> Option<RouteName> {
+        let context = |options: &RouteOptions| Contexts::parse(&options.schema_context).map(|contexts| contexts.source);
+        let translates = |other: &Route| {
+            has_schemas(other)
+                && !other.leaving
+                && other.settings.options.schemas == Schemas::Translate
+                && other.settings.source == self.source.name
+                && other.settings.target == self.target.name
+                && context(&other.settings.options) == context(&self.options)
+        };
+        state.routes().iter().find(|(name, other)| *name != route && translates(other)).map(|(name, _)| name.clone())
+    }
+
     /// Sends no request.
     pub fn registries(&self, access: &dyn ClusterAccess) -> Result<Registries, Error> {
         Registries::new(access.registry(&self.source)?, access.registry(&self.target)?, &self.options)

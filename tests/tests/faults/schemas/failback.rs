@@ -93,7 +93,11 @@ fn a_first_source_with_fixed_modes_holds_a_new_schema_with_a_remedy_that_works()
     setup.evolve(west, "First");
     setup.add_route("copy", &[]);
     setup.wait_until_copied();
-    setup.wait_for_output(&["route", "switch", topic, "--dry-run"], &["mode.mutability"]);
+    let dry_run = ["route", "switch", topic, "--dry-run"];
+    fleet.ok(&["route", "add", "neighbour", "--source", "west", "--target", "east", "--schemas", "translate"]);
+    setup.wait_for_output(&dry_run, &["neighbour", "translates"]);
+    fleet.ok(&["route", "remove", "neighbour"]);
+    setup.wait_for_output(&dry_run, &["mode.mutability"]);
     fleet.ok(&["route", "switch", topic]);
     assert_eq!(west.registry.writes(), [""; 0]);
     setup.evolve(east, "AtTheTarget");

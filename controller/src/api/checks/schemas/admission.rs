@@ -156,6 +156,7 @@ fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), ApiError
 /// The conditions of a plan. Writes nothing.
 pub async fn plan(
     api: &Api,
+    route: &RouteName,
     setup: Option<Setup>,
     topics: &BTreeMap<TopicName, TopicName>,
     received_at: Instant,
@@ -169,7 +170,7 @@ pub async fn plan(
     });
     if let Ok(leading) = api.leading().await {
         let reverse =
-            ReverseMode::inspect(api, &leading.handle, &setup, false, pairs_of(topics), Arc::new(report)).await;
+            ReverseMode::inspect(api, &leading.handle, route, &setup, false, pairs_of(topics), Arc::new(report)).await;
         conditions.extend(reverse.translates.map(|why| Condition::failed(Code::ReverseTranslates, why, "")));
         conditions.extend(reverse.warnings);
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::ids::RouteName;
 use common::route_options::Schemas;
 use kafka::client::schemas::TopicPair;
 use kafka::error::Error;
@@ -31,6 +32,7 @@ impl ReverseMode {
     pub async fn inspect(
         api: &Api,
         handle: &LeaderHandle,
+        route: &RouteName,
         setup: &Setup,
         opposite_copies: bool,
         topics: BTreeSet<TopicPair>,
@@ -42,10 +44,16 @@ impl ReverseMode {
         let found = api
             .probes
             .ask_registries(setup, TIMEOUT, move |registries| Failback::inspect(registries, &topics, &report));
-        Self::of(handle, setup, opposite_copies, found.await)
+        Self::of(handle, route, setup, opposite_copies, found.await)
     }
 
-    pub fn of(handle: &LeaderHandle, setup: &Setup, opposite_copies: bool, found: Result<Failback, Error>) -> Self {
+    pub fn of(
+        handle: &LeaderHandle,
+        route: &RouteName,
+        setup: &Setup,
+        opposite_copies: bool,
+        found: Result<Failback, Error>,
+    ) -> Self {
         let mut found = match found {
             Ok(found) => found,
             Err(error) => {
@@ -53,6 +61,11 @@ impl ReverseMode {
                 return Self { warnings: vec![Condition::unknown(Code::ReverseSchemas, detail)], ..Self::default() };
             }
         };
+        if setup.options.schemas == Schemas::Copy && found.against_copy.is_none() {
+            let neighbour = setup.translating_neighbour(&handle.state(), route);
+            found.against_copy =
+                neighbour.map(|other| format!("route {other} translates, so its way back takes ids at the source"));
+        }
         if opposite_copies {
             // An operator may have chosen that, and its other topics were not inspected.
             found.against_translate = Some("it exists with --schemas copy".to_owned());

@@ -59,7 +59,8 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     }
     if !is_failover {
         let topics = view.scope.unwrap_or_default().topics;
-        let reverse = ReverseMode::inspect(api, &handle, &view.setup, view.opposite_copies, topics, report).await;
+        let reverse =
+            ReverseMode::inspect(api, &handle, route, &view.setup, view.opposite_copies, topics, report).await;
         checks.extend(reverse.assumption.map(|text| Condition::ok(Code::ReverseSchemas, text)));
         checks.extend(reverse.translates.map(|why| Condition::ok(Code::ReverseSchemas, why)));
         checks.extend(reverse.warnings);
@@ -120,7 +121,7 @@ pub async fn hand_over(
     };
     let result = last_pass.result(STEP_TIMEOUT).await;
     let unwritable = "the target may refuse new schemas until the leader has ended the IMPORT mode of its subjects";
-    let reverse = last_pass.failback().map(|found| ReverseMode::of(handle, &setup, opposite_copies, found));
+    let reverse = last_pass.failback().map(|found| ReverseMode::of(handle, route, &setup, opposite_copies, found));
     let Some(LastPassResult { report, writable, ended_at }) = result else {
         *running = Some(last_pass);
         if plan.now {
