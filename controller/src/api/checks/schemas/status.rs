@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::ids::{RouteName, TopicName};
-use common::plural::listed;
 use kafka::registry::FindingKind;
 
 use super::keys;
@@ -76,13 +75,12 @@ fn of_route(
 }
 
 fn assumed(route: &RouteName, topics: &[TopicName]) -> Condition {
-    let detail =
-        format!("numbers that look like schema ids would be changed in topics without a subject: {}", listed(topics));
+    let detail = "without a subject, numbers that look like schema ids would be changed";
     let remedy = format!(
         "name the topics that have schemas: {}; or give the others to --schemaless-topics",
         command!("replisome route update {} --schema-topics REGEX", route)
     );
-    Condition::failed(Code::SchemasAssumed, detail, remedy).on_topics(topics)
+    Condition::failed(Code::SchemasAssumed, detail, remedy).about_topics(topics)
 }
 
 pub fn gauges(state: &State, results: &Results) -> Vec<Gauges> {
