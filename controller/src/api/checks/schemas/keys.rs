@@ -20,7 +20,7 @@ pub fn add_to(
     if !keyed.as_ref().is_ok_and(|topics| topics.values().all(|topic| !topic.is_compacted)) {
         // The option applies to all topics. In a table, later tombstones would then miss the earlier copies.
         for summary in conditions.iter_mut().filter(|summary| summary.code == Code::SchemaKeys) {
-            summary.remedy = "first move the compacted topics among them to another route".to_owned();
+            summary.remedy = "give the topics with these keys a route with --schemas copy".to_owned();
         }
     }
     let topics = match keyed {

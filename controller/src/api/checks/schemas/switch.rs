@@ -46,7 +46,7 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
         Some(pass) if is_fresh || is_failover || (result.took > BRIEFLY && result.switch >= view.switch) => pass,
         _ => {
             return Ok(vec![doubtful(
-                "the schema registries have not been compared in time; many subjects need a longer --wait",
+                "the comparison of the schema registries has not ended yet; many subjects can need a longer --wait",
             )]);
         }
     };
