@@ -3,15 +3,18 @@
 
 use common::ids::TopicName;
 
+const SCHEMA_REGISTRY: &str = "Schema Registry";
+const APICURIO: &str = "Apicurio Registry";
+
 /// The tool that keeps its state in a topic with such a name, by default or by a common convention.
 pub fn tool(topic: &TopicName) -> Option<&'static str> {
     let name = topic.as_str();
     // A replicator may have put the name of a cluster before it.
     let has_prefix = |prefix| name.split('.').any(|part| part.starts_with(prefix));
     if has_prefix("_schemas") {
-        Some("Schema Registry")
+        Some(SCHEMA_REGISTRY)
     } else if has_prefix("kafkasql-") {
-        Some("Apicurio Registry")
+        Some(APICURIO)
     } else if has_prefix("_confluent") {
         Some("Confluent Platform")
     } else if has_prefix("__KafkaCruiseControl") || has_prefix("__CruiseControl") {
@@ -21,6 +24,11 @@ pub fn tool(topic: &TopicName) -> Option<&'static str> {
     } else {
         is_of_connect(name).then_some("Kafka Connect")
     }
+}
+
+/// Whether a schema registry keeps its state in a topic with such a name.
+pub fn is_of_registry(topic: &TopicName) -> bool {
+    matches!(tool(topic), Some(SCHEMA_REGISTRY | APICURIO))
 }
 
 fn is_of_connect(name: &str) -> bool {

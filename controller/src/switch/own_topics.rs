@@ -10,6 +10,7 @@ use common::plural::{counted, listed};
 use crate::condition::{Code, Condition};
 use crate::name_matcher::NameMatcher;
 use crate::state::{Direction, Route, State};
+use crate::state_topics;
 
 /// For their names. The command of a switch must fit into a log entry of 1 MiB.
 const NAMES_BYTES_MAX: usize = 512 << 10;
@@ -72,13 +73,13 @@ impl OwnTopics {
         })
     }
 
-    /// Names them again before the switch back, in case the applications have used one. `None` if there are none.
+    /// Names them again before the switch back, in case the applications have used one. `None` if they can use none.
     pub fn staying_behind(state: &State, reverse: &RouteName) -> Option<Condition> {
         let route = state.routes().get(reverse).filter(|route| state.direction(route) == Direction::Reverse)?;
         let settled = state.routes().values().flat_map(|other| &other.settled);
         let recovered: BTreeSet<&TopicName> = settled.filter_map(|records| records.recovered_into.as_ref()).collect();
         let topics = Vec::from_iter(route.removed_topics.iter().filter(|topic| !recovered.contains(*topic)));
-        let add = command!("replisome topic add --route {} {}", reverse, topics.first()?);
+        let add = command!("replisome topic add --route {} {}", reverse, example(topics.iter().copied())?);
         let detail = format!(
             "left-out topics stay on cluster {}: {}; if the applications use one, copy it first: {add}",
             route.settings.source,
@@ -87,15 +88,33 @@ impl OwnTopics {
         Some(Condition::ok(Code::OwnTopics, detail))
     }
 
-    /// The command for after the switch, when the reverse route has its name. `None` if there are none.
+    /// The command for after the switch, when the reverse route has its name. `None` if applications can use none.
     pub fn note(back: &str, topics: &BTreeSet<TopicName>) -> Option<String> {
-        let add = command!("replisome topic add --route {} {}", back, topics.first()?);
+        let add = command!("replisome topic add --route {} {}", back, example(topics)?);
         Some(format!("to copy a topic that route {back} leaves out: {add}"))
     }
+}
+
+/// A topic for a suggested `topic add`. With the topic of a tool, that would overwrite its state in the other cluster.
+fn example<'a>(topics: impl IntoIterator<Item = &'a TopicName>) -> Option<&'a TopicName> {
+    topics.into_iter().find(|topic| state_topics::tool(topic).is_none())
 }
 
 /// Includes the topics that only the count of stranded records has found.
 fn known_source_topics(route: &Route) -> impl Iterator<Item = &TopicName> {
     let handed_over = route.handovers.iter().flat_map(|handover| handover.topics.keys());
     route.sources.values().chain(&route.removed_topics).chain(handed_over)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_note_suggests_to_copy_the_state_of_a_tool() {
+        let mut topics = BTreeSet::from([TopicName::new("_schemas").unwrap()]);
+        assert_eq!(OwnTopics::note("back", &topics), None);
+        topics.insert(TopicName::new("own").unwrap());
+        assert!(OwnTopics::note("back", &topics).unwrap().ends_with("--route back own`"));
+    }
 }

@@ -8,12 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::command;
 use common::ids::TopicName;
 use common::reason::{Reason, Side};
+use common::route_options::Schemas;
 
 use super::create::Missing;
 use super::observe::{Observed, partitions_of};
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
 use crate::state::command::{Finding, TopicReport};
+use crate::state_topics;
 
 /// The tool of a topic that only a wildcard selects, and that was not copied before in either direction.
 pub(super) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'static str> {
@@ -96,11 +98,13 @@ impl LeftOut {
             "topic {topic} is left out: {tool} keeps its state in it, and a copy would overwrite the state in the \
              existing target topic {target}"
         );
-        let remedy = match is_mirror {
-            true => "to copy it nevertheless, name it in --whitelist".to_owned(),
-            false => {
-                format!("to copy it nevertheless: {}", command!("replisome topic add --route {} {}", view.route, topic))
-            }
+        let copies_schemas = matches!(view.settings.options.schemas, Schemas::Copy | Schemas::Translate);
+        let remedy = if copies_schemas && state_topics::is_of_registry(topic) {
+            "the route copies the schemas without it, so add it to --exclude".to_owned()
+        } else if is_mirror {
+            "to copy it nevertheless, name it in --whitelist".to_owned()
+        } else {
+            format!("to copy it nevertheless: {}", command!("replisome topic add --route {} {}", view.route, topic))
         };
         Condition::failed(Code::StateTopicLeftOut, detail, remedy).on_route(&view.route).on_topic(topic)
     }
