@@ -73,13 +73,18 @@ pub fn foresee_import(registries: &Registries, report: &Report) -> Result<(), Er
     }
 }
 
-/// Why the target would refuse the schemas that `translate` registers.
+/// Why the target would refuse the schemas that `translate` registers. If the route has `copy` so far, the mode of its
+/// subjects is its own, and the leader ends it.
 ///
 /// # Errors
 /// If it does not respond.
-pub fn registration_obstacle(registries: &Registries, report: &Report) -> Result<Option<String>, Error> {
+pub fn registration_obstacle(
+    registries: &Registries,
+    report: &Report,
+    has_copy: bool,
+) -> Result<Option<String>, Error> {
     let target = &registries.target;
-    let subject = report.first_pending_subject().unwrap_or(SCRATCH_SUBJECT);
+    let subject = if has_copy { SCRATCH_SUBJECT } else { report.first_pending_subject().unwrap_or(SCRATCH_SUBJECT) };
     let mode = visible_mode(target, subject)?.filter(|mode| mode != READWRITE);
     Ok(mode.map(|mode| format!("{target} takes no new schemas in mode {mode}, so their records wait")))
 }

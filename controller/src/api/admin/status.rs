@@ -15,7 +15,7 @@ use crate::api::base::{Api, Caller, Leadership};
 use crate::api::checks::outages::{CopyingRoutes, Outages};
 use crate::api::checks::quotas::{Quotas, of_rate_limits};
 use crate::api::checks::stalls::{self, Stall};
-use crate::api::checks::{delivery, identical, members, standing, switches, task_errors};
+use crate::api::checks::{delivery, identical, members, schemas, standing, switches, task_errors};
 use crate::condition::{self, Area, Condition};
 use crate::leader::now_ms;
 use crate::state::DesiredState;
@@ -107,7 +107,8 @@ pub fn survey(leading: &Leadership) -> Survey {
     conditions.extend(members::of_foreign_workers(&state, &leading.handle.foreign_workers()));
     conditions.extend(switches::conditions(&state, &leading.switches));
     conditions.extend(task_errors::of_routes(&state, &troubles));
-    conditions.extend(stalls::of_stalls(stalls));
+    conditions
+        .extend(stalls::of_stalls(stalls).into_iter().map(|held| schemas::without_repeated_remedy(held, &of_targets)));
     conditions.extend(condition::merge_topics(of_targets));
     conditions.extend(delivery::conditions(&routes));
     conditions.extend(quotas.conditions(&state));

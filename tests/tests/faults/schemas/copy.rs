@@ -101,8 +101,17 @@ fn a_soft_deleted_version_of_the_target_is_neither_overwritten_nor_erased() {
     let planned = setup.fleet.json(&["route", "plan", topic]);
     let conflicts = planned.as_array().expect("rows").iter().filter(|row| row["code"] == "schema-conflict");
     assert_eq!(conflicts.filter(|row| row.to_string().contains("use --schemas translate")).count(), 1, "{planned:#}");
+    let status = setup.wait_for_output(&["status"], &["schema-conflict", "copying-waits"]);
+    assert_eq!(status.stdout.matches("--schema-context").count(), 1, "{status}");
     assert_eq!(describe(&east.registry, subject), before);
     assert_eq!(east.read(topic), []);
+
+    // An earlier import leaves this mode, and the leader ends it.
+    east.registry.ok("PUT", &format!("/mode/{subject}?force=true"), &json!({"mode": "IMPORT"}));
+    let updated = setup.fleet.ok(&["route", "update", topic, "--schemas", "translate"]);
+    assert!(!updated.to_string().contains("READWRITE"), "{updated}");
+    setup.wait_until_copied();
+    setup.assert_same_meaning(topic);
 }
 
 #[test]

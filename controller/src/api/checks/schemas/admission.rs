@@ -68,7 +68,7 @@ pub async fn admit(api: &Api, command: &Command, received_at: Instant) -> Result
     let all_topics = BTreeSet::new();
     let pairs = topics.as_ref().map(pairs_of).unwrap_or_default();
     let import_check: ImportCheck = if is_switch { |_, _| Ok(()) } else { try_import };
-    let (compared, conditions) = compare(api, &setup, pairs, import_check, received_at).await;
+    let (compared, conditions) = compare(api, &route, &setup, pairs, import_check, received_at).await;
     let refused = |why: String| Err(ApiError::Conflict(format!("--schemas: {why}")));
     if let Some(error) = compared.error.as_ref().filter(|error| error.kind == ErrorKind::Unsupported) {
         return refused(error.to_string());
@@ -162,7 +162,7 @@ pub async fn plan(
     received_at: Instant,
 ) -> Vec<Condition> {
     let Some(setup) = setup else { return Vec::new() };
-    let (report, mut conditions) = compare(api, &setup, pairs_of(topics), foresee_import, received_at).await;
+    let (report, mut conditions) = compare(api, route, &setup, pairs_of(topics), foresee_import, received_at).await;
     let all_topics = BTreeSet::new();
     conditions.extend(match &report.error {
         Some(error) if error.kind == ErrorKind::Unsupported => Some(Condition::failed(Code::SchemasMissing, error, "")),
@@ -186,12 +186,16 @@ type ImportCheck = fn(&Registries, &Report) -> Result<(), Error>;
 /// A pass that only reads, and a check of the target's mode. Returns the report, and what is known to be wrong.
 async fn compare(
     api: &Api,
+    route: &RouteName,
     setup: &Setup,
     topics: BTreeSet<TopicPair>,
     import_check: ImportCheck,
     received_at: Instant,
 ) -> (Report, Vec<Condition>) {
     let mode = setup.options.schemas;
+    let has_copy = api.leading().await.is_ok_and(|leading| {
+        leading.handle.state().routes().get(route).is_some_and(|route| route.settings.options.schemas == Schemas::Copy)
+    });
     let scope = Scope::read_only(topics);
     let max_wait = DURATION_MAX.saturating_sub(received_at.elapsed()).max(TIMEOUT);
     let deadline = Instant::now() + max_wait - PASS_MARGIN;
@@ -205,7 +209,8 @@ async fn compare(
         if mode == Schemas::Copy && report.findings(FindingKind::Conflict, &BTreeSet::new()).is_empty() {
             import_check(registries, &report)?;
         }
-        let obstacle = if mode == Schemas::Translate { registration_obstacle(registries, &report)? } else { None };
+        let obstacle =
+            if mode == Schemas::Translate { registration_obstacle(registries, &report, has_copy)? } else { None };
         Ok((report, obstacle))
     });
     let (mut report, obstacle) = response.await.unwrap_or_else(|error| (Report::failed(error), None));

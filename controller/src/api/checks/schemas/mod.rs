@@ -18,5 +18,5 @@ mod switch;
 
 pub use admission::{admit, check_cluster_update, note_on_registry, note_on_removal, plan, setup_of};
 pub use reverse_mode::can_hold_ambiguous_ids;
-pub use status::{Gauges, gauges, left_imports, standing};
+pub use status::{Gauges, gauges, left_imports, standing, without_repeated_remedy};
 pub use switch::{check, hand_over};

@@ -30,6 +30,16 @@ pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
     conditions
 }
 
+/// The reason of a held partition has the remedy, which a conflict of its route gives too.
+pub fn without_repeated_remedy(mut held: Condition, others: &[Condition]) -> Condition {
+    for conflict in others.iter().filter(|other| other.code == Code::SchemaConflict) {
+        if conflict.scope.routes().eq(held.scope.routes()) {
+            held.detail = held.detail.replace(&format!("; {}", conflict.remedy), "");
+        }
+    }
+    held
+}
+
 /// These routes may no longer exist.
 pub fn left_imports(state: &State, errors: &ImportErrors) -> Vec<Condition> {
     let mut conditions = Vec::new();
