@@ -52,7 +52,7 @@ pub fn summaries(report: &Report, mode: Schemas, topics: &BTreeSet<TopicName>) -
             Code::SchemaContext,
             "topic",
             "not known to be readable at the target, because of a schema context",
-            "do that before the switch, or name topics without schemas in --schemaless-topics",
+            "correct each before the switch, or name topics without schemas in --schemaless-topics",
         ),
         (
             FindingKind::KeyId,
