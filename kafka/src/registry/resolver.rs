@@ -313,6 +313,10 @@ fn resolution(
              context; delete that subject permanently, or copy the topic with a new route and --rename"
         )),
         (_, SchemaId::Number(id)) => Err(replication.unconfirmed(id)),
+        _ if used.mode == IdMode::Translate => impossible(&format!(
+            "has no GUID in {target}, but the record has one in a header; the target needs a registry with GUIDs, such as \
+             Confluent's from release 8"
+        )),
         _ => impossible(&format!("lacks the GUID {id} in {target}; use --schemas translate and a registry with GUIDs")),
     }
 }
