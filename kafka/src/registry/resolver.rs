@@ -314,8 +314,7 @@ fn resolution(
         )),
         (_, SchemaId::Number(id)) => Err(replication.unconfirmed(id)),
         _ if used.mode == IdMode::Translate => impossible(&format!(
-            "has no GUID in {target}, but the record has one in a header; the target needs a registry with GUIDs, such as \
-             Confluent's from release 8"
+            "lacks the GUID {id} in {target}; the target needs a registry with GUIDs, such as Confluent's from release 8"
         )),
         _ => impossible(&format!("lacks the GUID {id} in {target}; use --schemas translate and a registry with GUIDs")),
     }

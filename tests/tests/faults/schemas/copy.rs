@@ -102,7 +102,9 @@ fn a_soft_deleted_version_of_the_target_is_neither_overwritten_nor_erased() {
     let conflicts = planned.as_array().expect("rows").iter().filter(|row| row["code"] == "schema-conflict");
     assert_eq!(conflicts.filter(|row| row.to_string().contains("use --schemas translate")).count(), 1, "{planned:#}");
     let status = setup.wait_for_output(&["status"], &["schema-conflict", "copying-waits"]);
-    assert_eq!(status.stdout.matches("--schema-context").count(), 1, "{status}");
+    for remedy in ["--schema-context", "NONE"] {
+        assert_eq!(status.stdout.matches(remedy).count(), 1, "{status}");
+    }
     assert_eq!(describe(&east.registry, subject), before);
     assert_eq!(east.read(topic), []);
 

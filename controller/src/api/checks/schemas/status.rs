@@ -34,7 +34,14 @@ pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
 pub fn without_repeated_remedy(mut held: Condition, others: &[Condition]) -> Condition {
     for conflict in others.iter().filter(|other| other.code == Code::SchemaConflict) {
         if conflict.scope.routes().eq(held.scope.routes()) {
-            held.detail = held.detail.replace(&format!("; {}", conflict.remedy), "");
+            let shown = conflict.note();
+            // A registry's message, which is in parentheses, can have semicolons too.
+            while let Some((rest, last)) = held.detail.rsplit_once("; ")
+                && !last.ends_with(')')
+                && shown.split("; ").any(|clause| clause == last)
+            {
+                held.detail = rest.to_owned();
+            }
         }
     }
     held
