@@ -120,8 +120,8 @@ pub fn update_notes(from: &RouteOptions, to: &RouteOptions) -> Vec<String> {
     let has_valid_ids =
         matches!(from.schemas, Schemas::Copy | Schemas::Translate) && from.schema_context == to.schema_context;
     if !has_valid_ids && to.schemas == Schemas::Translate {
-        let note = "earlier copies keep the schema ids of the source; `replisome status` reports those that are not \
-                    valid at the target";
+        let note = "earlier copies keep their schema ids; to see those that are not valid at the target: \
+                    `replisome status`";
         notes.push(note.to_owned());
     } else if from.schemas == Schemas::Translate && matches!(to.schemas, Schemas::None | Schemas::Check) {
         notes.push(
