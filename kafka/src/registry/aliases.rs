@@ -3,7 +3,7 @@
 use super::client::is_outage;
 use super::names::{SubjectPair, subject_of};
 use super::replication::Replication;
-use super::settings::{ALIAS, Settings};
+use super::settings::{ALIAS, SubjectConfig};
 use super::settings_sync;
 use crate::client::schemas::TopicPair;
 use crate::error::Error;
@@ -58,7 +58,7 @@ impl Replication<'_> {
         if !(self.may_write)() {
             return Ok(AliasState::Missing);
         }
-        match settings_sync::put(target, &name.target, &Settings::default().with(ALIAS, &subject.target)) {
+        match settings_sync::put(target, &name.target, &SubjectConfig::default().with(ALIAS, &subject.target)) {
             Ok(written) if written.stored.alias().is_some() => Ok(AliasState::Present),
             Ok(_) => refused(&format!("{target} has not stored it")),
             Err(error) if is_outage(&error) => Err(error),

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::client::{Association, Registry};
 use super::paging;
-use super::settings::Settings;
+use super::settings::SubjectConfig;
 use crate::error::{Error, ErrorKind};
 use crate::percent::percent_encode;
 
@@ -22,19 +22,19 @@ struct DataKey {
 
 impl Registry {
     /// The subject's own settings. This call does not follow an alias.
-    pub(super) fn settings(&self, subject: &str) -> Result<Option<Settings>, Error> {
+    pub(super) fn settings(&self, subject: &str) -> Result<Option<SubjectConfig>, Error> {
         self.get_if_supported(&format!("/config/{}", self.encoded(subject)))
     }
 
     /// What a subject without settings gets. A named context does not inherit from the default one.
-    pub(super) fn default_settings(&self) -> Result<Settings, Error> {
+    pub(super) fn default_settings(&self) -> Result<SubjectConfig, Error> {
         let separator = if self.context_prefix.is_empty() { "" } else { "/" };
         let path = format!("/config{separator}{}?defaultToGlobal=true", self.context_prefix);
         Ok(self.get_if_supported(&path)?.unwrap_or_default())
     }
 
     /// Leaves other settings as they are. The response lacks those that the registry does not know.
-    pub(super) fn put_settings(&self, subject: &str, settings: &Settings) -> Result<Settings, Error> {
+    pub(super) fn put_settings(&self, subject: &str, settings: &SubjectConfig) -> Result<SubjectConfig, Error> {
         self.decode(&self.send("PUT", &format!("/config/{}", self.encoded(subject)), Some(json!(settings.0)))?)
     }
 

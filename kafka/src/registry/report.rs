@@ -8,7 +8,7 @@ use common::printable;
 use super::listing::Listing;
 use super::names::SubjectPair;
 use super::schema::Version;
-use super::settings::{Defaults, Settings};
+use super::settings::{Defaults, SubjectConfig};
 use crate::error::Error;
 
 /// A registry does not limit the names of subjects.
@@ -62,7 +62,7 @@ pub(super) struct SubjectReport {
     /// The source subjects that applications use in its place, through an alias or an association.
     pub used: BTreeSet<String>,
     /// The value that each setting had in both registries when they last agreed.
-    pub agreed: Settings,
+    pub agreed: SubjectConfig,
     /// Whether it can change without a new version: data keys rotate, and writes wait for a permission.
     pub is_volatile: bool,
     /// The id and the number of each version that is soft-deleted only at the source.

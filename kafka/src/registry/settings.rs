@@ -19,30 +19,30 @@ pub const FACTORY_LEVEL: &str = "BACKWARD";
 /// By their names in a request, also those of later releases. In a request, null removes a setting.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(from = "BTreeMap<String, Value>")]
-pub struct Settings(pub BTreeMap<String, Value>);
+pub struct SubjectConfig(pub BTreeMap<String, Value>);
 
 /// What subjects without settings get.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Defaults {
-    pub source: Settings,
-    pub target: Settings,
+    pub source: SubjectConfig,
+    pub target: SubjectConfig,
 }
 
 /// The own settings of a subject in both registries.
 pub struct SettingsPair {
-    pub source: Option<Settings>,
-    pub target: Option<Settings>,
+    pub source: Option<SubjectConfig>,
+    pub target: Option<SubjectConfig>,
     pub defaults: Defaults,
 }
 
 #[derive(PartialEq, Eq, Debug)]
 pub enum Change {
-    Put(Settings),
+    Put(SubjectConfig),
     /// The subject inherits the defaults again.
     Delete,
 }
 
-impl From<BTreeMap<String, Value>> for Settings {
+impl From<BTreeMap<String, Value>> for SubjectConfig {
     fn from(mut fields: BTreeMap<String, Value>) -> Self {
         if let Some(level) = fields.remove("compatibilityLevel") {
             fields.insert(LEVEL.to_owned(), level);
@@ -52,7 +52,7 @@ impl From<BTreeMap<String, Value>> for Settings {
     }
 }
 
-impl Settings {
+impl SubjectConfig {
     pub fn with(mut self, name: &str, value: &str) -> Self {
         self.0.insert(name.to_owned(), value.into());
         self
@@ -86,11 +86,11 @@ impl Settings {
 }
 
 impl SettingsPair {
-    pub fn at_source(&self) -> &Settings {
+    pub fn at_source(&self) -> &SubjectConfig {
         self.source.as_ref().unwrap_or(&self.defaults.source)
     }
 
-    pub fn at_target(&self) -> &Settings {
+    pub fn at_target(&self) -> &SubjectConfig {
         self.target.as_ref().unwrap_or(&self.defaults.target)
     }
 
@@ -131,7 +131,7 @@ impl SettingsPair {
     }
 
     /// A setting of the target's subject is replaced or removed only while it has the value that was last `agreed`.
-    pub fn change(&self, agreed: &Settings, is_reverse: bool) -> Option<Change> {
+    pub fn change(&self, agreed: &SubjectConfig, is_reverse: bool) -> Option<Change> {
         let is_replaceable = |name: &str| {
             let own = self.target.as_ref().and_then(|own| own.0.get(name));
             own.is_none() || own == agreed.0.get(name)
@@ -147,20 +147,22 @@ impl SettingsPair {
             return None;
         }
         let Some(own) = &self.target else {
-            return Some(Change::Put(Settings(self.defaults.target.0.clone().into_iter().chain(fields).collect())));
+            return Some(Change::Put(SubjectConfig(
+                self.defaults.target.0.clone().into_iter().chain(fields).collect(),
+            )));
         };
         let may_inherit = self.source.is_none() && self.defaults.target.includes(self.at_source());
         if may_inherit && own.0.keys().all(|name| is_replaceable(name)) {
             return Some(Change::Delete);
         }
-        Some(Change::Put(Settings(fields)))
+        Some(Change::Put(SubjectConfig(fields)))
     }
 
     /// Adds the values that both have now, and drops those that the target no longer has.
-    pub fn agreed(&self, before: &Settings) -> Settings {
+    pub fn agreed(&self, before: &SubjectConfig) -> SubjectConfig {
         let mut fields = self.at_target().0.clone();
         fields.retain(|name, value| [self.at_source(), before].iter().any(|other| other.0.get(name) == Some(&*value)));
-        Settings(fields)
+        SubjectConfig(fields)
     }
 
     pub fn describe(&self, name: &str) -> String {
@@ -182,7 +184,7 @@ mod tests {
     use super::*;
 
     /// A level, and the switches that are on.
-    fn settings(text: &str) -> Option<Settings> {
+    fn settings(text: &str) -> Option<SubjectConfig> {
         let mut words = text.split_whitespace();
         let mut response = json!({"compatibilityLevel": words.next()?, "alias": null});
         for name in words {
@@ -232,7 +234,7 @@ mod tests {
         assert_eq!(with(["FULL", "NONE"], "NONE"), put("FULL"));
         assert_eq!(with(["", "NONE"], "NONE"), Some(Change::Delete));
         assert_eq!(with(["", "NONE normalize"], "NONE"), put("BACKWARD"));
-        let removal = Settings(BTreeMap::from([(NORMALIZE.to_owned(), Value::Null)]));
+        let removal = SubjectConfig(BTreeMap::from([(NORMALIZE.to_owned(), Value::Null)]));
         assert_eq!(with(["FULL", "FULL normalize"], "FULL normalize"), Some(Change::Put(removal)));
     }
 }

@@ -3,14 +3,14 @@
 use super::client::Registry;
 use super::names::SubjectPair;
 use super::registries::Registries;
-use super::settings::{Change, Defaults, FACTORY_LEVEL, LEVEL, NONE, Settings, SettingsPair};
+use super::settings::{Change, Defaults, FACTORY_LEVEL, LEVEL, NONE, SettingsPair, SubjectConfig};
 use crate::error::{Error, ErrorKind};
 
 pub struct Written {
     /// The response to the write.
-    pub accepted: Settings,
+    pub accepted: SubjectConfig,
     /// What was read back.
-    pub stored: Settings,
+    pub stored: SubjectConfig,
 }
 
 pub fn defaults(registries: &Registries) -> Result<Defaults, Error> {
@@ -31,7 +31,7 @@ pub fn read_target(target: &Registry, subject: &str, pair: &mut SettingsPair) ->
 }
 
 /// Apicurio responds with NONE for a subject without a level.
-pub fn own(registry: &Registry, subject: &str) -> Result<Option<Settings>, Error> {
+pub fn own(registry: &Registry, subject: &str) -> Result<Option<SubjectConfig>, Error> {
     let found = registry.settings(subject)?.unwrap_or_default();
     let is_placeholder = found == only_level(NONE) && is_apicurio(registry)?;
     Ok(if is_placeholder || found.0.is_empty() { None } else { Some(found) })
@@ -76,7 +76,7 @@ pub fn write(registries: &Registries, subject: &str, pair: &mut SettingsPair, ch
 }
 
 /// Waits until the settings that the registry has accepted are visible.
-pub fn put(registry: &Registry, subject: &str, settings: &Settings) -> Result<Written, Error> {
+pub fn put(registry: &Registry, subject: &str, settings: &SubjectConfig) -> Result<Written, Error> {
     let accepted = registry.put_settings(subject, settings)?;
     let mut awaited = settings.clone();
     awaited.0.retain(|name, _| accepted.get(name) == settings.get(name));
@@ -99,7 +99,7 @@ pub fn without_check<T>(
     let source = own(&registries.source, &subject.source)?;
     let pair = SettingsPair { source, target: own(target, &subject.target)?, defaults: defaults.clone() };
     let level = pair.at_source().level();
-    let is_foreign = |own: &Settings| own.alias().is_some() || level.is_none() || own.level() != level;
+    let is_foreign = |own: &SubjectConfig| own.alias().is_some() || level.is_none() || own.level() != level;
     if pair.at_target().level() == Some(NONE) || pair.target.as_ref().is_some_and(is_foreign) {
         return register();
     }
@@ -131,6 +131,6 @@ fn is_apicurio(registry: &Registry) -> Result<bool, Error> {
     }
 }
 
-fn only_level(level: &str) -> Settings {
-    Settings::default().with(LEVEL, level)
+fn only_level(level: &str) -> SubjectConfig {
+    SubjectConfig::default().with(LEVEL, level)
 }

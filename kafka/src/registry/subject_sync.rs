@@ -17,7 +17,7 @@ use super::replication::{IdState, Outcome, Replication};
 use super::report::{Finding, FindingKind, SubjectReport, describe};
 use super::reprints::ignores_key_order;
 use super::schema::{Schema, Version};
-use super::settings::{ALIAS, Defaults, NORMALIZE, Settings, SettingsPair};
+use super::settings::{ALIAS, Defaults, NORMALIZE, SettingsPair, SubjectConfig};
 use super::{associations, encryption, settings_sync};
 use crate::error::{Error, ErrorKind};
 use crate::transform::is_schemaless;
@@ -88,7 +88,7 @@ impl SubjectSync<'_> {
         self.report.used.insert(alias.to_owned());
         let (kind, why) = match self.replication.replicate_alias(self.subject, &aliased, self.report.agreed.alias())? {
             AliasState::Present => {
-                self.report.agreed = Settings::default().with(ALIAS, &aliased.target);
+                self.report.agreed = SubjectConfig::default().with(ALIAS, &aliased.target);
                 return Ok(());
             }
             AliasState::Missing if self.mode() != Schemas::Check => (FindingKind::Pending, IS_MISSING.to_owned()),
@@ -254,7 +254,7 @@ impl SubjectSync<'_> {
         Ok(copy.map(|copy| [original.clone(), copy]))
     }
 
-    fn sync_settings(&mut self, source: Option<Settings>) -> Result<(), Error> {
+    fn sync_settings(&mut self, source: Option<SubjectConfig>) -> Result<(), Error> {
         if self.report.latest.is_none() {
             return Ok(());
         }
