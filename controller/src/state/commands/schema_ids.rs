@@ -67,7 +67,7 @@ mod tests {
     use kafka::transform::{Field, SchemaId};
 
     use super::*;
-    use crate::state::state_test::{done, fleet, refused, route, topic};
+    use crate::state::state_test::{done, fleet, route, topic, try_do};
     use crate::state::{Command, IdPair};
 
     #[test]
@@ -87,7 +87,7 @@ mod tests {
             ids: ids.iter().map(wrong).collect(),
         };
         let ids = [SchemaId::Number(7), SchemaId::Guid(uuid::Uuid::from_u128(8))];
-        refused(&mut state, note(&ids));
+        assert!(matches!(try_do(&mut state, note(&ids)), Err(Rejection::RouteChanged(_))));
         done(&mut state, Command::EnableFormat { format: TARGETS });
         done(&mut state, note(&ids[..1]));
         done(&mut state, Command::DismissSchemaIds { route: route(0) });
