@@ -14,6 +14,7 @@ pub mod config;
 pub mod continuation;
 pub mod failover;
 pub mod file;
+pub mod id_ranges;
 pub mod identity;
 pub mod ids;
 pub mod lag;

@@ -5,6 +5,7 @@ use std::fmt;
 
 use uuid::Uuid;
 
+use crate::id_ranges::IdRanges;
 use crate::ids::TopicId;
 
 /// How many pairs of ids are reported for a partition, and stored for a topic. A new schema every day for three years.
@@ -39,6 +40,8 @@ pub struct WrittenIds {
     pub target_topic_id: TopicId,
     /// The target offset before which the copies with each pair are.
     pub until: BTreeMap<IdPair, i64>,
+    /// What looks like an id in the keys that were taken for binary data.
+    pub passed_keys: IdRanges,
 }
 
 impl SchemaId {

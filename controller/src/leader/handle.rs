@@ -5,6 +5,7 @@ use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
 use common::assignment::{Abilities, Phase, Progress, RELEASE_TIMEOUT};
+use common::id_ranges::IdRanges;
 use common::ids::{Epoch, FleetId, Revision, RouteName, RoutePartition, SessionId, TopicName, WorkerId};
 use common::lag::{Basis, Lag};
 use parking_lot::Mutex;
@@ -137,6 +138,11 @@ impl LeaderHandle {
     /// See `OffsetSyncs::hides_sequences`.
     pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
         self.observations.positions.routes_with_hidden_sequences(state)
+    }
+
+    /// By source topic, what looks like a schema id in the keys that workers took for binary data.
+    pub fn passed_keys(&self, route: &RouteName) -> BTreeMap<TopicName, IdRanges> {
+        self.observations.reported_ids.passed_keys(route)
     }
 
     /// How far a partition is copied and where its copies are, also if it has no owner or its source is lost.

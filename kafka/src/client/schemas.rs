@@ -35,8 +35,7 @@ pub type KeyIds = Arc<BTreeSet<i32>>;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Resolved {
     Id(SchemaId),
-    /// This key is copied unchanged, and so is each other key of the topic whose id is not one of these. A lookup of
-    /// `SchemaUse::BINARY_KEY` renews them.
+    /// This key is copied unchanged, and so is each other key of the topic whose id is not one of these.
     BinaryKeys(KeyIds),
 }
 

@@ -3,7 +3,7 @@
 //! A schema can be newer than the index. Registries count upwards, so the index also has the ids that come next, each
 //! until a key has it and the source does not.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,8 @@ pub struct KeyIndex {
 }
 
 struct SourceIds {
-    of_keys: BTreeSet<i32>,
+    /// With one subject of each, if possible a record name.
+    of_keys: BTreeMap<i32, String>,
     last: i32,
 }
 
@@ -56,10 +57,9 @@ impl KeyIndex {
     }
 
     fn replace(&mut self, SourceIds { of_keys, last }: SourceIds) {
-        // The greatest number is that of `SchemaUse::BINARY_KEY`, which no index may have.
         let next = last.saturating_add(1)..last.saturating_add(1 + NEXT_IDS);
         self.false_ids.retain(|id| next.contains(id));
-        let ids = next.filter(|id| !self.false_ids.contains(id)).chain(of_keys).collect();
+        let ids = next.filter(|id| !self.false_ids.contains(id)).chain(of_keys.into_keys()).collect();
         self.ids = Some(Arc::new(ids));
         self.last_id = last;
     }
@@ -68,10 +68,15 @@ impl KeyIndex {
 impl SourceIds {
     fn add(&mut self, subject: &str, id: i32) {
         self.last = self.last.max(id);
-        if !subject.ends_with("-value") {
-            self.of_keys.insert(id);
+        if !subject.ends_with("-value") && self.of_keys.get(&id).is_none_or(|known| known.ends_with("-key")) {
+            self.of_keys.insert(id, subject.to_owned());
         }
     }
+}
+
+/// A subject for each id that an index would have now. Empty if there can be no index.
+pub fn subjects_by_id(source: &Registry) -> Result<BTreeMap<i32, String>, Error> {
+    Ok(read(source)?.map(|ids| ids.of_keys).unwrap_or_default())
 }
 
 /// `None` if the registry does not list all its subjects.
@@ -84,7 +89,7 @@ fn read(source: &Registry) -> Result<Option<SourceIds>, Error> {
     // This list only saves requests. Not every registry has it, or permits it.
     let mut listed = source.all_versions().ok().filter(|all| all.len() <= SUBJECTS_MAX).unwrap_or_default();
     listed.retain(|version| subjects.contains(&version.subject));
-    let mut ids = SourceIds { of_keys: BTreeSet::new(), last: 0 };
+    let mut ids = SourceIds { of_keys: BTreeMap::new(), last: 0 };
     for version in listed {
         subjects.remove(&version.subject);
         ids.add(&version.subject, version.id);

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
+use common::id_ranges::IdRanges;
 use common::ids::TopicName;
 use common::record_rules::IdMode;
 use common::route_options::Schemas;
@@ -20,7 +21,7 @@ use super::replication::Replication;
 use super::report::{Finding, FindingKind, Report, SubjectReport};
 use super::settings::Defaults;
 use super::subject_sync::{PERMIT, Reason, SubjectSync};
-use super::{modes, settings_sync, threads};
+use super::{key_index, modes, settings_sync, threads};
 use crate::client::schemas::TopicPair;
 use crate::error::{Error, ErrorKind};
 use crate::transform::SchemaId;
@@ -40,6 +41,8 @@ pub struct Scope {
     pub writable: BTreeSet<TopicPair>,
     /// Those for which a switch waits. Their subjects and the shared ones are read in full.
     pub switching: BTreeSet<TopicPair>,
+    /// By source topic, the ids in keys that workers took for binary data. The source may have assigned some by now.
+    pub passed_keys: BTreeMap<TopicName, IdRanges>,
     /// Whether the subjects of `--subjects` may be written.
     pub writes_selected: bool,
     pub role: Role,
@@ -144,6 +147,7 @@ impl<'a> Pass<'a> {
         };
         let latest = self.update_listing(&at_source, report);
         let mut jobs = self.first_jobs(&at_source, &report.listing.aliases);
+        let mut key_jobs = self.key_jobs()?;
         let changed_aliases = &report.listing.aliases ^ &self.previous.listing.aliases;
         let rotation = &self.rotation(true) | &self.rotation(false);
         let may_skip = |job: &Job<'_>, known: &SubjectReport| {
@@ -186,6 +190,10 @@ impl<'a> Pass<'a> {
             results.sort_by_key(|(job, _)| (!job.writes, job.topics));
             jobs = next_jobs(&results);
             jobs.retain(|job| seen.insert(job.subject.clone()));
+            if jobs.is_empty() {
+                // They come last, so that a subject that applications are known to use is compared as such.
+                jobs.extend(key_jobs.drain(..).filter(|job| seen.insert(job.subject.clone())));
+            }
             report.subjects.extend(results.into_iter().map(|(job, found)| (job.subject, found)));
             if seen.len() > SUBJECTS_MAX {
                 return Err(Error::new(ErrorKind::Other, format_args!("the route has over {SUBJECTS_MAX} subjects")));
@@ -279,6 +287,28 @@ impl<'a> Pass<'a> {
             None => None,
         };
         list.names.iter().chain(&unlisted).filter_map(job).collect()
+    }
+
+    /// The subjects that have one of `Scope::passed_keys`.
+    fn key_jobs(&self) -> Result<Vec<Job<'a>>, Error> {
+        let Scope { writable, passed_keys, .. } = self.scope;
+        let passed = Vec::from_iter(writable.iter().filter_map(|pair| Some((pair, passed_keys.get(&pair.source)?))));
+        let mut jobs = Vec::new();
+        if passed.is_empty() {
+            return Ok(jobs);
+        }
+        for (id, name) in key_index::subjects_by_id(&self.registries.source)? {
+            let topics = passed.iter().find(|(_, ids)| ids.contains(id)).map(|(pair, _)| *pair);
+            if topics.is_some() && !self.registries.ignores(id) {
+                jobs.push(Job {
+                    subject: SubjectPair::new(&name, topics),
+                    topics,
+                    writes: true,
+                    reason: Reason::Referenced,
+                });
+            }
+        }
+        Ok(jobs)
     }
 
     /// The subjects whose last full reading is longest ago.

@@ -40,8 +40,8 @@ pub struct Resolver {
     /// The `Schema::text_hash` that each id had in a source topic when it was first resolved.
     source_hashes: BTreeMap<(TopicName, Field, SchemaId), u64>,
     key_index: KeyIndex,
-    /// The source topics with a key that has neither a subject nor a schema. No other topic needs the index.
-    indexed_topics: BTreeSet<TopicName>,
+    /// When each source topic last had a key with neither a subject nor a schema. No other topic needs the index.
+    indexed_topics: BTreeMap<TopicName, Instant>,
     /// The results of `compare_key`, and when they expire.
     compared_keys: BTreeMap<(TopicPair, SchemaUse), (Confirmation, Instant)>,
     /// The fields whose alias is copied, or that have none. The leader follows later changes.
@@ -85,7 +85,7 @@ impl Resolver {
             cache: BTreeMap::new(),
             source_hashes: BTreeMap::new(),
             key_index: KeyIndex::default(),
-            indexed_topics: BTreeSet::new(),
+            indexed_topics: BTreeMap::new(),
             compared_keys: BTreeMap::new(),
             checked_aliases: BTreeSet::new(),
         }
@@ -98,25 +98,32 @@ impl Resolver {
         if used.kept_key_id().is_none() || self.registries.schema_topics.matches(topics.source.as_str()) {
             return self.look_up_id(topics, used);
         }
-        if !self.indexed_topics.contains(&topics.source) {
-            let resolution = self.look_up_id(topics, used)?;
-            if !matches!(resolution, Resolution::NoSchema) {
-                return Ok(resolution);
+        if !self.has_binary_keys(&topics.source) {
+            match self.look_up_id(topics, used) {
+                Ok(Resolution::NoSchema) => {}
+                Err(_) if self.indexed_topics.contains_key(&topics.source) => {}
+                Ok(hold @ Resolution::Impossible(_)) => {
+                    // The keys may have got a subject.
+                    self.indexed_topics.remove(&topics.source);
+                    return Ok(hold);
+                }
+                result => return result,
             }
-            self.indexed_topics.insert(topics.source.clone());
-            self.remember(topics, SchemaUse::BINARY_KEY, &Ok(resolution), Instant::now());
+            self.indexed_topics.insert(topics.source.clone(), Instant::now());
         }
-        if matches!(self.look_up_id(topics, SchemaUse::BINARY_KEY), Ok(Resolution::Impossible(_))) {
-            // The keys have got a subject.
-            self.indexed_topics.remove(&topics.source);
-        } else if let Some(ids) = self.key_index.without(&self.registries.source, used.id) {
-            // The next index may have the id, and an earlier result must not hide its schema then.
-            if used != SchemaUse::BINARY_KEY {
-                self.cache.remove(&(topics.clone(), used));
-            }
-            return Ok(Resolution::BinaryKeys(ids));
-        }
-        self.look_up_id(topics, used)
+        let Some(ids) = self.index_without(used.id) else { return self.look_up_id(topics, used) };
+        // The next index may have the id, and an earlier result must not hide its schema then.
+        self.cache.remove(&(topics.clone(), used));
+        Ok(Resolution::BinaryKeys(ids))
+    }
+
+    /// It expires, because the keys can get a subject.
+    fn has_binary_keys(&self, topic: &TopicName) -> bool {
+        self.indexed_topics.get(topic).is_some_and(|seen_at| seen_at.elapsed() < CONFIRM_AFTER)
+    }
+
+    fn index_without(&mut self, id: SchemaId) -> Option<KeyIds> {
+        self.key_index.without(&self.registries.source, id)
     }
 
     /// What the id of a key means at the target. `Absent` if the source has no such schema for keys.
@@ -345,9 +352,13 @@ impl SchemaResolver for Resolver {
     }
 
     fn check_key(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Option<Resolved>, Error> {
+        if self.has_binary_keys(&topics.source)
+            && let Some(ids) = self.index_without(used.id)
+        {
+            return Ok(Some(Resolved::BinaryKeys(ids)));
+        }
         let key = (topics.clone(), used);
         let found = match self.compared_keys.get(&key).copied() {
-            _ if used == SchemaUse::BINARY_KEY => Confirmation::Absent,
             Some((found, expires_at)) if Instant::now() < expires_at => found,
             expired => {
                 let earlier = expired.map(|(found, _)| found);
@@ -361,8 +372,9 @@ impl SchemaResolver for Resolver {
             }
         };
         if found == Confirmation::Absent
-            && let Some(ids) = self.key_index.without(&self.registries.source, used.id)
+            && let Some(ids) = self.index_without(used.id)
         {
+            self.indexed_topics.insert(topics.source.clone(), Instant::now());
             return Ok(Some(Resolved::BinaryKeys(ids)));
         }
         Ok((found != Confirmation::Other).then_some(Resolved::Id(used.id)))

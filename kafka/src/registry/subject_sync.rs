@@ -44,7 +44,7 @@ pub struct SubjectSync<'a> {
 pub enum Reason {
     /// Applications of the route use it.
     Used,
-    /// Only other schemas need it.
+    /// Only other schemas need it, or keys that may be binary data.
     Referenced,
     /// The source has no subject with this name. It can be an alias, or its topic can have an association.
     Unlisted,

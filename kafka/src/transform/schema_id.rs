@@ -31,9 +31,6 @@ pub struct SchemaUse {
 }
 
 impl SchemaUse {
-    /// No record has it. Its lookup tells whether the keys of a topic still lack a subject.
-    pub const BINARY_KEY: Self = Self::kept_key(i32::MAX);
-
     pub const fn kept_key(id: i32) -> Self {
         Self { field: Field::Key, id: SchemaId::Number(id), mode: IdMode::Keep, is_beside_key_id: false }
     }

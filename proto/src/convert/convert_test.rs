@@ -7,6 +7,7 @@ use common::assignment::{
 };
 use common::batch_filter::BatchFilter;
 use common::config::{ClusterConfig, RouteConfig};
+use common::id_ranges::IdRanges;
 use common::ids::{
     ClusterName, ControllerEpoch, Epoch, FleetId, FleetIncarnation, Partition, PoolName, Revision, RouteName,
     RoutePartition, SessionId, TopicId, TopicName, WorkerId,
@@ -66,6 +67,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
             target_topic_id: TopicId(uuid::Uuid::from_u128(2)),
             until: [(IdPair { field: Field::Key, source: SchemaId::Number(1), target: SchemaId::Number(4) }, 17)]
                 .into(),
+            passed_keys: IdRanges::of(&[[2, 3], [9, 9]]),
         })),
     };
     let hello = Hello {

@@ -9,6 +9,7 @@ use common::assignment::{
     Abilities, Demand, Down, Heartbeat, Hello, Incident, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal,
     Running, UncleanRelease, Up,
 };
+use common::id_ranges::IdRanges;
 use common::ids::{Epoch, InvalidName, RouteName};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::NextOffset;
@@ -293,7 +294,11 @@ impl From<WrittenIds> for v1::WrittenIds {
             target: pair.target.to_bytes(),
             until,
         });
-        Self { target_topic_id: from.target_topic_id.0.as_bytes().to_vec(), pairs: pairs.collect() }
+        Self {
+            target_topic_id: from.target_topic_id.0.as_bytes().to_vec(),
+            pairs: pairs.collect(),
+            passed_keys: from.passed_keys.ranges().as_flattened().to_vec(),
+        }
     }
 }
 
@@ -307,7 +312,8 @@ impl TryFrom<v1::WrittenIds> for WrittenIds {
             let field = if pair.is_key { Field::Key } else { Field::Value };
             until.insert(IdPair { field, source: id(&pair.source)?, target: id(&pair.target)? }, pair.until);
         }
-        Ok(Self { target_topic_id: topic_id("target_topic_id", &from.target_topic_id)?, until })
+        let passed_keys = IdRanges::of(from.passed_keys.as_chunks::<2>().0);
+        Ok(Self { target_topic_id: topic_id("target_topic_id", &from.target_topic_id)?, until, passed_keys })
     }
 }
 

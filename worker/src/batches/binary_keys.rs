@@ -1,61 +1,69 @@
 //! Lets the keys of a partition pass whose ids the source's registry lacks, and notices if it gets one of them. Pure.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
-use kafka::client::schemas::KeyIds;
-
-/// About 10 kB.
-const PASSED_MAX: usize = 1_024;
+use common::id_ranges::IdRanges;
+use kafka::client::schemas::{KeyIds, Resolved};
+use kafka::error::{Error, ErrorKind};
+use kafka::transform::SchemaUse;
 
 #[derive(Debug, Default)]
 pub(super) struct BinaryKeys {
-    index: KeyIds,
-    /// The lowest ids that have passed, because registries count upwards.
-    passed: BTreeSet<i32>,
-    /// The lowest and the highest of the others.
-    further: Option<(i32, i32)>,
+    /// Without it, each id needs a lookup.
+    index: Option<Index>,
+    passed: RefCell<IdRanges>,
+    /// The keys that were copied before their schema was known, and whether a failure to copy it was reported.
+    late: BTreeMap<SchemaUse, bool>,
+}
+
+#[derive(Debug)]
+struct Index {
+    ids: KeyIds,
+    /// The key whose lookup has returned them, and renews them.
+    key: SchemaUse,
 }
 
 impl BinaryKeys {
     /// Returns false if the id needs a lookup.
-    pub(super) fn pass(&mut self, id: i32) -> bool {
-        if self.index.contains(&id) {
+    pub(super) fn pass(&self, id: i32) -> bool {
+        if self.index.as_ref().is_none_or(|index| index.ids.contains(&id)) {
             return false;
         }
-        if !self.may_have_passed(id) {
-            self.passed.insert(id);
-        }
-        if self.passed.len() > PASSED_MAX
-            && let Some(last) = self.passed.pop_last()
-        {
-            let (lowest, highest) = self.further.unwrap_or((last, last));
-            self.further = Some((lowest.min(last), highest.max(last)));
+        let mut passed = self.passed.borrow_mut();
+        if !passed.contains(id) {
+            passed.add(&[[id, id]]);
         }
         true
     }
 
-    /// Returns the new ids that copies may already have.
-    pub(super) fn update(&mut self, index: KeyIds) -> Vec<i32> {
-        let late = index.difference(&self.index).copied().filter(|id| self.may_have_passed(*id)).collect();
-        self.index = index;
-        late
+    pub(super) fn passed(&self) -> IdRanges {
+        self.passed.borrow().clone()
     }
 
-    fn may_have_passed(&self, id: i32) -> bool {
-        self.further.is_some_and(|(lowest, highest)| (lowest..=highest).contains(&id)) || self.passed.contains(&id)
+    /// What to look up from time to time.
+    pub(super) fn due(&self) -> impl Iterator<Item = SchemaUse> {
+        self.late.keys().copied().chain(self.index.as_ref().map(|index| index.key))
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// Returns whether copies may already have one of the new ids of an index.
+    pub(super) fn on_resolved(&mut self, key: SchemaUse, resolved: &Resolved) -> bool {
+        self.late.remove(&key);
+        let Resolved::BinaryKeys(ids) = resolved else {
+            self.index.take_if(|index| index.key == key);
+            return false;
+        };
+        let earlier = self.index.replace(Index { ids: ids.clone(), key }).map(|index| index.ids).unwrap_or_default();
+        let passed = self.passed.get_mut();
+        let late = Vec::from_iter(ids.difference(&earlier).copied().filter(|id| passed.contains(*id)));
+        self.late.extend(late.iter().map(|id| (SchemaUse::kept_key(*id), false)));
+        !late.is_empty()
+    }
 
-    #[test]
-    fn no_id_is_forgotten_beyond_the_bound() {
-        let mut keys = BinaryKeys::default();
-        assert!((1..=5_000).all(|number| keys.pass(2 * number)));
-        assert_eq!(keys.passed.len(), PASSED_MAX);
-        assert_eq!(keys.update(KeyIds::new([3, 4, 9_000, 20_000].into())), [4, 9_000]);
-        assert!(!keys.pass(4));
+    /// Returns a warning, once, if a schema cannot follow its keys. The index outlasts an outage.
+    pub(super) fn on_error(&mut self, key: SchemaUse, error: &Error) -> Option<String> {
+        self.index.take_if(|index| index.key == key && error.kind == ErrorKind::InvalidRecord);
+        let was_reported = std::mem::replace(self.late.get_mut(&key)?, true);
+        (!was_reported).then(|| format!("copied keys may need schema id {}: {error}", key.id))
     }
 }

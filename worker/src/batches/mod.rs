@@ -26,6 +26,7 @@ mod digest;
 mod fetch_scheduler;
 mod foreign_markers;
 mod gaps;
+mod known_ids;
 mod lane;
 mod marker_producer;
 mod memory;

@@ -1,4 +1,4 @@
-//! The schemas of one partition that the target's registry is known to have, and their ids there. It does no I/O.
+//! Decides which schemas of one partition are looked up, and when. It does no I/O.
 //!
 //! ```text
 //!            a record has                          the lookup fails
@@ -9,19 +9,16 @@
 //!
 //! A registry can lose its schemas. So the ids in use are confirmed while the partition copies, and the others expire.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use common::offset_syncs::OffsetSync;
 use common::reason::Reason;
-use common::schema_id::{IdPair, PAIRS_MAX};
 use kafka::client::batches::RequestId;
 use kafka::client::schemas::Resolved;
 use kafka::transform::{SchemaId, SchemaUse};
 use tokio::time::Instant;
 
 use super::binary_keys::BinaryKeys;
+use super::known_ids::KnownIds;
 use crate::schemas::{LookupResponse, Resolution};
 
 /// The delay before a failed lookup is repeated.
@@ -30,42 +27,16 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(30);
 /// How many schemas of later records are looked up together with the one that the partition waits for.
 const EXPECTED_MAX: usize = 64;
-/// With more ids, all are forgotten. A batch of 1 MB has fewer records with a schema.
-const KNOWN_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub(super) struct SchemaIds {
-    known: BTreeMap<SchemaUse, Known>,
-    /// The ids that the target has lost. Copies still have them.
-    replaced: BTreeMap<IdPair, Copies>,
+    pub known: KnownIds,
+    pub binary_keys: BinaryKeys,
     awaited: Option<Box<Awaited>>,
-    /// Set while only some ids in keys need a lookup.
-    binary_keys: Option<Box<RefCell<BinaryKeys>>>,
-    /// The keys that were copied before their schema was known, and whether a failure to copy it was reported.
-    late: BTreeMap<SchemaUse, bool>,
     /// The lookup that is in flight.
     lookup: Option<RequestId>,
     /// When the known ids are confirmed next.
     confirm_at: Option<Instant>,
-}
-
-#[derive(Debug)]
-struct Known {
-    target_id: SchemaId,
-    /// Whether a record has needed it since its last lookup.
-    is_used: Cell<bool>,
-    /// An expired id is only kept for reports, and to notice if it changes.
-    is_expired: bool,
-    copies: Copies,
-}
-
-/// Where the copies with one pair of ids are.
-#[derive(Debug, Default)]
-struct Copies {
-    /// The first and the last source offset of those that may not be acknowledged yet.
-    unacked: Cell<Option<(i64, i64)>>,
-    /// The target offset before which the others are.
-    until: Cell<Option<i64>>,
 }
 
 /// The schema of the next record.
@@ -82,25 +53,8 @@ struct Awaited {
 impl SchemaIds {
     /// `copied_offset` is the source offset of the record, if it is about to be copied.
     pub(super) fn get(&self, schema: SchemaUse, copied_offset: Option<i64>) -> Option<SchemaId> {
-        let Some(known) = self.known.get(&schema).filter(|known| !known.is_expired) else {
-            let passes = self.binary_keys.as_ref()?.borrow_mut().pass(schema.kept_key_id()?);
-            return passes.then_some(schema.id);
-        };
-        known.is_used.set(true);
-        if let Some(offset) = copied_offset {
-            known.copies.add(offset);
-        }
-        Some(known.target_id)
-    }
-
-    /// The latest pairs of ids in the copies up to `acked`, and the target offsets before which they are.
-    pub(super) fn written(&self, acked: OffsetSync) -> BTreeMap<IdPair, i64> {
-        let replaced = self.replaced.iter().map(|(pair, copies)| (*pair, copies));
-        let known = self.known.iter().map(|(schema, known)| (pair_of(*schema, known.target_id), &known.copies));
-        let all = replaced.chain(known).filter_map(|(pair, copies)| Some((pair, copies.update(acked)?)));
-        let mut written = Vec::from_iter(all);
-        written.sort_by_key(|(_, until)| *until);
-        written.drain(written.len().saturating_sub(PAIRS_MAX)..).collect()
+        let unchanged = || self.binary_keys.pass(schema.kept_key_id()?).then_some(schema.id);
+        self.known.get(schema, copied_offset).or_else(unchanged)
     }
 
     pub(super) fn wait_for(&mut self, schema: SchemaUse, offset: i64) {
@@ -150,12 +104,7 @@ impl SchemaIds {
             Some(awaited) => [awaited.schema].into_iter().chain(awaited.expected.drain(..)).collect(),
             None => {
                 self.confirm_at.take()?;
-                for known in self.known.values_mut() {
-                    known.is_expired |= !known.is_used.get();
-                }
-                let in_use = self.known.iter().filter(|(_, known)| !known.is_expired).map(|(schema, _)| *schema);
-                let renewal = self.binary_keys.is_some().then_some(SchemaUse::BINARY_KEY);
-                in_use.chain(self.late.keys().copied()).chain(renewal).collect()
+                self.known.expire_unused().chain(self.binary_keys.due()).collect()
             }
         };
         if schemas.is_empty() {
@@ -177,38 +126,26 @@ impl SchemaIds {
         let mut warning = None;
         self.lookup = None;
         self.confirm_at.get_or_insert(now + CONFIRM_INTERVAL);
-        if self.known.len() > KNOWN_MAX {
-            self.known.clear();
-        }
         for Resolution { schema, result } in resolutions {
-            if result.is_ok() {
-                self.late.remove(&schema);
+            if let Ok(resolved) = &result {
+                self.awaited.take_if(|awaited| awaited.schema == schema);
+                if self.binary_keys.on_resolved(schema, resolved) {
+                    self.confirm_at = Some(now + RETRY_BACKOFF);
+                }
             }
             match result {
-                Ok(Resolved::Id(_)) | Err(_) if schema == SchemaUse::BINARY_KEY => self.binary_keys = None,
                 Ok(Resolved::Id(target_id)) => {
-                    if let Some(lost_id) = self.insert(schema, target_id) {
+                    if let Some(lost_id) = self.known.insert(schema, target_id) {
                         warning = Some(format!(
                             "the target's schema registry has lost id {lost_id}, so consumers cannot decode earlier \
                              copies with it, or misread them; its schema now has id {target_id}; copy the topic again"
                         ));
                     }
-                    self.awaited.take_if(|awaited| awaited.schema == schema);
                 }
-                Ok(Resolved::BinaryKeys(index)) => {
-                    self.known.entry(schema).and_modify(|known| known.is_expired = true);
-                    for id in self.binary_keys.get_or_insert_default().get_mut().update(index) {
-                        self.late.insert(SchemaUse::kept_key(id), false);
-                        self.confirm_at = Some(now + RETRY_BACKOFF);
-                    }
-                    self.awaited.take_if(|awaited| awaited.schema == schema);
-                }
+                Ok(Resolved::BinaryKeys(_)) => self.known.expire(schema),
                 Err(error) => {
-                    if self.late.get(&schema) == Some(&false) {
-                        self.late.insert(schema, true);
-                        warning = Some(format!("copied keys may need schema id {}: {error}", schema.id));
-                    }
-                    self.known.entry(schema).and_modify(|known| known.is_expired = true);
+                    warning = self.binary_keys.on_error(schema, &error).or(warning);
+                    self.known.expire(schema);
                     if let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.schema == schema) {
                         let text =
                             format!("the {} at offset {} waits for its schema: {error}", schema.field, awaited.offset);
@@ -219,47 +156,14 @@ impl SchemaIds {
         }
         warning
     }
-
-    /// Returns the earlier id at the target, if that was another one.
-    fn insert(&mut self, schema: SchemaUse, target_id: SchemaId) -> Option<SchemaId> {
-        let new = || Known { target_id, is_used: Cell::new(false), is_expired: false, copies: Copies::default() };
-        let known = self.known.entry(schema).or_insert_with(new);
-        let earlier = std::mem::replace(known, new());
-        if earlier.target_id == target_id {
-            known.copies = earlier.copies;
-            return None;
-        }
-        if self.replaced.len() < PAIRS_MAX {
-            self.replaced.insert(pair_of(schema, earlier.target_id), earlier.copies);
-        }
-        Some(earlier.target_id)
-    }
-}
-
-impl Copies {
-    fn add(&self, offset: i64) {
-        let (first, last) = self.unacked.get().unwrap_or((offset, offset));
-        self.unacked.set(Some((first.min(offset), last.max(offset))));
-    }
-
-    /// Returns `until`.
-    fn update(&self, acked: OffsetSync) -> Option<i64> {
-        if let Some((first, last)) = self.unacked.get()
-            && first < acked.source
-        {
-            self.until.set(Some(acked.target));
-            self.unacked.set((last >= acked.source).then_some((acked.source, last)));
-        }
-        self.until.get()
-    }
-}
-
-fn pair_of(schema: SchemaUse, target: SchemaId) -> IdPair {
-    IdPair { field: schema.field, source: schema.id, target }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use common::offset_syncs::OffsetSync;
+    use common::schema_id::IdPair;
     use kafka::client::schemas::KeyIds;
     use kafka::error::{Error, ErrorKind};
     use kafka::transform::Field;
@@ -326,10 +230,11 @@ mod tests {
         assert_eq!(ids.get(key(4), None), Some(key(4).id));
         assert_eq!(ids.get(SchemaUse { field: Field::Value, ..key(4) }, None), None);
         assert_eq!(ids.get(key(3), None), None);
+        assert_eq!(ids.binary_keys.passed().ranges(), [[4, 4]]);
 
-        respond(&mut ids, SchemaUse::BINARY_KEY, index(&[3, 4, 5]), now + CONFIRM_INTERVAL);
+        respond(&mut ids, key(1), index(&[3, 4, 5]), now + CONFIRM_INTERVAL);
         let due = ids.next_lookup(RequestId(2), now + CONFIRM_INTERVAL + RETRY_BACKOFF);
-        assert_eq!(due, Some(vec![key(4), SchemaUse::BINARY_KEY]));
+        assert_eq!(due, Some(vec![key(4), key(1)]));
     }
 
     #[test]
@@ -341,10 +246,11 @@ mod tests {
         respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(6))), now);
         ids.get(key(1), Some(5));
         ids.get(key(1), Some(8));
-        assert!(ids.written(acked(5)).is_empty());
+        assert!(ids.known.written(acked(5)).is_empty());
         respond(&mut ids, key(1), Ok(Resolved::Id(SchemaId::Number(2))), now + CONFIRM_INTERVAL);
+        let pair = IdPair { field: Field::Key, source: key(1).id, target: SchemaId::Number(6) };
         for (source, until) in [(6, 106), (9, 109), (50, 109)] {
-            assert_eq!(ids.written(acked(source)), BTreeMap::from([(pair_of(key(1), SchemaId::Number(6)), until)]));
+            assert_eq!(ids.known.written(acked(source)), BTreeMap::from([(pair, until)]));
         }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use common::assignment::{Heartbeat, Inventory, Progress, Renewal, Up};
+use common::id_ranges::IdRanges;
 use common::ids::RoutePartition;
 use common::net::{Closed, LeaderLink};
 use tokio::time::{Instant, timeout};
@@ -93,6 +94,9 @@ impl Reporter {
                 && let Some(ids) = &mut progress.schema_ids
             {
                 ids.until.retain(|pair, until| sent_ids.until.get(pair) != Some(&*until));
+                if ids.passed_keys == sent_ids.passed_keys {
+                    ids.passed_keys = IdRanges::default();
+                }
             }
         }
         send(link, Up::Progress(changed)).await

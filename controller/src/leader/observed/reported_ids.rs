@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::assignment::Progress;
+use common::id_ranges::IdRanges;
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName};
 use common::schema_id::{IdPair, PAIRS_MAX};
 use parking_lot::Mutex;
@@ -16,7 +17,13 @@ pub(crate) type PairOffsets = BTreeMap<IdPair, BTreeMap<Partition, i64>>;
 type Key = (RouteName, TopicName, TopicId);
 
 #[derive(Debug, Default)]
-pub(crate) struct ReportedIds(Mutex<BTreeMap<Key, PairOffsets>>);
+pub(crate) struct ReportedIds(Mutex<BTreeMap<Key, TopicIds>>);
+
+#[derive(Debug, Default)]
+struct TopicIds {
+    pairs: PairOffsets,
+    passed_keys: IdRanges,
+}
 
 impl ReportedIds {
     pub fn note(&self, report: &[Progress]) {
@@ -24,7 +31,8 @@ impl ReportedIds {
             let Some(written) = &progress.schema_ids else { continue };
             let RoutePartition { route, topic, partition } = progress.partition.clone();
             let mut topics = self.0.lock();
-            let pairs = topics.entry((route, topic, written.target_topic_id)).or_default();
+            let TopicIds { pairs, passed_keys } = topics.entry((route, topic, written.target_topic_id)).or_default();
+            passed_keys.add(written.passed_keys.ranges());
             for (pair, until) in &written.until {
                 if pairs.len() < PAIRS_MAX || pairs.contains_key(pair) {
                     let known = pairs.entry(*pair).or_default().entry(partition).or_default();
@@ -37,12 +45,18 @@ impl ReportedIds {
     /// Forgets the copies that the topic no longer has, and returns the others.
     pub fn remaining(&self, key: &Key, may_have: impl Fn(IdPair, Partition, i64) -> bool) -> PairOffsets {
         let mut topics = self.0.lock();
-        let Some(pairs) = topics.get_mut(key) else { return PairOffsets::new() };
+        let Some(TopicIds { pairs, .. }) = topics.get_mut(key) else { return PairOffsets::new() };
         pairs.retain(|pair, offsets| {
             offsets.retain(|partition, until| may_have(*pair, *partition, *until));
             !offsets.is_empty()
         });
         pairs.clone()
+    }
+
+    pub fn passed_keys(&self, route: &RouteName) -> BTreeMap<TopicName, IdRanges> {
+        let topics = self.0.lock();
+        let found = topics.iter().filter(|((name, ..), ids)| name == route && !ids.passed_keys.ranges().is_empty());
+        found.map(|((_, topic, _), ids)| (topic.clone(), ids.passed_keys.clone())).collect()
     }
 
     /// Forgets the topics that have left the table, or have another target topic.

@@ -85,11 +85,18 @@ async fn run(
     let reads_in_full = !plan.now && !previous.covers_switches(&view);
     let previous = previous.report.unwrap_or_default();
     // The other topics stay in the scope. Otherwise their subjects could count as shared ones, whose IMPORT mode ends.
-    let Scope { topics, writable, role, .. } = view.scope.unwrap_or_default();
+    let Scope { topics, writable, passed_keys, role, .. } = view.scope.unwrap_or_default();
     let moving = BTreeSet::from_iter(topics.iter().filter(|pair| plan.covers(&pair.source)).cloned());
     let targets = moving.iter().map(|pair| pair.target.clone()).collect();
     let switching = if reads_in_full { moving.clone() } else { BTreeSet::new() };
-    let scope = Scope { writable: &writable | &moving, switching, topics: topics.clone(), writes_selected: true, role };
+    let scope = Scope {
+        writable: &writable | &moving,
+        switching,
+        passed_keys,
+        topics: topics.clone(),
+        writes_selected: true,
+        role,
+    };
     let passing = pass(access, &view.setup, scope, previous.clone());
     let report = match &previous.error {
         Some(error) if plan.now => Err(error.clone()),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use common::id_ranges::IdRanges;
 use common::record_rules::IdMode;
 use common::route_options::{RouteOptions, Schemas};
 use kafka::client::schemas::{RegistryTransport, Response, SchemaResolver, TopicPair};
@@ -389,6 +390,20 @@ fn a_conflict_that_a_comparison_has_not_reached_is_unknown_and_then_held_without
     let hold = resolver.resolve(&pair("sales", "sales"), used).unwrap_err();
     assert!(hold.text.contains("means another schema"), "{hold}");
     assert_eq!(east.writes(), writes);
+}
+
+#[test]
+fn the_schema_of_a_passed_key_is_copied_or_a_conflict() {
+    let [west, east] = sites();
+    east.occupy_ids(1);
+    let [taken, key, value, unused] = [("shop.A", "A"), ("shop.B", "B"), ("pay-value", "C"), ("shop.D", "D")]
+        .map(|(subject, name)| west.register(subject, &avro(name)));
+    let mut route = Route::new(&west, &east, Schemas::Copy);
+    for (first, findings) in [(key, vec![]), (taken, vec![Conflict])] {
+        route.scope.passed_keys.insert("sales".parse().unwrap(), IdRanges::of(&[[first, value]]));
+        route.pass(&findings);
+        assert_eq!([key, value, unused].map(|id| east.schema(id)), [west.schema(key), None, None]);
+    }
 }
 
 /// The leader's part of a route, by default for the topic `sales`.

@@ -38,6 +38,24 @@ fn copy_records_without_ids(topic: &'static str, schemas: &str) {
 }
 
 #[test]
+fn the_first_switch_copies_a_new_key_schema_among_binary_keys_and_a_new_alias() {
+    let setup = Setup::start("schemas-passed-keys");
+    let Setup { topic, subject, fleet, west, east } = &setup;
+    let sale = west.registry.register("shop.Sale", &avro("Sale"));
+    let id = sale + 1;
+    west.send(topic, &[NewRecord::new(0, (i64::from(id) << 24).to_be_bytes(), "text")]);
+    setup.add_route("copy", &[]);
+    east.wait_for_records(topic, 1);
+    assert_eq!(west.registry.register("shop.Key", &avro("Key")), id);
+    west.send(topic, &[NewRecord::new(0, framed(id, b"customer"), "text")]);
+    west.registry.ok("PUT", &format!("/config/{subject}"), &json!({"alias": "shop.Sale"}));
+    fleet.ok(&["route", "switch", topic]);
+    assert_eq!(east.registry.schema(id), west.registry.schema(id));
+    assert_eq!(east.registry.mode("shop.Key"), "READWRITE");
+    assert_eq!(east.registry.look_up_as_producer(subject, &json!({"schema": avro("Sale")})), Ok(sale));
+}
+
+#[test]
 fn keys_keep_their_bytes_with_a_warning() {
     let setup = Setup::start("schemas-kept-keys").with_conflicting_ids();
     let topic = setup.topic;

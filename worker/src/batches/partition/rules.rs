@@ -119,9 +119,12 @@ impl Partition {
     }
 
     pub(super) fn written_ids(&self) -> Option<Box<WrittenIds>> {
-        let until = self.transformer.schema_ids.written(self.recovery.offset_syncs().newest());
+        let ids = &self.transformer.schema_ids;
+        let until = ids.known.written(self.recovery.offset_syncs().newest());
+        let passed_keys = ids.binary_keys.passed();
         let target_topic_id = self.claim.assignment.grant.target_topic_id;
-        (!until.is_empty()).then(|| Box::new(WrittenIds { target_topic_id, until }))
+        let has_ids = !until.is_empty() || !passed_keys.ranges().is_empty();
+        has_ids.then(|| Box::new(WrittenIds { target_topic_id, until, passed_keys }))
     }
 
     /// Why the next record cannot be copied, if its schema is the cause.

@@ -108,9 +108,17 @@ pub async fn hand_over(
     plan: &SwitchPlan,
     running: &mut Option<LastPass>,
 ) -> Result<HandedOver, Obstacle> {
-    let Some(view) = View::of(&handle.state(), route) else { return Ok(HandedOver::default()) };
+    let Some(mut view) = View::of(&handle.state(), route) else { return Ok(HandedOver::default()) };
     let setup = view.setup.clone();
     let mode = setup.options.schemas;
+    // A failover has no time to read all ids of the source.
+    if mode == Schemas::Copy
+        && !plan.now
+        && let Some(scope) = &mut view.scope
+    {
+        scope.passed_keys = handle.passed_keys(route);
+        scope.passed_keys.retain(|topic, _| plan.covers(topic));
+    }
     let previous = handle.schemas().of(route);
     let had_lost_ids = previous.report.as_ref().is_some_and(|report| report.may_have_lost_ids);
     let opposite_copies = view.opposite_copies;
