@@ -159,6 +159,11 @@ impl RouteSettings {
         self.engine == Engine::Batches && !self.recompresses
     }
 
+    /// Whether the route was added before data format 15. All later ones have `recompresses`.
+    pub fn predates_format_15(&self) -> bool {
+        !self.recompresses
+    }
+
     /// The options as workers apply them.
     pub fn effective_options(&self) -> RouteOptions {
         let options = self.options.clone();

@@ -290,7 +290,7 @@ codes! {
     /// Copies have schema ids for which consumers at the target get another schema than at the source, or none.
     WrongSchemaIds = "wrong-schema-ids" =>
         Rule::new(Topics, Critical).stops("schema-ids", Risk::MissingSchemas),
-    /// The leader has not checked all copies from before `--schemas translate`, or a dry run has ended before its check.
+    /// The leader has only sampled the copies that no worker has reported, or a dry run has ended before its check.
     SchemaIds = "schema-ids" => Rule::at_switch(Routes).warns("schema-ids"),
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.
     SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Info).warns("schema-ids"),

@@ -68,6 +68,8 @@ struct Request {
     is_paused: bool,
     takes_earlier_round: bool,
     translates_since_update: bool,
+    /// Whether workers may have copied before the fleet kept their reports.
+    predates_reports: bool,
 }
 
 impl Request {
@@ -87,6 +89,7 @@ impl Request {
             is_paused: switch.is_some_and(|switch| switch.pause.is_some()),
             takes_earlier_round: true,
             translates_since_update: route.settings.translates_since_update,
+            predates_reports: route.settings.predates_format_15(),
         })
     }
 
@@ -119,9 +122,23 @@ impl Request {
                 "the schema ids in the copies are being checked; a switch waits for that",
             ));
         }
-        // This replaces the general warning of the switch.
-        let is_cleared = self.translates_since_update && result.partly_sampled.is_disjoint(&self.topics);
-        is_cleared.then(|| Condition::ok(Code::WrongSchemaIds, "the ids in all copies are valid or dismissed"))
+        let partly_sampled = &result.partly_sampled & &self.topics;
+        if self.translates_since_update {
+            // This replaces the general warning of the switch.
+            let cleared = Condition::ok(Code::WrongSchemaIds, "the ids in all copies are valid or dismissed");
+            return partly_sampled.is_empty().then_some(cleared);
+        }
+        if partly_sampled.is_empty() {
+            return None;
+        }
+        Some(if self.predates_reports {
+            let detail = "the schema ids in copies from before data format 15 were only sampled";
+            Condition::failed(Code::SchemaIds, detail, "`replisome verify` reads all").about_topics(&partly_sampled)
+        } else {
+            let detail = "the ids that workers have reported are valid or dismissed; any other copies, such as the last \
+                          of a killed worker, were only sampled, and `replisome verify` reads all";
+            Condition::ok(Code::SchemaIds, detail)
+        })
     }
 }
 
@@ -154,21 +171,41 @@ mod tests {
     use kafka::error::{Error, ErrorKind};
 
     use super::*;
-    use crate::condition::Effect;
+    use crate::condition::{ConditionState, Effect};
     use crate::state::state_test::topic;
 
-    #[test]
-    fn a_switch_waits_for_a_round_of_its_own_without_errors() {
-        let start = Instant::now();
-        let at = |seconds: u64| start + Duration::from_secs(seconds);
-        let request = Request {
-            made_at: at(100),
+    fn request_at(made_at: Instant) -> Request {
+        Request {
+            made_at,
             topics: [topic(0)].into(),
             switch_id: Some(Revision(7)),
             is_paused: false,
             takes_earlier_round: true,
             translates_since_update: false,
-        };
+            predates_reports: false,
+        }
+    }
+
+    #[test]
+    fn a_switch_says_what_was_only_sampled_and_warns_only_on_an_older_route() {
+        let now = Instant::now();
+        let full_round = Some(FullRound { revision: Revision(7), started_at: now, ended_at: now });
+        for (predates_reports, state) in [(false, ConditionState::Ok), (true, ConditionState::Failed)] {
+            let request = Request { predates_reports, ..request_at(now) };
+            let mut result = RouteResult { full_round, partly_sampled: [topic(1)].into(), ..RouteResult::default() };
+            assert_eq!(request.condition(&result, false), None);
+            result.partly_sampled.insert(topic(0));
+            let found = request.condition(&result, false).unwrap();
+            assert_eq!((found.code, found.state), (Code::SchemaIds, state));
+            assert!(found.note().contains("replisome verify"));
+        }
+    }
+
+    #[test]
+    fn a_switch_waits_for_a_round_of_its_own_without_errors() {
+        let start = Instant::now();
+        let at = |seconds: u64| start + Duration::from_secs(seconds);
+        let request = request_at(at(100));
         let waits = |result: &RouteResult| {
             request.condition(result, false).is_some_and(|found| found.code.rule().effect(found.state) == Effect::Wait)
         };
