@@ -1,9 +1,11 @@
 //! Calls the schema registries for a *lane* (a copy thread), in another thread. So a slow registry delays only the
-//! partitions that wait for a schema.
+//! partitions that wait for a schema. Several topics are served at once, and the partitions of each in turn, so that
+//! they share their results.
 //!
 //! The queues need no limit, because each partition has at most one lookup in flight.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,8 +18,9 @@ use kafka::client::Clients;
 use kafka::client::batches::RequestId;
 use kafka::client::schemas::{KeyIds, Resolved, SchemaResolver, TopicPair};
 use kafka::error::{Error, ErrorKind};
-use kafka::registry::KeyedTopic;
+use kafka::registry::{KeyedTopic, map_in_threads};
 use kafka::transform::{Field, SchemaId, SchemaUse};
+use parking_lot::Mutex;
 
 use crate::host::{Turn, Work, receive};
 use crate::offsets::request::Assignment;
@@ -60,12 +63,12 @@ pub struct SchemaThread<C> {
     lookups: Receiver<Lookup>,
     responses: Sender<LookupResponse>,
     /// By the name and the incarnation of the route.
-    resolvers: BTreeMap<(RouteName, Revision), RouteResolver>,
+    resolvers: Mutex<BTreeMap<(RouteName, Revision), RouteResolver>>,
 }
 
 struct RouteResolver {
-    resolver: Box<dyn SchemaResolver>,
-    tables: TableGuard,
+    resolver: Arc<dyn SchemaResolver>,
+    tables: Arc<TableGuard>,
     /// The configurations of its running partitions.
     routes: Vec<Weak<RouteConfig>>,
 }
@@ -75,7 +78,7 @@ impl SchemaQueue {
         let (lookups, lookup_receiver) = unbounded();
         let (response_sender, responses) = unbounded();
         let thread =
-            SchemaThread { clients, lookups: lookup_receiver, responses: response_sender, resolvers: BTreeMap::new() };
+            SchemaThread { clients, lookups: lookup_receiver, responses: response_sender, resolvers: Mutex::default() };
         Self { lookups, responses, in_flight: 0, start_thread: Some(Box::new(move || start(thread))) }
     }
 
@@ -101,30 +104,52 @@ impl SchemaQueue {
 }
 
 impl<C: Clients> SchemaThread<C> {
-    fn serve(&mut self, Lookup { id, assignment, schemas }: Lookup) -> LookupResponse {
+    /// Serves this lookup and those that wait behind it.
+    fn serve_all(&self, first: Lookup) {
+        let mut by_topic = BTreeMap::<_, Vec<Lookup>>::new();
+        for lookup in std::iter::once(first).chain(self.lookups.try_iter()) {
+            let topic = lookup.assignment.upgrade().map(|assignment| assignment.grant.partition.topic.clone());
+            by_topic.entry(topic).or_default().push(lookup);
+        }
+        map_in_threads(&Vec::from_iter(by_topic.into_values()), |lookups| {
+            for lookup in lookups {
+                // If the lane has ended, the next turn notices that.
+                let _ = self.responses.send(self.serve(lookup));
+            }
+        });
+    }
+
+    fn serve(&self, Lookup { id, assignment, schemas }: &Lookup) -> LookupResponse {
         let mut resolutions = Vec::new();
-        for schema in schemas {
+        for &schema in schemas {
             let Some(assignment) = assignment.upgrade() else { break };
             let result =
                 self.resolve(&assignment, schema).map_err(|error| with_recovery_steps(error, &assignment.route));
             resolutions.push(Resolution { schema, result });
         }
-        LookupResponse { id, resolutions }
+        LookupResponse { id: *id, resolutions }
     }
 
-    fn resolve(&mut self, Assignment { route, grant }: &Assignment, schema: SchemaUse) -> Result<Resolved, Error> {
-        let key = (route.name.clone(), route.incarnation);
-        if !self.resolvers.contains_key(&key) {
-            // Remedies name the route that can be updated.
-            let name = route.recovers.as_ref().unwrap_or(&route.name);
-            let resolver = self.clients.schema_resolver(name, &route.source, &route.target, &route.options)?;
-            self.resolvers
-                .insert(key.clone(), RouteResolver { resolver, tables: Default::default(), routes: Vec::new() });
-        }
-        let RouteResolver { resolver, tables, routes } = self.resolvers.get_mut(&key).expect("just inserted");
+    fn resolver_of(&self, route: &Arc<RouteConfig>) -> Result<(Arc<dyn SchemaResolver>, Arc<TableGuard>), Error> {
+        let mut resolvers = self.resolvers.lock();
+        let RouteResolver { resolver, tables, routes } = match resolvers.entry((route.name.clone(), route.incarnation))
+        {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                // Remedies name the route that can be updated.
+                let name = route.recovers.as_ref().unwrap_or(&route.name);
+                let resolver = self.clients.schema_resolver(name, &route.source, &route.target, &route.options)?;
+                entry.insert(RouteResolver { resolver: resolver.into(), tables: Arc::default(), routes: Vec::new() })
+            }
+        };
         if !routes.iter().any(|known| known.as_ptr() == Arc::as_ptr(route)) {
             routes.push(Arc::downgrade(route));
         }
+        Ok((resolver.clone(), tables.clone()))
+    }
+
+    fn resolve(&self, Assignment { route, grant }: &Assignment, schema: SchemaUse) -> Result<Resolved, Error> {
+        let (resolver, tables) = self.resolver_of(route)?;
         let topics = TopicPair { source: grant.partition.topic.clone(), target: grant.target_topic.clone() };
         if !route.guards_tables || schema.field != Field::Key {
             return resolver.resolve(&topics, schema);
@@ -154,10 +179,10 @@ impl<C: Clients> SchemaThread<C> {
     }
 
     fn close_unused_resolvers(&mut self) {
-        for resolver in self.resolvers.values_mut() {
+        for resolver in self.resolvers.get_mut().values_mut() {
             resolver.routes.retain(|route| route.strong_count() > 0);
         }
-        self.resolvers.retain(|_, resolver| !resolver.routes.is_empty());
+        self.resolvers.get_mut().retain(|_, resolver| !resolver.routes.is_empty());
     }
 }
 
@@ -174,12 +199,7 @@ fn with_recovery_steps(error: Error, route: &RouteConfig) -> Error {
 impl<C: Clients> Work for SchemaThread<C> {
     fn turn(&mut self, timeout: Duration) -> Turn {
         match receive(&self.lookups, timeout) {
-            Ok(lookup) => {
-                let response = self.serve(lookup);
-                if self.responses.send(response).is_err() {
-                    return Turn::End;
-                }
-            }
+            Ok(lookup) => self.serve_all(lookup),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Turn::End,
         }

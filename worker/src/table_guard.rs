@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::ids::TopicName;
 use kafka::error::{Error, ErrorKind};
 use kafka::registry::KeyedTopic;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The leader reports a later change of the topic much sooner.
@@ -15,16 +16,18 @@ const HOLD_LIFETIME: Duration = Duration::from_secs(2);
 
 /// The last result for each topic of one route, and when it expires.
 #[derive(Default)]
-pub struct TableGuard(BTreeMap<TopicName, (Result<(), Error>, Instant)>);
+pub struct TableGuard(Mutex<BTreeMap<TopicName, Checked>>);
+
+type Checked = (Result<(), Error>, Instant);
 
 impl TableGuard {
     /// `find_broken` returns the topic if it would break. If that fails, a topic that has passed before passes again.
     pub fn check(
-        &mut self,
+        &self,
         topic: &TopicName,
         find_broken: impl FnOnce() -> Result<Option<KeyedTopic>, Error>,
     ) -> Result<(), Error> {
-        let has_passed = match self.0.get(topic) {
+        let has_passed = match self.0.lock().get(topic) {
             Some((result, expires_at)) if Instant::now() < *expires_at => return result.clone(),
             known => known.is_some_and(|(result, _)| result.is_ok()),
         };
@@ -37,7 +40,7 @@ impl TableGuard {
             Ok(None) | Err(_) => Ok(()),
         };
         let lifetime = if result.is_ok() { PASS_LIFETIME } else { HOLD_LIFETIME };
-        self.0.insert(topic.clone(), (result.clone(), Instant::now() + lifetime));
+        self.0.lock().insert(topic.clone(), (result.clone(), Instant::now() + lifetime));
         result
     }
 }
@@ -56,7 +59,7 @@ mod tests {
     async fn an_outage_holds_only_a_topic_that_has_never_passed() {
         let topic: TopicName = "table".parse().unwrap();
         let outage = || Err(Error::new(ErrorKind::Unreachable, "timeout"));
-        let mut guard = TableGuard::default();
+        let guard = TableGuard::default();
         assert!(guard.check(&topic, outage).is_err());
         advance(HOLD_LIFETIME).await;
         assert!(guard.check(&topic, || Ok(None)).is_ok());

@@ -24,7 +24,7 @@ use crate::error::{Error, ErrorKind};
 
 /// Below the 30 s after which Jetty, the server of Confluent's registry, closes a connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-/// More than any caller uses at once.
+/// As many as any caller uses at once.
 const IDLE_CONNECTIONS_MAX: usize = 16;
 
 /// Its connections belong to the runtime that has opened them. Cheap to clone.

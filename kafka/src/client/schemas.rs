@@ -10,8 +10,8 @@ use common::ids::{ClusterName, TopicName};
 use crate::error::{Error, ErrorKind};
 use crate::transform::{SchemaId, SchemaUse};
 
-/// A client of the schema registries of one route. Its calls block.
-pub trait SchemaResolver: Send {
+/// A client of the schema registries of one route. Its calls block. Those for different topics may run at once.
+pub trait SchemaResolver: Send + Sync {
     /// Returns the id that the copy of a record gets, after the target's registry has confirmed its schema. Registers
     /// the schema there if that is necessary. All callers get the same id.
     ///
@@ -19,14 +19,14 @@ pub trait SchemaResolver: Send {
     ///
     /// # Errors
     /// Why the record cannot be copied now, with the remedy.
-    fn resolve(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Resolved, Error>;
+    fn resolve(&self, topics: &TopicPair, schema: SchemaUse) -> Result<Resolved, Error>;
 
     /// For a key that `translate` leaves unchanged. `None` if it has a schema whose id means something else at the
     /// target, or nothing. It writes nothing.
     ///
     /// # Errors
     /// If the result is unknown.
-    fn check_key(&mut self, topics: &TopicPair, schema: SchemaUse) -> Result<Option<Resolved>, Error>;
+    fn check_key(&self, topics: &TopicPair, schema: SchemaUse) -> Result<Option<Resolved>, Error>;
 }
 
 /// The ids in kept keys that need a lookup.

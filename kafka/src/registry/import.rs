@@ -62,7 +62,7 @@ impl Replication<'_> {
         }
         // Applications at the target may use any subject that is not this topic's, so it becomes writable again.
         let is_shared = self.topics.is_none_or(|topics| topic_of(&subject.source) != Some(topics.source.as_str()));
-        let _mode_guard = is_shared.then(|| registries.shared_mode_lock.lock());
+        let _mode_guard = is_shared.then(|| registries.mode_lock(&subject.target).lock());
         if is_shared && let Some(outcome) = self.read_back(subject, version)? {
             return Ok(outcome);
         }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common::bug::{self, Bug};
@@ -15,6 +16,7 @@ use common::command;
 use common::ids::{RouteName, TopicName};
 use common::record_rules::IdMode;
 use common::route_options::RouteOptions;
+use parking_lot::Mutex;
 
 use super::client::{Registry, SubjectList, is_outage};
 use super::contexts::{ForeignSubject, foreign_subject, has_subject};
@@ -43,13 +45,13 @@ pub enum Location {
 
 /// The subjects of the source, as they were a moment ago.
 #[derive(Default)]
-pub struct RecentSubjects(Option<(SubjectList, Instant)>);
+pub struct RecentSubjects(Mutex<Option<(Arc<SubjectList>, Instant)>>);
 
 /// The search for one id.
 pub struct Locator<'a, 'r> {
     pub route: &'a RouteName,
     pub replication: &'a mut Replication<'r>,
-    pub subjects: &'a mut RecentSubjects,
+    pub subjects: &'a RecentSubjects,
     pub topics: &'a TopicPair,
     pub used: SchemaUse,
 }
@@ -65,7 +67,7 @@ enum Relation {
 }
 
 impl Locator<'_, '_> {
-    pub fn locate(mut self) -> Result<Location, Error> {
+    pub fn locate(self) -> Result<Location, Error> {
         let SchemaUse { field, id, .. } = self.used;
         if id == SchemaId::ApicurioHeader {
             let why = "ids in Apicurio's own headers are not supported; to copy such records unchanged, add \
@@ -123,13 +125,14 @@ impl Locator<'_, '_> {
     }
 
     /// Why consumers get another schema than the route's context has under the id.
-    fn in_other_context(&mut self) -> Result<String, Error> {
+    fn in_other_context(&self) -> Result<String, Error> {
         let SchemaUse { field, id, .. } = self.used;
         let source = &self.replication.registries.source;
         let topic = &self.topics.source;
-        let mut foreign = foreign_subject(self.subjects.get(source)?, topic, field);
+        let find = |age_max| self.subjects.get(source, age_max).map(|list| foreign_subject(&list, topic, field));
+        let mut foreign = find(LIST_LIFETIME)?;
         if foreign.is_none() {
-            foreign = foreign_subject(self.subjects.refresh(source)?, topic, field);
+            foreign = find(Duration::ZERO)?;
         }
         Ok(match foreign {
             Some(foreign) => foreign.explain(topic),
@@ -141,11 +144,11 @@ impl Locator<'_, '_> {
     }
 
     /// The field's subject in another context, unless there is a reason to look in the route's context.
-    fn only_foreign_subject(&mut self, associated: &BTreeSet<String>) -> Result<Option<ForeignSubject>, Error> {
+    fn only_foreign_subject(&self, associated: &BTreeSet<String>) -> Result<Option<ForeignSubject>, Error> {
         if self.is_topic_named() {
             return Ok(None);
         }
-        let list = self.subjects.get(&self.replication.registries.source)?;
+        let list = &*self.subjects.get(&self.replication.registries.source, LIST_LIFETIME)?;
         if has_subject(list, &self.topics.source, self.used.field) {
             return Ok(None);
         }
@@ -286,14 +289,11 @@ fn version_with(history: Vec<Rc<Version>>, id: SchemaId, schema: &Schema) -> Opt
 }
 
 impl RecentSubjects {
-    fn get(&mut self, source: &Registry) -> Result<&SubjectList, Error> {
-        match self.0.take().filter(|(_, read_at)| read_at.elapsed() < LIST_LIFETIME) {
-            Some(recent) => Ok(&self.0.insert(recent).0),
-            None => self.refresh(source),
+    fn get(&self, source: &Registry, age_max: Duration) -> Result<Arc<SubjectList>, Error> {
+        let mut recent = self.0.lock();
+        if let Some((list, _)) = recent.as_ref().filter(|(_, read_at)| read_at.elapsed() < age_max) {
+            return Ok(list.clone());
         }
-    }
-
-    fn refresh(&mut self, source: &Registry) -> Result<&SubjectList, Error> {
-        Ok(&self.0.insert((source.subjects()?, Instant::now())).0)
+        Ok(recent.insert((Arc::new(source.subjects()?), Instant::now())).0.clone())
     }
 }

@@ -1,6 +1,7 @@
 //! The two registries of a route, and what all threads that use them share.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 
 use common::ids::ClusterName;
@@ -9,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::client::Registry;
 use super::names::{Contexts, NamePatterns};
+use super::threads::THREADS_MAX;
 use crate::error::{Error, ErrorKind};
 
 pub struct Registries {
@@ -19,8 +21,8 @@ pub struct Registries {
     pub(super) schema_topics: NamePatterns,
     /// Held while a version is written. Registries assign ids one at a time, and Apicurio fails on concurrent writes.
     pub(super) write_lock: Arc<Mutex<()>>,
-    /// Held while a subject that several topics may need is in IMPORT mode. It is taken before `write_lock`.
-    pub(super) shared_mode_lock: Mutex<()>,
+    /// By the hash of a subject. With twice as many as threads, few subjects wait for another one.
+    mode_locks: [Mutex<()>; 2 * THREADS_MAX],
     /// Why nothing more is imported: the target has assigned an id of its own.
     pub(super) import_failure: OnceLock<String>,
     /// The names of settings that the target has accepted without storing them. They are not sent again.
@@ -45,7 +47,7 @@ impl Registries {
             patterns: NamePatterns::new(&options.subjects).map_err(invalid)?,
             schema_topics: NamePatterns::new(&options.schema_topics).map_err(invalid)?,
             write_lock,
-            shared_mode_lock: Mutex::default(),
+            mode_locks: std::array::from_fn(|_| Mutex::default()),
             import_failure: OnceLock::new(),
             ignored_settings: Mutex::default(),
             sent_repeats: Mutex::default(),
@@ -56,6 +58,12 @@ impl Registries {
     pub fn set_background(&self, is_background: bool) {
         self.source.set_background(is_background);
         self.target.set_background(is_background);
+    }
+
+    /// Held while a subject that several topics may need is in IMPORT mode. It is taken before `write_lock`.
+    pub(super) fn mode_lock(&self, subject: &str) -> &Mutex<()> {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(subject);
+        &self.mode_locks[hash as usize % self.mode_locks.len()]
     }
 
     pub(super) fn ignores(&self, id: i32) -> bool {

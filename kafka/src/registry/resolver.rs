@@ -1,6 +1,7 @@
 //! Resolves the schema ids of records, and caches the results.
 //!
 //! An id has a meaning only together with its topic and field, so each key of a cache has these.
+//! Only the key index and the list of subjects are locked during a request, so that one thread reads them for all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -10,6 +11,7 @@ use std::time::{Duration, Instant};
 use common::ids::{RouteName, TopicName};
 use common::printable;
 use common::record_rules::IdMode;
+use parking_lot::Mutex;
 
 use super::client::Registry;
 use super::key_index::KeyIndex;
@@ -36,16 +38,16 @@ pub struct Resolver {
     route: RouteName,
     registries: Registries,
     subjects: RecentSubjects,
-    cache: BTreeMap<(TopicPair, SchemaUse), Entry>,
+    cache: Mutex<BTreeMap<(TopicPair, SchemaUse), Entry>>,
     /// The `Schema::text_hash` that each id had in a source topic when it was first resolved.
-    source_hashes: BTreeMap<(TopicName, Field, SchemaId), u64>,
-    key_index: KeyIndex,
+    source_hashes: Mutex<BTreeMap<(TopicName, Field, SchemaId), u64>>,
+    key_index: Mutex<KeyIndex>,
     /// When each source topic last had a key with neither a subject nor a schema. No other topic needs the index.
-    indexed_topics: BTreeMap<TopicName, Instant>,
+    indexed_topics: Mutex<BTreeMap<TopicName, Instant>>,
     /// The results of `compare_key`, and when they expire.
-    compared_keys: BTreeMap<(TopicPair, SchemaUse), (Confirmation, Instant)>,
+    compared_keys: Mutex<BTreeMap<(TopicPair, SchemaUse), (Confirmation, Instant)>>,
     /// The fields whose alias is copied, or that have none. The leader follows later changes.
-    checked_aliases: BTreeSet<(TopicPair, Field)>,
+    checked_aliases: Mutex<BTreeSet<(TopicPair, Field)>>,
 }
 
 #[derive(Clone)]
@@ -82,56 +84,54 @@ impl Resolver {
             route,
             registries,
             subjects: RecentSubjects::default(),
-            cache: BTreeMap::new(),
-            source_hashes: BTreeMap::new(),
-            key_index: KeyIndex::default(),
-            indexed_topics: BTreeMap::new(),
-            compared_keys: BTreeMap::new(),
-            checked_aliases: BTreeSet::new(),
+            cache: Mutex::default(),
+            source_hashes: Mutex::default(),
+            key_index: Mutex::default(),
+            indexed_topics: Mutex::default(),
+            compared_keys: Mutex::default(),
+            checked_aliases: Mutex::default(),
         }
     }
 
-    /// Writes nothing.
-    ///
     /// Unless a subject or the operator says that keys have schemas, an id counts only if the index has it.
-    fn look_up(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
+    fn look_up(&self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
         if used.kept_key_id().is_none() || self.registries.schema_topics.matches(topics.source.as_str()) {
             return self.look_up_id(topics, used);
         }
         if !self.has_binary_keys(&topics.source) {
             match self.look_up_id(topics, used) {
                 Ok(Resolution::NoSchema) => {}
-                Err(_) if self.indexed_topics.contains_key(&topics.source) => {}
+                Err(_) if self.indexed_topics.lock().contains_key(&topics.source) => {}
                 Ok(hold @ Resolution::Impossible(_)) => {
                     // The keys may have got a subject.
-                    self.indexed_topics.remove(&topics.source);
+                    self.indexed_topics.lock().remove(&topics.source);
                     return Ok(hold);
                 }
                 result => return result,
             }
-            self.indexed_topics.insert(topics.source.clone(), Instant::now());
+            self.indexed_topics.lock().insert(topics.source.clone(), Instant::now());
         }
         let Some(ids) = self.index_without(used.id) else { return self.look_up_id(topics, used) };
         // The next index may have the id, and an earlier result must not hide its schema then.
-        self.cache.remove(&(topics.clone(), used));
+        self.cache.lock().remove(&(topics.clone(), used));
         Ok(Resolution::BinaryKeys(ids))
     }
 
     /// It expires, because the keys can get a subject.
     fn has_binary_keys(&self, topic: &TopicName) -> bool {
-        self.indexed_topics.get(topic).is_some_and(|seen_at| seen_at.elapsed() < CONFIRM_AFTER)
+        self.indexed_topics.lock().get(topic).is_some_and(|seen_at| seen_at.elapsed() < CONFIRM_AFTER)
     }
 
-    fn index_without(&mut self, id: SchemaId) -> Option<KeyIds> {
-        self.key_index.without(&self.registries.source, id)
+    fn index_without(&self, id: SchemaId) -> Option<KeyIds> {
+        self.key_index.lock().without(&self.registries.source, id)
     }
 
     /// What the id of a key means at the target. `Absent` if the source has no such schema for keys.
-    fn compare_key(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Confirmation, Error> {
+    fn compare_key(&self, topics: &TopicPair, used: SchemaUse) -> Result<Confirmation, Error> {
         let may_write = || false;
         let mut replication = Replication::new(&self.registries, IdMode::Translate, Some(topics), &may_write);
         let locator =
-            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
+            Locator { route: &self.route, replication: &mut replication, subjects: &self.subjects, topics, used };
         let Location::Found { subject, version, .. } = locator.locate()? else { return Ok(Confirmation::Absent) };
         if subject.source.ends_with("-value") {
             return Ok(Confirmation::Absent);
@@ -140,9 +140,10 @@ impl Resolver {
         Ok(if is_same { Confirmation::Same } else { Confirmation::Other })
     }
 
-    fn look_up_id(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
+    fn look_up_id(&self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
         let started_at = Instant::now();
-        let result = match self.cache.get(&(topics.clone(), used)).cloned() {
+        let cached = self.cache.lock().get(&(topics.clone(), used)).cloned();
+        let result = match cached {
             Some(entry) if started_at < entry.expires_at => return entry.result,
             expired => self.renew(topics, used, expired),
         };
@@ -151,11 +152,10 @@ impl Resolver {
     }
 
     /// Only the response of a registry takes a known id away.
-    fn renew(&mut self, topics: &TopicPair, used: SchemaUse, expired: Option<Entry>) -> Result<Resolution, Error> {
-        let at_source = match self.source_hashes.get(&(topics.source.clone(), used.field, used.id)) {
-            Some(hash) => confirm(&self.registries.source, &topics.source, used, *hash),
-            None => Confirmation::Unknown,
-        };
+    fn renew(&self, topics: &TopicPair, used: SchemaUse, expired: Option<Entry>) -> Result<Resolution, Error> {
+        let source_hash = self.source_hashes.lock().get(&(topics.source.clone(), used.field, used.id)).copied();
+        let at_source = source_hash
+            .map_or(Confirmation::Unknown, |hash| confirm(&self.registries.source, &topics.source, used, hash));
         if at_source == Confirmation::Other {
             return self.reassigned(topics, used);
         }
@@ -170,16 +170,17 @@ impl Resolver {
             Some(Entry { result: Ok(Resolution::NoSchema), .. }) => {
                 self.replicate(topics, used, false).or(Ok(Resolution::NoSchema))
             }
-            _ => self.replicate(topics, used, false),
+            // An import needs no jitter, and so no second reading.
+            _ => self.replicate(topics, used, used.mode == IdMode::Keep),
         }
     }
 
     /// The source responds with another schema than before: from another context, or because it was rebuilt.
-    fn reassigned(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
+    fn reassigned(&self, topics: &TopicPair, used: SchemaUse) -> Result<Resolution, Error> {
         let may_write = || false;
         let mut replication = Replication::new(&self.registries, used.mode, Some(topics), &may_write);
         let locator =
-            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
+            Locator { route: &self.route, replication: &mut replication, subjects: &self.subjects, topics, used };
         let why = match locator.locate()? {
             Location::Unknown(why) => why,
             Location::Found { .. } | Location::NoSchema => format!(
@@ -191,45 +192,40 @@ impl Resolver {
         Ok(Resolution::Impossible(why))
     }
 
-    fn copy_alias(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<(), Error> {
+    fn copy_alias(&self, topics: &TopicPair, used: SchemaUse) -> Result<(), Error> {
         let key = (topics.clone(), used.field);
-        if !self.checked_aliases.contains(&key) {
+        if !self.checked_aliases.lock().contains(&key) {
             Replication::new(&self.registries, used.mode, Some(topics), &|| true)
                 .replicate_alias_of(topics, used.field)?;
-            self.checked_aliases.insert(key);
+            self.checked_aliases.lock().insert(key);
         }
         Ok(())
     }
 
-    fn remember(
-        &mut self,
-        topics: &TopicPair,
-        used: SchemaUse,
-        result: &Result<Resolution, Error>,
-        started_at: Instant,
-    ) {
+    fn remember(&self, topics: &TopicPair, used: SchemaUse, result: &Result<Resolution, Error>, started_at: Instant) {
         let lifetime = match result {
             Ok(Resolution::Present(..) | Resolution::NoSchema) => CONFIRM_AFTER,
             _ => FAILURE_LIFETIME.max(started_at.elapsed()),
         };
-        if self.cache.len() >= CACHE_ENTRIES_MAX {
+        let mut cache = self.cache.lock();
+        if cache.len() >= CACHE_ENTRIES_MAX {
             // Binary keys can look like any number of ids. They must not displace the real ones.
-            self.cache.retain(|_, entry| matches!(entry.result, Ok(Resolution::Present(..))));
-            while self.cache.len() > CACHE_ENTRIES_MAX / 2 {
-                self.cache.pop_first();
+            cache.retain(|_, entry| matches!(entry.result, Ok(Resolution::Present(..))));
+            while cache.len() > CACHE_ENTRIES_MAX / 2 {
+                cache.pop_first();
             }
         }
-        self.cache.insert(
+        cache.insert(
             (topics.clone(), used),
             Entry { result: result.clone(), expires_at: Instant::now() + lifetime, is_tentative: false },
         );
     }
 
-    fn replicate(&mut self, topics: &TopicPair, used: SchemaUse, writes: bool) -> Result<Resolution, Error> {
+    fn replicate(&self, topics: &TopicPair, used: SchemaUse, writes: bool) -> Result<Resolution, Error> {
         let may_write = || writes;
         let mut replication = Replication::new(&self.registries, used.mode, Some(topics), &may_write);
         let locator =
-            Locator { route: &self.route, replication: &mut replication, subjects: &mut self.subjects, topics, used };
+            Locator { route: &self.route, replication: &mut replication, subjects: &self.subjects, topics, used };
         let (subject, version, is_ambiguous) = match locator.locate()? {
             Location::Found { subject, version, is_ambiguous } => (subject, version, is_ambiguous),
             Location::NoSchema => return Ok(Resolution::NoSchema),
@@ -251,15 +247,16 @@ impl Resolver {
         let is_tentative = subject.source != subject_of(&topics.source, used.field);
         for original in &histories.source {
             let sibling = SchemaUse { id: SchemaId::Number(original.id), ..used };
-            if self.source_hashes.len() < CACHE_ENTRIES_MAX {
+            if self.source_hashes.lock().len() < CACHE_ENTRIES_MAX {
                 self.source_hashes
+                    .lock()
                     .entry((topics.source.clone(), used.field, sibling.id))
                     .or_insert(original.schema.text_hash());
             }
             let Some(copy) = histories.copy_of(original) else { continue };
             let result = Ok(Resolution::Present(SchemaId::Number(copy.id), copy.schema.text_hash()));
             let entry = Entry { result, expires_at: Instant::now(), is_tentative };
-            self.cache.entry((topics.clone(), sibling)).or_insert(entry);
+            self.cache.lock().entry((topics.clone(), sibling)).or_insert(entry);
         }
         Ok(resolution)
     }
@@ -328,7 +325,7 @@ fn resolution(
 }
 
 impl SchemaResolver for Resolver {
-    fn resolve(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Resolved, Error> {
+    fn resolve(&self, topics: &TopicPair, used: SchemaUse) -> Result<Resolved, Error> {
         let mut resolution = self.look_up(topics, used)?;
         if matches!(resolution, Resolution::Missing) {
             if used.mode == IdMode::Translate {
@@ -351,30 +348,32 @@ impl SchemaResolver for Resolver {
         }
     }
 
-    fn check_key(&mut self, topics: &TopicPair, used: SchemaUse) -> Result<Option<Resolved>, Error> {
+    fn check_key(&self, topics: &TopicPair, used: SchemaUse) -> Result<Option<Resolved>, Error> {
         if self.has_binary_keys(&topics.source)
             && let Some(ids) = self.index_without(used.id)
         {
             return Ok(Some(Resolved::BinaryKeys(ids)));
         }
         let key = (topics.clone(), used);
-        let found = match self.compared_keys.get(&key).copied() {
+        let cached = self.compared_keys.lock().get(&key).copied();
+        let found = match cached {
             Some((found, expires_at)) if Instant::now() < expires_at => found,
             expired => {
                 let earlier = expired.map(|(found, _)| found);
                 let found = self.compare_key(topics, used).or_else(|error| earlier.ok_or(error))?;
                 let lifetime = if found == Confirmation::Same { CONFIRM_AFTER } else { FAILURE_LIFETIME };
-                if self.compared_keys.len() >= CACHE_ENTRIES_MAX {
-                    self.compared_keys.pop_last();
+                let mut compared_keys = self.compared_keys.lock();
+                if compared_keys.len() >= CACHE_ENTRIES_MAX {
+                    compared_keys.pop_last();
                 }
-                self.compared_keys.insert(key, (found, Instant::now() + lifetime));
+                compared_keys.insert(key, (found, Instant::now() + lifetime));
                 found
             }
         };
         if found == Confirmation::Absent
             && let Some(ids) = self.index_without(used.id)
         {
-            self.indexed_topics.insert(topics.source.clone(), Instant::now());
+            self.indexed_topics.lock().insert(topics.source.clone(), Instant::now());
             return Ok(Some(Resolved::BinaryKeys(ids)));
         }
         Ok((found != Confirmation::Other).then_some(Resolved::Id(used.id)))

@@ -5,7 +5,7 @@ use std::thread;
 use parking_lot::Mutex;
 
 /// Also the number of concurrent requests of a route.
-pub const THREADS_MAX: usize = 8;
+pub const THREADS_MAX: usize = 16;
 
 /// Begins the items in their order, and returns the results in any order.
 pub fn map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {

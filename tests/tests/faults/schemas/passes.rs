@@ -386,7 +386,7 @@ fn a_conflict_that_a_comparison_has_not_reached_is_unknown_and_then_held_without
 
     route.pass(&[Conflict]);
     let used = SchemaUse { field: Field::Value, ..SchemaUse::kept_key(id) };
-    let mut resolver = Resolver::new("route".parse().unwrap(), route.registries);
+    let resolver = Resolver::new("route".parse().unwrap(), route.registries);
     let hold = resolver.resolve(&pair("sales", "sales"), used).unwrap_err();
     assert!(hold.text.contains("means another schema"), "{hold}");
     assert_eq!(east.writes(), writes);

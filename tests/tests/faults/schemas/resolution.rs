@@ -44,7 +44,7 @@ fn random_data_without_schemas_is_never_changed_and_each_remedy_releases_it() {
             schema_topics: vec!["sales".to_owned()],
             ..mode(schemas)
         };
-        let mut worker = sites.worker(&options);
+        let worker = sites.worker(&options);
         for _ in 0..RECORDS_PER_ROUND {
             let original = body(&random_data(&mut random), &random_data(&mut random));
             // The remedies apply to this record only, or the first one would hide all later records.
@@ -180,7 +180,7 @@ fn an_association_gives_schemas_only_to_its_field() {
     assert!(reason.contains(update), "{reason}");
 
     sites.west.associate(TOPIC, "sales-value");
-    let mut worker = sites.worker(&options);
+    let worker = sites.worker(&options);
     assert_eq!(worker.copy(&with_value(id)), Ok(with_value(6)));
     assert_eq!(sites.east.schema_as_consumer("sales-value", 6), sites.west.schema_as_consumer("sales-value", id));
     let reason = worker.copy(&body(&framed(id, b"key"), b"text")).unwrap_err();
@@ -193,7 +193,7 @@ fn the_record_name_of_the_keys_makes_no_id_of_a_number() {
     sites.east.occupy_ids(5);
     let key = framed(sites.west.register("pay-shop.Buyer", &avro("Buyer")), b"a buyer");
     let number = 20_000_000_i64.to_be_bytes();
-    let mut worker = sites.worker(&mode(Schemas::Translate));
+    let worker = sites.worker(&mode(Schemas::Translate));
     for value in [number.to_vec(), number.repeat(2)] {
         let reason = worker.copy(&body(&key, &value)).unwrap_err();
         assert!(reason.contains("--schema-topics") && reason.contains("--schemaless-topics"), "{reason}");
@@ -202,7 +202,7 @@ fn the_record_name_of_the_keys_makes_no_id_of_a_number() {
     for data in [&b"a payment"[..], b"ann"] {
         let original = body(&key, &framed(id, data));
         assert!(worker.copy(&original).unwrap_err().contains("--schema-topics"));
-        let mut naming = sites.worker(&mode(Schemas::Translate).assuming_schemas());
+        let naming = sites.worker(&mode(Schemas::Translate).assuming_schemas());
         assert_eq!(naming.copy(&original), Ok(body(&key, &framed(6, data))));
         for key in [&b"text"[..], &7_i64.to_be_bytes()] {
             assert_eq!(worker.copy(&body(key, &framed(id, data))), Ok(body(key, &framed(6, data))));
@@ -226,7 +226,7 @@ fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_ke
     let with_key = |id| body(&framed(id, b"key"), b"text");
     let id = sites.west.register("shop.Key", &avro("Key"));
     let rare = sites.west.register("shop.RareKey", &avro("RareKey"));
-    let mut worker = sites.worker(&mode(Schemas::Copy));
+    let worker = sites.worker(&mode(Schemas::Copy));
     // The first may be the id of an erased version.
     for id in [99, id] {
         assert_eq!(worker.copy(&with_key(id)), Ok(with_key(id)));
@@ -246,7 +246,7 @@ fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_ke
 
     // In a named topic, each id is looked up.
     let later = sites.west.register("shop.LaterKey", &avro("LaterKey"));
-    let mut worker = sites.worker(&mode(Schemas::Copy).assuming_schemas());
+    let worker = sites.worker(&mode(Schemas::Copy).assuming_schemas());
     for id in (100..120).chain([later]) {
         assert_eq!(worker.copy(&with_key(id)), Ok(with_key(id)));
     }
@@ -257,7 +257,7 @@ fn copy_imports_the_record_names_of_keys_and_sends_no_request_for_each_binary_ke
 fn a_key_schema_that_is_newer_than_the_index_precedes_its_record() {
     let sites = Sites::start();
     let last = sites.west.register("sales-value", &avro("Sale"));
-    let Worker { topics, mut resolver, .. } = sites.worker(&mode(Schemas::Copy));
+    let Worker { topics, resolver, .. } = sites.worker(&mode(Schemas::Copy));
     let false_id = last + 5;
     let resolved = resolver.resolve(&topics, SchemaUse::kept_key(false_id));
     let Ok(Resolved::BinaryKeys(needing_lookup)) = resolved else { panic!("{resolved:?}") };
@@ -304,7 +304,7 @@ impl Sites {
 
 impl Worker {
     /// The body of the copy, or why the record is held.
-    fn copy(&mut self, body: &[u8]) -> Result<Vec<u8>, String> {
+    fn copy(&self, body: &[u8]) -> Result<Vec<u8>, String> {
         let record = RawRecord { offset: 0, timestamp_ms: 0, body };
         let mut ids = BTreeMap::new();
         let mut buffer = BytesMut::new();
