@@ -42,6 +42,8 @@ pub struct Judge {
     has_subject: OnceCell<bool>,
     source_ids: BTreeMap<SchemaId, Option<(Fingerprint, Evidence)>>,
     target_ids: BTreeMap<SchemaId, Option<Fingerprint>>,
+    /// For each side. These ids count only once a compared record has them.
+    prefetched: [BTreeMap<SchemaId, Fingerprint>; 2],
     /// For each side, by subject and version.
     references: [BTreeMap<(String, i32), Option<Canonical>>; 2],
     false_ids: usize,
@@ -81,6 +83,7 @@ impl Judge {
             has_subject: OnceCell::new(),
             source_ids: BTreeMap::new(),
             target_ids: BTreeMap::new(),
+            prefetched: Default::default(),
             references: Default::default(),
             false_ids: 0,
             has_skipped_ids: false,
@@ -94,6 +97,22 @@ impl Judge {
     #[must_use]
     pub fn waiting_for_followers(self, has_waited_in_vain: Arc<AtomicBool>) -> Self {
         Self { has_waited_in_vain: Some(has_waited_in_vain), ..self }
+    }
+
+    /// Sends the requests for an id in advance, if the field is known to have schemas. It changes no result.
+    ///
+    /// # Errors
+    /// If a request fails. A comparison then repeats it.
+    pub fn prefetch(&mut self, side: Side, id: SchemaId) -> Result<(), Error> {
+        if self.is_schemaless || self.ignores(id) || !self.is_declared(id)? {
+            return Ok(());
+        }
+        if let Some(schema) = self.schema_now(side, id)?
+            && let Some(canonical) = self.canonical(side, &schema, 0)?
+        {
+            self.prefetched[side as usize].insert(id, canonical.fingerprint);
+        }
+        Ok(())
     }
 
     /// Looks at an original key that `copy` keeps. Without a subject it may be binary data, so it gets no verdict.
@@ -177,8 +196,9 @@ impl Judge {
         if self.ignores(id) || !self.may_look_up(id)? {
             return Ok(None);
         }
-        let mut found = None;
-        if let Some(schema) = self.schema(Side::Source, id)?
+        let mut found = self.prefetched[Side::Source as usize].get(&id).map(|known| (*known, Evidence::Certain));
+        if found.is_none()
+            && let Some(schema) = self.schema(Side::Source, id)?
             && let Some(canonical) = self.canonical(Side::Source, &schema, 0)?
         {
             found = Some((canonical.fingerprint, self.evidence(id, &schema)?));
@@ -263,6 +283,9 @@ impl Judge {
     }
 
     fn fingerprint(&mut self, side: Side, id: SchemaId) -> Result<Option<Fingerprint>, Error> {
+        if let Some(known) = self.prefetched[side as usize].get(&id) {
+            return Ok(Some(*known));
+        }
         let Some(schema) = self.schema(side, id)? else { return Ok(None) };
         Ok(self.canonical(side, &schema, 0)?.map(|canonical| canonical.fingerprint))
     }

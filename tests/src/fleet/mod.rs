@@ -33,7 +33,7 @@ pub use waits::problems_of;
 use crate::child::Signal;
 use crate::kafka_cluster::KafkaCluster;
 use crate::schema_registry;
-use relay::Relay;
+pub use relay::Relay;
 
 /// Longest time for any action of a healthy fleet on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);

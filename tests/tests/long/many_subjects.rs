@@ -3,14 +3,19 @@
 use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::Fleet;
+use replisome_tests::fleet::{Fleet, Link, Relay};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::process::Replisome;
-use replisome_tests::schema_registry::{Apicurio, Client, FakeRegistry, avro};
+use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::schema_registry::{Apicurio, Client, FakeRegistry, avro, framed};
 use replisome_tests::wait;
 use serde_json::json;
 
 const SUBJECTS: usize = 2_000;
+const TOPICS: usize = 200;
+const ROUND_TRIP: Duration = Duration::from_millis(60);
+/// It includes one confirmation of the workers' ids.
+const IDLE_TIME: Duration = Duration::from_secs(30);
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
@@ -49,6 +54,75 @@ fn three_hundred_subjects_switch_with_default_settings_within_a_quota() {
     }
     let throttled = source.throttled_count() + target.throttled_count();
     assert!(throttled <= 32, "{throttled} requests were throttled");
+}
+
+#[test]
+fn two_hundred_topics_with_distant_registries_are_copied_timed() {
+    migrate_topics("copy");
+}
+
+#[test]
+fn two_hundred_topics_with_distant_registries_are_translated_timed() {
+    migrate_topics("translate");
+}
+
+/// With the default rate limit.
+fn migrate_topics(schemas: &str) {
+    let name = format!("distant-subjects-{schemas}");
+    let source = FakeRegistry::start();
+    let target = FakeRegistry::start();
+    let (west, east) = shared();
+    let topics = Vec::from_iter((0..TOPICS).map(|number| format!("{name}.{number:03}")));
+    Admin::new(west.bootstrap()).create_topics(&topics);
+    let producer = Producer::new(west.bootstrap());
+    for (number, topic) in topics.iter().enumerate() {
+        let id = source.register(&format!("{topic}-value"), &avro(&format!("Event{number}")));
+        producer.send(topic, &NewRecord::new(0, "key", framed(id, b"an event")));
+    }
+    producer.flush();
+    let fleet = Fleet::start(1, 1);
+    let _relays = [("west", west, &source), ("east", east, &target)].map(|(cluster, kafka, registry)| {
+        let relay = Relay::to(registry.url().trim_start_matches("http://"));
+        relay.set_link(Link { round_trip: ROUND_TRIP, bits_per_second: None });
+        let url = format!("http://{}", relay.address());
+        fleet.ok(&["cluster", "add", cluster, "--bootstrap", kafka.bootstrap(), "--schema-registry", &url]);
+        relay
+    });
+    let requests = || source.request_count() + target.request_count();
+    let measure = |what: &str, command: &[&str], limit: Duration| {
+        let started = Instant::now();
+        let before = requests();
+        let controllers = fleet.addresses().join(",");
+        let mut process = Replisome::start([command, &["--controllers", controllers.as_str()]].concat());
+        process.wait_for_code(0, 5 * limit);
+        let what = format!("{what} of {TOPICS} topics with {schemas} ({} requests)", requests() - before);
+        time_limit::check(&what, started.elapsed(), limit);
+    };
+
+    let include = format!("{name}.*");
+    fleet.ok(&[
+        "route",
+        "add",
+        &name,
+        "--source",
+        "west",
+        "--target",
+        "east",
+        "--include",
+        &include,
+        "--schemas",
+        schemas,
+    ]);
+    measure("the copy", &["route", "wait", &name, "--timeout", "5m"], LIMIT);
+    measure("verify", &["verify", "--route", &name], LIMIT / 4);
+    let before = requests();
+    wait::pass(IDLE_TIME);
+    eprintln!(
+        "idle with {schemas}: {} requests a second to both registries",
+        (requests() - before) as u64 / IDLE_TIME.as_secs()
+    );
+    measure("the switch", &["route", "switch", &name, "--wait", "5m"], LIMIT);
+    assert_eq!(target.get("/subjects"), source.get("/subjects"));
 }
 
 fn replicate_subjects(schemas: &str, target: &Client) {

@@ -13,6 +13,7 @@ mod blocked;
 mod compare;
 mod comparer;
 mod feed;
+mod id_samples;
 mod job;
 mod plan;
 mod progress;

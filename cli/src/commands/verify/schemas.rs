@@ -15,9 +15,10 @@ use kafka::client::Clients;
 use kafka::client::schemas::TopicPair;
 use kafka::clients::KafkaClients;
 use kafka::error::Error;
-use kafka::registry::{Judge, Registries, Registry, Verdict};
+use kafka::registry::{Judge, Registries, Registry, Verdict, map_in_threads};
 use kafka::transform::{ComparableId, Field, FoundId, SchemaId};
 
+use super::id_samples::IdSample;
 use super::plan::Plan;
 
 #[derive(Default)]
@@ -56,6 +57,18 @@ impl SchemaComparison {
             }
             found.id
         }))
+    }
+
+    /// Looks up the ids of several topics at once. The comparison would wait for each in turn. It repeats what fails here.
+    pub fn prefetch(&self, plan: &Plan, samples: &[IdSample]) {
+        let mut state = self.0.borrow_mut();
+        let Ok(registries) = state.registries(plan) else { return };
+        let has_waited_in_vain = state.has_waited_in_vain.clone();
+        state.judges.extend(map_in_threads(samples, |IdSample { topics, ids }| {
+            let mut judges = judges_of(&registries, topics, &has_waited_in_vain);
+            let _ = ids.iter().try_for_each(|&(side, field, id)| judges[field as usize].prefetch(side, id));
+            (topics.source.clone(), judges)
+        }));
     }
 
     /// Fails if a lookup has failed, because the comparisons then mean nothing.
@@ -141,10 +154,7 @@ impl State {
         if !self.judges.contains_key(topic) {
             let registries = self.registries(plan)?;
             let topics = TopicPair { source: topic.clone(), target: partition.target.topic.clone() };
-            let judges = FIELDS.map(|field| {
-                Judge::new(registries.clone(), topics.clone(), field)
-                    .waiting_for_followers(self.has_waited_in_vain.clone())
-            });
+            let judges = judges_of(&registries, &topics, &self.has_waited_in_vain);
             self.judges.insert(topic.clone(), judges);
         }
         Ok(&mut self.judges.get_mut(topic).expect("just inserted")[field as usize])
@@ -160,4 +170,10 @@ impl State {
         let registries = Registries::new(registry(&plan.source)?, registry(&plan.target)?, &plan.options)?;
         Ok(self.registries.insert(Arc::new(registries)).clone())
     }
+}
+
+fn judges_of(registries: &Arc<Registries>, topics: &TopicPair, has_waited_in_vain: &Arc<AtomicBool>) -> [Judge; 2] {
+    FIELDS.map(|field| {
+        Judge::new(registries.clone(), topics.clone(), field).waiting_for_followers(has_waited_in_vain.clone())
+    })
 }

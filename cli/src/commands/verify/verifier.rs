@@ -13,6 +13,7 @@ use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::reason::Side;
 use common::record_rules::RuleHistory;
+use common::route_options::Schemas;
 use controller::compare::keys::read_other_sources;
 use controller::compare::{CopiedPartition, time_lookup};
 use controller::leader::topics::configs::is_compacted;
@@ -34,7 +35,7 @@ use super::plan::Plan;
 use super::progress::VerifyProgress;
 use super::report::Report;
 use super::schemas::SchemaComparison;
-use super::waves;
+use super::{id_samples, waves};
 use crate::output;
 use crate::output::failure::Failure;
 
@@ -232,6 +233,9 @@ impl<'a> Verifier<'a> {
         let progress = RefCell::new(VerifyProgress::start(jobs.iter().map(|job| job.extent.source.clone()).collect()));
         // Partitions of a similar size end at a similar time.
         jobs.sort_by_key(Job::offsets);
+        if self.plan.options.schemas != Schemas::None {
+            self.schemas.prefetch(self.plan, &id_samples::read(&self.reader, &self.budget(), &jobs));
+        }
         let weight = |job: &Job| waves::weight(job.offsets(), job.is_interleaved && !job.settings.is_compacted);
         let mut outcomes: Vec<Outcome> = Vec::new();
         while outcomes.len() < jobs.len() {

@@ -108,6 +108,22 @@ fn a_record_name_beside_the_subject_of_a_topic_is_wrong_in_a_context() {
     }
 }
 
+#[test]
+fn prefetched_ids_need_no_further_request_and_count_only_once_they_are_compared() {
+    let [west, east] = [Variant::Confluent; 2].map(FakeRegistry::start_as);
+    let original = found(Field::Value, west.register("pay-value", &avro("Payment")));
+    let [other, copy] = ["Refund", "Payment"].map(|name| SchemaId::Number(east.register(name, &avro(name))));
+    let mut judge = judge_of(&west, &east, Field::Value);
+    for (side, id) in [(Side::Source, original.id), (Side::Target, other), (Side::Target, copy)] {
+        judge.prefetch(side, id).unwrap();
+    }
+    let requests = west.request_count() + east.request_count();
+    assert_eq!(judge.compare(original, copy), Ok(Verdict::Same));
+    assert!(judge.unmatched_target_ids().is_empty());
+    assert_eq!(judge.compare(original, other), Ok(Verdict::Wrong));
+    assert_eq!(west.request_count() + east.request_count(), requests);
+}
+
 fn found(field: Field, id: i32) -> FoundId {
     FoundId { field, id: SchemaId::Number(id), may_be_integer: false }
 }
