@@ -45,7 +45,7 @@ impl ContextCheck<'_> {
             let topic = &pair.source;
             let may_have_schemas = has_shared_subjects
                 || self.schema_topics.matches(topic.as_str())
-                || has_subject(self.at_source, topic, Field::Value);
+                || self.at_source.has_subject(topic, Field::Value);
             let at_source = [Field::Value, Field::Key].map(|field| self.check_source(topic, field, &contexts));
             let mut finding = at_source.into_iter().flatten().min_by_key(|it| it.kind != FindingKind::OtherContext);
             if finding.is_none() && may_have_schemas {
@@ -62,7 +62,7 @@ impl ContextCheck<'_> {
 
     fn check_source(&self, topic: &TopicName, field: Field, contexts: &Contexts) -> Option<Finding> {
         let foreign = foreign_subject(self.at_source, topic, field)?;
-        let is_local = has_subject(self.at_source, topic, field) || self.linked.contains(&subject_of(topic, field));
+        let is_local = self.at_source.has_subject(topic, field) || self.linked.contains(&subject_of(topic, field));
         if !is_local && !self.schema_topics.matches(topic.as_str()) {
             return Some(Finding::new(FindingKind::OtherContext, &foreign.explain(topic)));
         }
@@ -132,9 +132,11 @@ impl ForeignSubject {
     }
 }
 
-/// Whether the route's context has a subject that is named after this field of a topic.
-pub(super) fn has_subject(list: &SubjectList, topic: &TopicName, field: Field) -> bool {
-    with_prefix_of(list, topic).any(|name| is_named_after(name, topic, field))
+impl SubjectList {
+    /// Whether the route's context has a subject that is named after this field of a topic. No list shows an alias.
+    pub(super) fn has_subject(&self, topic: &TopicName, field: Field) -> bool {
+        with_prefix_of(self, topic).any(|name| is_named_after(name, topic, field))
+    }
 }
 
 fn with_prefix_of<'a>(list: &'a SubjectList, topic: &TopicName) -> impl Iterator<Item = &'a String> {

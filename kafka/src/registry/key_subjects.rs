@@ -6,20 +6,32 @@ use common::ids::TopicName;
 use common::route_options::RouteOptions;
 
 use super::client::Registry;
-use super::names::Contexts;
+use super::listing::{Listing, common_prefix};
+use super::names::{Contexts, subject_of};
+use super::threads;
 use crate::error::{Error, ErrorKind};
+use crate::transform::Field;
 
-/// Those of these topics for which the registry lists a subject `TOPIC-key`.
+/// Those of these topics for which `TOPIC-key` is a subject or an alias.
 ///
 /// # Errors
-/// If it does not list its subjects.
+/// If that is unknown.
 pub fn topics_with_key_subjects(
     source: Registry,
     options: &RouteOptions,
-    mut topics: BTreeSet<TopicName>,
+    topics: BTreeSet<TopicName>,
 ) -> Result<BTreeSet<TopicName>, Error> {
     let contexts = Contexts::parse(&options.schema_context).map_err(|why| Error::new(ErrorKind::Config, why))?;
-    let subjects = source.in_context(contexts.source).subjects()?;
-    topics.retain(|topic| subjects.names.contains(&format!("{topic}-key")));
-    Ok(topics)
+    let source = source.in_context(contexts.source);
+    let list = source.subjects()?;
+    let listing = Listing::default().read_again(&source, common_prefix(topics.iter().map(|topic| topic.as_str())));
+    let may_be_unlisted = !list.is_complete || listing.doubt.is_some();
+    let results = threads::map(&Vec::from_iter(topics), |topic| -> Result<Option<TopicName>, Error> {
+        let name = subject_of(topic, Field::Key);
+        let has_subject = list.has_subject(topic, Field::Key)
+            || listing.aliases.contains(&name)
+            || (may_be_unlisted && source.has_versions(&name)?);
+        Ok(has_subject.then(|| topic.clone()))
+    });
+    results.into_iter().filter_map(Result::transpose).collect()
 }

@@ -19,7 +19,7 @@ use common::route_options::RouteOptions;
 use parking_lot::Mutex;
 
 use super::client::{Registry, SubjectList, is_outage};
-use super::contexts::{ForeignSubject, foreign_subject, has_subject};
+use super::contexts::{ForeignSubject, foreign_subject};
 use super::names::{SubjectPair, is_key_or_value, is_topic_record_name, subject_of, topic_of};
 use super::reader::Reader;
 use super::replication::Replication;
@@ -149,7 +149,7 @@ impl Locator<'_, '_> {
             return Ok(None);
         }
         let list = &*self.subjects.get(&self.replication.registries.source, LIST_LIFETIME)?;
-        if has_subject(list, &self.topics.source, self.used.field) {
+        if list.has_subject(&self.topics.source, self.used.field) {
             return Ok(None);
         }
         let by_association = associated.iter().find_map(|subject| ForeignSubject::parse(subject));

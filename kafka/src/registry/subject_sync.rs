@@ -379,6 +379,11 @@ impl SubjectSync<'_> {
                 &format!("{what}; turn normalize off for the subject, or {REGISTER}"),
             );
         }
+        if original.schema.has_maps() && !copy.schema.has_maps() && copy.schema.with_restored_maps().is_some() {
+            let what = "lacks the option map_entry at the target, so a reverse route can hold the records of later \
+                        versions; after a switch, register each in both registries";
+            self.note(FindingKind::Detail, &original, what);
+        }
         if self.replication.has_lost_maps(self.subject, &original, &copy)? {
             let what = "has lost the option map_entry in the source's registry, so the target refuses producers with \
                         that map as incompatible";

@@ -10,7 +10,7 @@ use common::route_options::{RouteOptions, Schemas};
 use kafka::client::schemas::{RegistryTransport, Response, SchemaResolver, TopicPair};
 use kafka::error::Error;
 use kafka::registry::FindingKind::{self, Conflict, Detail, Encryption, Guid, Missing, Pending, Setting};
-use kafka::registry::{Pass, Registries, Registry, Report, Resolver, Role, Scope};
+use kafka::registry::{Pass, Registries, Registry, Report, Resolver, Role, Scope, topics_with_key_subjects};
 use kafka::transform::{Field, SchemaId, SchemaUse};
 
 use super::*;
@@ -403,6 +403,48 @@ fn the_schema_of_a_passed_key_is_copied_or_a_conflict() {
         route.scope.passed_keys.insert("sales".parse().unwrap(), IdRanges::of(&[[first, value]]));
         route.pass(&findings);
         assert_eq!([key, value, unused].map(|id| east.schema(id)), [west.schema(key), None, None]);
+    }
+}
+
+#[test]
+fn a_target_that_loses_a_map_is_a_warning_for_the_reverse_route() {
+    const MAP: &str = "map<string, string> tags = 1;";
+    struct LosesMaps(Direct);
+    impl RegistryTransport for LosesMaps {
+        fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error> {
+            let list = "repeated TagsEntry tags = 1; message TagsEntry { string key = 1; string value = 2; }";
+            self.0.send(method, path, String::from_utf8_lossy(&body).replace(MAP, list).into())
+        }
+    }
+    let [west, east] = [Variant::Confluent, Variant::Karapace].map(FakeRegistry::start_as);
+    west.register_json(SUBJECT, &protobuf(MAP));
+    let options = RouteOptions { schemas: Schemas::Translate, ..RouteOptions::default() };
+    let found = Route::over(Direct::to(&west), LosesMaps(Direct::to(&east)), &options).pass(&[Detail]);
+    assert!(found.contains("reverse route"), "{found}");
+}
+
+#[test]
+fn keys_have_a_subject_also_by_an_alias_or_beyond_a_cut_list() {
+    struct CutList(Direct);
+    impl RegistryTransport for CutList {
+        fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error> {
+            if !path.starts_with("/subjects?") {
+                return self.0.send(method, path, body);
+            }
+            let names = Value::from_iter((0..1_000).map(|number| format!("a{number}")));
+            Ok(Response { status: 200, body: names.to_string().into() })
+        }
+    }
+    let west = FakeRegistry::start();
+    west.register("sales-key", &avro("Key"));
+    west.ok("PUT", "/config/pay-key", &json!({"alias": "sales-key"}));
+    let transports: [Box<dyn RegistryTransport>; 2] =
+        [Box::new(Direct::to(&west)), Box::new(CutList(Direct::to(&west)))];
+    for transport in transports {
+        let source = Registry::new("west".parse().unwrap(), transport);
+        let topics = BTreeSet::from(["counts", "pay", "sales"].map(|name| name.parse().unwrap()));
+        let found = topics_with_key_subjects(source, &RouteOptions::default(), topics).unwrap();
+        assert_eq!(Vec::from_iter(found.iter().map(|topic| topic.as_str())), ["pay", "sales"]);
     }
 }
 
