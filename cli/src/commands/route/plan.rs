@@ -1,6 +1,6 @@
 //! `replisome route plan`: what a new or changed route would do at its target.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::plural::counted;
 use proto::v1::{PlanRouteRequest, TopicChange, UpdateRouteRequest};
@@ -54,10 +54,20 @@ pub async fn plan(fleet: Fleet, route: UpdateRouteRequest) -> Result<(), Failure
 /// A summary, all exceptions, and the first ordinary rows.
 fn page(rows: Vec<ChangeRow>) -> String {
     let mut counts = BTreeMap::<&str, usize>::new();
+    // A finding without a topic has a row for its text, and one for each name.
+    let mut findings = BTreeSet::new();
     for row in &rows {
-        *counts.entry(&row.action).or_default() += 1;
+        if row.topic.is_empty()
+            && let Some(code) = &row.code
+        {
+            findings.insert(code);
+        } else {
+            *counts.entry(&row.action).or_default() += 1;
+        }
     }
-    let summary = Vec::from_iter(counts.iter().map(|(action, count)| format!("{count} {action}"))).join(", ");
+    let of_findings = (!findings.is_empty()).then(|| counted(findings.len(), "finding"));
+    let summary =
+        Vec::from_iter(counts.iter().map(|(action, count)| format!("{count} {action}")).chain(of_findings)).join(", ");
     let (ordinary, mut shown): (Vec<_>, Vec<_>) =
         rows.into_iter().partition(|row| matches!(row.action.as_str(), "create" | "copy"));
     let omitted = ordinary.len().saturating_sub(ORDINARY_MAX);
@@ -72,6 +82,18 @@ fn page(rows: Vec<ChangeRow>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_rows_of_one_finding_count_once() {
+        let rows = ["2 schemas are not copied yet", "id 1", "id 2"].map(|detail| ChangeRow {
+            topic: String::new(),
+            target_topic: String::new(),
+            action: "schemas".to_owned(),
+            detail: detail.to_owned(),
+            code: Some("schemas-pending".to_owned()),
+        });
+        assert_eq!(page(rows.into()).lines().next(), Some("Plan: 1 finding"));
+    }
 
     #[test]
     fn a_large_plan_is_a_summary_with_the_exceptions_first() {

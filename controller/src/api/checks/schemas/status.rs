@@ -30,8 +30,13 @@ pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
     conditions
 }
 
-/// The reason of a held partition has the remedy, which a conflict of its route gives too.
+/// The reason of a held partition has the remedy, which a conflict or a table of its route gives too.
 pub fn without_repeated_remedy(mut held: Condition, others: &[Condition]) -> Condition {
+    for table in others.iter().filter(|other| other.code == Code::TableKeys && !other.remedy.is_empty()) {
+        if table.covers_any(&held.scope.topics) {
+            held.detail = held.detail.replace(&format!("; {}", table.remedy), "");
+        }
+    }
     for conflict in others.iter().filter(|other| other.code == Code::SchemaConflict) {
         if conflict.scope.routes().eq(held.scope.routes()) {
             let shown = conflict.note();
@@ -121,4 +126,19 @@ pub fn gauges(state: &State, results: &Results) -> Vec<Gauges> {
 
 fn is_compared(route: &Route) -> bool {
     has_schemas(route) && !route.switched && !route.leaving
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::state_test::topic;
+
+    #[test]
+    fn a_held_table_keeps_only_the_remedy_that_no_other_problem_has() {
+        let held = Condition::failed(Code::CopyingWaits, "harm; exclude it; ignore it", "").on_topic(&topic(0));
+        for (name, detail) in [(topic(0), "harm; ignore it"), (topic(1), "harm; exclude it; ignore it")] {
+            let table = Condition::failed(Code::TableKeys, "harm", "exclude it").on_topic(&name);
+            assert_eq!(without_repeated_remedy(held.clone(), &[table]).detail, detail);
+        }
+    }
 }
