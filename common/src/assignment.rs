@@ -40,8 +40,11 @@ pub struct Grant {
     pub noted_offset: Option<NextOffset>,
     /// Whether this grant accepts an offset that was committed by another fleet or route, or for other topic ids.
     pub accept_foreign_offset: bool,
-    /// The source batches that must not be copied after a failover.
+    /// The source batches that must not be copied after a failover, or during a rolling switch.
     pub filter: Option<Box<BatchFilter>>,
+    /// Whether applications write to the target partition too, and the opposite route copies from it. A worker restarts
+    /// the partition when this changes.
+    pub is_rolling: bool,
 }
 
 impl Grant {
@@ -289,6 +292,8 @@ pub struct Abilities {
     pub recompression: bool,
     /// See `RouteSettings::holds_ambiguous_ids`.
     pub holds_ambiguous_ids: bool,
+    /// See `RouteSettings::tags_copies` and `BatchFilter::origin`.
+    pub tags_copies: bool,
 }
 
 impl Abilities {
@@ -302,6 +307,7 @@ impl Abilities {
         record_rules: true,
         recompression: true,
         holds_ambiguous_ids: true,
+        tags_copies: true,
     };
 
     /// Returns the flag of a route option that a worker with these abilities would ignore.
@@ -312,6 +318,7 @@ impl Abilities {
             (options.keeps_offsets() && !self.identical_offsets, "--offsets identical"),
             (options.rate_limit.is_some() && !self.rate_limits, "--rate-limit"),
             (settings.holds_ambiguous_ids && !self.holds_ambiguous_ids, "--schemas translate of 0.4.0"),
+            (settings.tags_copies && !self.tags_copies, "route switch --rolling"),
         ];
         let rule_flag = options.record_rule_flag().filter(|_| !self.record_rules);
         flags.into_iter().find_map(|(lacks, flag)| lacks.then_some(flag)).or(rule_flag)

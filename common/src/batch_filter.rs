@@ -1,7 +1,10 @@
 //! Which source batches a grant leaves out. After a switch, a partition has batches that must not be copied: late
-//! copies at the new source, and the copies of the reverse route between stranded records.
+//! copies at the new source, and the copies of the reverse route between stranded records. During a rolling switch,
+//! these are the copies of the opposite route.
 
 use serde::{Deserialize, Serialize};
+
+use crate::origin_tag::OriginTag;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct BatchFilter {
@@ -10,11 +13,15 @@ pub struct BatchFilter {
     pub from_offset: i64,
     /// Nothing is copied from this offset on. It is between two batches.
     pub end_offset: Option<i64>,
+    /// The batches with this tag are left out, at any offset.
+    pub origin: Option<OriginTag>,
 }
 
 impl BatchFilter {
     pub fn leaves_out(&self, producer: i64, base_offset: i64) -> bool {
-        self.ends_before(base_offset) || base_offset >= self.from_offset && self.producers.contains(&producer)
+        self.ends_before(base_offset)
+            || self.origin.is_some_and(|origin| origin.is_on(producer))
+            || base_offset >= self.from_offset && self.producers.contains(&producer)
     }
 
     pub fn ends_before(&self, offset: i64) -> bool {

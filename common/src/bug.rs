@@ -84,6 +84,8 @@ bugs! {
     SwitchAtCurrentEnd = "switch-at-current-end",
     /// A planned switch completes without confirming the lag after its pause.
     SwitchUnconfirmed = "switch-unconfirmed",
+    /// The successor of a producer id from before a rolling switch gets no origin tag.
+    UntaggedSuccessor = "untagged-successor",
     /// A consumer group gets the offset after the right one. The simulation has no groups, so only the chaos tests find it.
     GroupAhead = "group-ahead",
     /// A schema id is looked up without its subject. The simulation has no registries, so a test of `verify` finds it.

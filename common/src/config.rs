@@ -104,6 +104,8 @@ pub struct RouteSettings {
     pub holds_ambiguous_ids: bool,
     /// Whether the engine `batches` applies `compression.type` of the target. In 0.3.0, it ignored that property.
     pub recompresses: bool,
+    /// Whether each new producer id gets the `OriginTag` of its source topic. A rolling switch sets it for good.
+    pub tags_copies: bool,
 }
 
 /// The place of the name in `RouteSettings::rename`.
@@ -136,6 +138,7 @@ impl RouteSettings {
             has_target_defaults: false,
             holds_ambiguous_ids: false,
             recompresses: false,
+            tags_copies: false,
         }
     }
 
@@ -183,6 +186,7 @@ impl RouteSettings {
             (self.options.keeps_offsets(), "--offsets identical"),
             (self.options.rate_limit.is_some(), "--rate-limit"),
             (self.options.on_purge == OnPurge::Delete, "--on-purge delete"),
+            (self.tags_copies, "route switch --rolling"),
         ];
         flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag)).or(self.options.record_rule_flag())
     }
@@ -226,6 +230,8 @@ pub struct RouteConfig {
     pub left_out: Option<BTreeSet<ClusterName>>,
     /// Whether a compacted topic is held if other schema ids in its keys would break it.
     pub guards_tables: bool,
+    /// See `RouteSettings::tags_copies`.
+    pub tags_copies: bool,
     /// The route whose stranded records this one copies.
     pub recovers: Option<RouteName>,
 }

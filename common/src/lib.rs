@@ -23,6 +23,7 @@ pub mod net;
 pub mod offset_syncs;
 pub mod offsets;
 mod option_value;
+pub mod origin_tag;
 pub mod pace;
 pub mod plural;
 pub mod printable;

@@ -20,6 +20,8 @@ use std::ops::Range;
 
 use uuid::Uuid;
 
+use crate::origin_tag::{OriginTag, increments_between};
+
 /// The number of offset syncs of a partition: the newest, three older ones in case the target loses its latest records,
 /// and the first.
 const ENTRY_COUNT: usize = 5;
@@ -30,6 +32,12 @@ const COMPUTED_ID_BIT: u64 = 1 << 62;
 /// The maximum number of consecutive rejected successors after which the next one is still recognised. Reaching it
 /// takes centuries.
 const REJECTED_IDS_MAX: i64 = 1 << 32;
+/// The same for ids with an origin tag, which have fewer bits to tell them apart. Reaching it takes more than a day
+/// without a commit.
+const REJECTED_TAGGED_IDS_MAX: i64 = 1 << 16;
+/// Precedes `OffsetSyncs::foreign_until` in the text. Earlier releases read it as a diverged range. If their workers
+/// could not parse a commit, they would overwrite it instead of giving up the partition.
+const FOREIGN_UNTIL_PREFIX: &str = "/+0-";
 /// The UUID namespace in which producer ids are hashed. It was chosen at random.
 const NAMESPACE: Uuid = Uuid::from_u128(0x5f1e_8c0e_9d2b_4c63_8f7a_2b64_0d91_c3a5);
 
@@ -105,6 +113,8 @@ pub struct OffsetSyncs {
     pub diverged: Option<DivergedRange>,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.
     pub hides_sequences: bool,
+    /// Only other producers have written between the newest sync and this target offset; see `next_copy_from`.
+    foreign_until: i64,
 }
 
 impl OffsetSyncs {
@@ -118,7 +128,14 @@ impl OffsetSyncs {
 
     /// Creates a history with a single offset sync.
     pub fn at(producer: i64, sync: OffsetSync) -> Self {
-        Self { producer, entries: [sync; ENTRY_COUNT], rotations: 0, diverged: None, hides_sequences: false }
+        Self {
+            producer,
+            entries: [sync; ENTRY_COUNT],
+            rotations: 0,
+            diverged: None,
+            hides_sequences: false,
+            foreign_until: 0,
+        }
     }
 
     /// Creates a history with only a first and a newest offset sync.
@@ -131,6 +148,21 @@ impl OffsetSyncs {
     /// Starts again at sequence 0, at other offsets and with a new producer id.
     pub fn restart_at(&self, source: i64, target: i64) -> Self {
         Self::begin(&self.producer.to_string(), source, target)
+    }
+
+    /// Puts a tag, if there is one, on a producer id that has written nothing yet.
+    pub fn tagged(self, tag: Option<OriginTag>) -> Self {
+        Self { producer: tag.map_or(self.producer, |tag| tag.apply(self.producer)), ..self }
+    }
+
+    /// The lowest target offset at which a copy after the newest sync can be. A route that tags its copies moves it
+    /// past the records of other producers, while the target offset of the sync stays directly behind the last copy.
+    pub fn next_copy_from(&self) -> i64 {
+        self.newest().target.max(self.foreign_until)
+    }
+
+    pub fn set_next_copy_from(&mut self, target: i64) {
+        self.foreign_until = if target > self.newest().target { target } else { 0 };
     }
 
     /// Returns the offset syncs, newest first.
@@ -162,6 +194,7 @@ impl OffsetSyncs {
     pub fn has_same_newest(&self, other: &Self) -> bool {
         (self.producer, self.newest(), self.diverged) == (other.producer, other.newest(), other.diverged)
             && self.hides_sequences == other.hides_sequences
+            && self.foreign_until == other.foreign_until
     }
 
     /// Sets or clears `diverged`, depending on whether the route keeps offsets identical. If the route did not do so
@@ -174,7 +207,11 @@ impl OffsetSyncs {
             1.. if target == source && first.is_gapless_to(self.newest()) => DivergedRange::default(),
             _ => DivergedRange { from: 0, until: target.max(source + 1) },
         };
-        Self { diverged: identical_offsets.then(|| self.diverged.unwrap_or(initial_range)), ..self }
+        if identical_offsets {
+            Self { diverged: Some(self.diverged.unwrap_or(initial_range)), foreign_until: 0, ..self }
+        } else {
+            Self { diverged: None, ..self }
+        }
     }
 
     /// Whether a consumer continues with the same record at this offset of both clusters. The source is copied up to
@@ -221,13 +258,18 @@ impl OffsetSyncs {
                 older.target = older.target.max(target.min(older.source));
             }
         }
+        if sync.target != self.newest().target {
+            self.foreign_until = 0;
+        }
         self.entries[0] = sync;
     }
 
     /// Shifts offset syncs into the older entries, at intervals that grow by `AGE_FACTOR` for each entry. Call this
     /// about once a second.
     pub fn rotate(&mut self) {
-        if self.entries[0] == self.entries[1] {
+        // Passing source offsets without a copy must not displace the syncs from before the last copies.
+        let [newest, previous, ..] = self.entries;
+        if newest.sequence == previous.sequence && newest.target == previous.target {
             return;
         }
         self.rotations = self.rotations.wrapping_add(1);
@@ -242,6 +284,7 @@ impl OffsetSyncs {
     pub fn rewind_to(&mut self, sync: OffsetSync) {
         for newer in self.entries.iter_mut().take_while(|newer| newer.sequence > sync.sequence) {
             *newer = sync;
+            self.foreign_until = 0;
         }
     }
 
@@ -251,14 +294,20 @@ impl OffsetSyncs {
         let mut entries = self.entries.to_vec();
         entries.dedup();
         let sync = |OffsetSync { source, sequence, target }: OffsetSync| format!("{source}:{sequence}:{target}");
-        let diverged = self.diverged.map(|diverged| format!("/{diverged}")).unwrap_or_default();
+        let suffix = match self.diverged {
+            Some(diverged) => format!("/{diverged}"),
+            None if self.foreign_until > 0 => format!("{FOREIGN_UNTIL_PREFIX}{}", self.foreign_until),
+            None => String::new(),
+        };
         let sign = if self.hides_sequences { "+" } else { "" };
-        format!("{sign}{:x}/{}{diverged}", self.producer, entries.into_iter().map(sync).collect::<Vec<_>>().join(","))
+        format!("{sign}{:x}/{}{suffix}", self.producer, entries.into_iter().map(sync).collect::<Vec<_>>().join(","))
     }
 
     pub fn parse(text: &str) -> Option<Self> {
         let number = |text: &str| text.parse::<u64>().ok().filter(|number| number >> 62 == 0);
         let (producer, entries) = text.split_once('/')?;
+        let (entries, foreign_until) = entries.split_once(FOREIGN_UNTIL_PREFIX).unwrap_or((entries, "0"));
+        let foreign_until = number(foreign_until)?.cast_signed();
         let (entries, diverged) = match entries.split_once('/') {
             Some((entries, diverged)) => {
                 let (from, until) = diverged.split_once('-')?;
@@ -271,7 +320,7 @@ impl OffsetSyncs {
         };
         let producer = i64::from_str_radix(producer, 16).ok().filter(|id| *id >= COMPUTED_ID_BIT.cast_signed())?;
         let entries = parse_entries(entries.as_bytes())?;
-        Some(Self { producer, entries, rotations: 0, diverged, hides_sequences: text.starts_with('+') })
+        Some(Self { producer, entries, rotations: 0, diverged, hides_sequences: text.starts_with('+'), foreign_until })
     }
 }
 
@@ -304,17 +353,30 @@ fn split_number(text: &[u8]) -> Option<(u64, &[u8])> {
     (rest.len() < text.len() && number >> 62 == 0).then_some((number, rest))
 }
 
-/// Returns the producer id that replaces `producer` after it has written `records` records.
+/// Returns the producer id that replaces `producer` after it has written `records` records. It has the same origin tag.
 pub fn successor(producer: i64, records: u64) -> i64 {
-    match records {
-        0 => producer.checked_add(1).unwrap_or(COMPUTED_ID_BIT.cast_signed()),
-        _ => computed_producer_id(&format!("{producer} {records}")),
+    let hash = || computed_producer_id(&format!("{producer} {records}"));
+    match (OriginTag::of_producer(producer), records) {
+        (None, 0) => producer.checked_add(1).unwrap_or(COMPUTED_ID_BIT.cast_signed()),
+        (None, _) => hash(),
+        (Some(tag), 0) => tag.increment(producer),
+        (Some(tag), _) => tag.apply(hash()),
     }
 }
 
 /// Whether `other` is `successor(producer, records)`, or a later successor after ids that have written nothing.
+/// The successor of an id without an origin tag can have any tag.
 pub fn is_successor(other: i64, producer: i64, records: u64) -> bool {
-    other >= COMPUTED_ID_BIT.cast_signed() && (0..REJECTED_IDS_MAX).contains(&(other - successor(producer, records)))
+    if !is_computed(other) {
+        return false;
+    }
+    let first = successor(producer, records);
+    let has_close_serial = increments_between(first, other) < REJECTED_TAGGED_IDS_MAX;
+    match OriginTag::of_producer(producer) {
+        Some(tag) => tag.is_on(other) && has_close_serial,
+        None if (0..REJECTED_IDS_MAX).contains(&(other - first)) => true,
+        None => OriginTag::of_producer(other).is_some() && has_close_serial,
+    }
 }
 
 /// Whether a producer id is one of Replisome's, and not one that Kafka has allocated.
@@ -389,6 +451,24 @@ mod tests {
             histories[0],
             "two owners that start at one place continue each other"
         );
+    }
+
+    #[test]
+    fn passing_the_records_of_others_keeps_the_history_and_ends_with_the_next_copy() {
+        let mut offset_syncs = OffsetSyncs::between(1 << 62, sync(0), sync(1), None);
+        offset_syncs.set_next_copy_from(500);
+        assert_eq!(offset_syncs.to_text(), "4000000000000000/10:10:11,0:0:0/+0-500");
+        assert_eq!(OffsetSyncs::parse(&offset_syncs.to_text()), Some(offset_syncs));
+        for source in 11..1_000 {
+            offset_syncs.advance_to(OffsetSync { source, ..sync(1) });
+            offset_syncs.rotate();
+        }
+        assert_eq!((offset_syncs.next_copy_from(), offset_syncs.entries()[2]), (500, sync(0)));
+        let mut rewound = offset_syncs;
+        rewound.rewind_to(sync(0));
+        assert_eq!(rewound.next_copy_from(), 0);
+        offset_syncs.advance_to(OffsetSync { source: 1_000, sequence: 11, target: 400 });
+        assert_eq!(offset_syncs.next_copy_from(), 400, "the target was truncated");
     }
 
     #[test]

@@ -88,6 +88,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
             batch_filters: true,
             recompression: true,
             holds_ambiguous_ids: true,
+            tags_copies: true,
         },
     };
     let demand = common::assignment::Demand { used: 7, live: 6, has_waited: true, has_live_waited: false };
@@ -116,7 +117,13 @@ fn messages_of_a_leader_survive_the_round_trip() {
         start,
         noted_offset: Some(NextOffset(9)),
         accept_foreign_offset: true,
-        filter: Some(Box::new(BatchFilter { producers: vec![1 << 62], from_offset: 3, end_offset: Some(9) })),
+        filter: Some(Box::new(BatchFilter {
+            producers: vec![1 << 62],
+            from_offset: 3,
+            end_offset: Some(9),
+            origin: Some(7.into()),
+        })),
+        is_rolling: true,
     });
     let route = RouteConfig {
         name: RouteName::new("r").unwrap(),
@@ -132,6 +139,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         commit_interval: Duration::from_secs(1),
         left_out: None,
         guards_tables: true,
+        tags_copies: true,
         recovers: Some("switched".parse().unwrap()),
     };
     let snapshot = Snapshot {

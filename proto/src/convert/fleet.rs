@@ -41,6 +41,7 @@ impl From<Up> for v1::WorkerMessage {
                 filters_batches: hello.abilities.batch_filters,
                 recompresses_batches: hello.abilities.recompression,
                 holds_ambiguous_ids: hello.abilities.holds_ambiguous_ids,
+                tags_copies: hello.abilities.tags_copies,
                 applies_record_rules: hello.abilities.record_rules,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
@@ -90,6 +91,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                     batch_filters: hello.filters_batches,
                     recompression: hello.recompresses_batches,
                     holds_ambiguous_ids: hello.holds_ambiguous_ids,
+                    tags_copies: hello.tags_copies,
                     record_rules: hello.applies_record_rules,
                 },
             }),

@@ -22,6 +22,7 @@ impl From<Grant> for v1::Grant {
             target_topic_id: from.target_topic_id.0.as_bytes().to_vec(),
             start: Some(from.start.into()),
             accept_foreign_offset: from.accept_foreign_offset,
+            is_rolling: from.is_rolling,
             noted_offset: from.noted_offset.map(|noted| noted.0),
             filter: from.filter.map(|filter| (*filter).into()),
         }
@@ -42,19 +43,20 @@ impl TryFrom<v1::Grant> for Grant {
             noted_offset: from.noted_offset.map(NextOffset),
             filter: from.filter.map(|filter| Box::new(filter.into())),
             accept_foreign_offset: from.accept_foreign_offset,
+            is_rolling: from.is_rolling,
         })
     }
 }
 
 impl From<BatchFilter> for v1::BatchFilter {
-    fn from(BatchFilter { producers, from_offset, end_offset }: BatchFilter) -> Self {
-        Self { producers, from_offset, end_offset }
+    fn from(BatchFilter { producers, from_offset, end_offset, origin }: BatchFilter) -> Self {
+        Self { producers, from_offset, end_offset, origin: origin.map(Into::into) }
     }
 }
 
 impl From<v1::BatchFilter> for BatchFilter {
-    fn from(v1::BatchFilter { producers, from_offset, end_offset }: v1::BatchFilter) -> Self {
-        Self { producers, from_offset, end_offset }
+    fn from(v1::BatchFilter { producers, from_offset, end_offset, origin }: v1::BatchFilter) -> Self {
+        Self { producers, from_offset, end_offset, origin: origin.map(Into::into) }
     }
 }
 
@@ -74,6 +76,7 @@ impl From<RouteConfig> for v1::RouteConfig {
             commit_interval_ms: u64::try_from(from.commit_interval.as_millis()).unwrap_or(u64::MAX),
             options: Some(from.options.into()),
             guards_tables: from.guards_tables,
+            tags_copies: from.tags_copies,
             recovers: from.recovers.as_ref().map(ToString::to_string),
             origins: from
                 .left_out
@@ -100,6 +103,7 @@ impl TryFrom<v1::RouteConfig> for RouteConfig {
             commit_interval: Duration::from_millis(from.commit_interval_ms),
             options: from.options.unwrap_or_default().into(),
             guards_tables: from.guards_tables,
+            tags_copies: from.tags_copies,
             recovers: from.recovers.map(|route| name("recovers", &route)).transpose()?,
             left_out: from
                 .origins

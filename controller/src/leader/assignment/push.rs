@@ -143,6 +143,7 @@ fn grant(state: &State, partition: &RoutePartition, topic: &Topic, slot: &Partit
         noted_offset: slot.noted_offset.get().filter(|_| !bug::is(Bug::ForgetsWithKafka)),
         accept_foreign_offset: slot.accepts(epoch),
         filter: None,
+        is_rolling: state.rolling_role(&partition.route, &partition.topic).is_some(),
     };
     state.filtered(grant, topic)
 }

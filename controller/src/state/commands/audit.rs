@@ -3,6 +3,7 @@
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::RoutePartition;
 use common::offsets::StartPosition;
+use common::plural::listed;
 use common::route_options;
 use serde_json::{Value, json};
 
@@ -50,10 +51,11 @@ impl State {
                 let event = event(format!("route {verb} {route}")).on_route(route);
                 (event, old.unwrap_or_default(), json!({ "paused": pauses }))
             }
-            Command::Switch { route, back, topics, is_whole, .. } => {
+            Command::Switch { route, back, topics, is_whole, rolling, .. } => {
+                let flag = if *rolling { " --rolling" } else { "" };
                 let topics = (!is_whole).then(|| Vec::from_iter(topics.iter().map(|topic| topic.as_str())));
                 (
-                    event(format!("route switch {route}")).on_route(route),
+                    event(format!("route switch {route}{flag}")).on_route(route),
                     none,
                     json!({ "back": back.as_str(), "topics": topics }),
                 )
@@ -67,7 +69,13 @@ impl State {
                     "accept": accepted,
                     "detach": plan.detached,
                 });
-                (event(format!("route switch {route}: started")).on_route(route), none, new)
+                let flag = if plan.rolling { " --rolling" } else { "" };
+                (event(format!("route switch {route}{flag}: started")).on_route(route), none, new)
+            }
+            Command::MoveGroups { routes, groups, to } => {
+                let mut event = event(format!("group move {}", listed(groups)));
+                event.route = routes.first().cloned();
+                (event, none, json!({ "groups": groups, "routes": routes, "home": to }))
             }
             Command::CancelSwitch { route, .. } => {
                 (event(format!("route switch {route} --cancel")).on_route(route), none.clone(), none)
@@ -171,6 +179,7 @@ fn settings(settings: &RouteSettings) -> Value {
         has_target_defaults: _,
         holds_ambiguous_ids: _,
         recompresses: _,
+        tags_copies: _,
     } = settings;
     let mut audited = json!({
         "source": source.as_str(),

@@ -269,6 +269,7 @@ fn first_cursor(slot: &PartitionRow, opposite: Option<&PartitionRow>, is_searche
         producers: vec![offset_syncs.producer],
         from_offset: offset_syncs.newest.target.saturating_add_unsigned(beyond),
         end_offset: None,
+        origin: None,
     });
     let reverse = opposite.and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs);
     Cursor {

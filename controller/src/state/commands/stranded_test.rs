@@ -90,6 +90,7 @@ fn a_recovery_grants_only_partitions_with_stranded_records() {
             noted_offset: None,
             accept_foreign_offset: false,
             filter: None,
+            is_rolling: false,
         };
         state.filtered(grant, row).map(|grant| grant.start)
     };

@@ -1,10 +1,8 @@
 //! What follows from the handovers of switched routes: their recoveries, and the filters of grants.
 
-use std::collections::BTreeMap;
-
 use common::assignment::Grant;
 use common::batch_filter::BatchFilter;
-use common::ids::{ClusterName, Revision, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
+use common::ids::{ClusterName, Revision, RouteName, RoutePartition, TopicName};
 use common::offsets::{NextOffset, StartPosition};
 
 use crate::state::rows::{AssignmentState, PartitionRow, Route, State, Topic};
@@ -91,27 +89,6 @@ impl State {
         Some(cursors.map(|cursor| cursor.records).sum())
     }
 
-    /// What a reverse route leaves out of a partition, because the switched route may have written it after the switch.
-    fn late_copies(&self, id: &RoutePartition, topic: &Topic) -> Option<&BatchFilter> {
-        let switched = self.routes.get(self.routes.get(&id.route)?.settings.way_back_of.as_ref()?)?;
-        let original = switched.handed_over(&topic.target)?;
-        // Only the original topic has these records. One that was created again needs them.
-        let target_topic_id = topic.facts?.target_topic_id;
-        if target_topic_id == TopicId::NONE || target_topic_id != original.source_topic_id {
-            return None;
-        }
-        original.cursors.get(id.partition.0 as usize)?.late_copies.as_deref()
-    }
-
-    /// The same for all source partitions of a route.
-    pub fn late_copies_of(&self, route: &RouteName) -> BTreeMap<TopicPartition, BatchFilter> {
-        if self.routes.get(route).is_none_or(|route| route.settings.way_back_of.is_none()) {
-            return BTreeMap::new();
-        }
-        let slots = self.slots_with_topics_of(route);
-        slots.filter_map(|(id, _, topic)| Some((id.source(), self.late_copies(id, topic)?.clone()))).collect()
-    }
-
     /// Restricts a grant to the records that its route may copy. `None` if a recovery has none in the partition.
     pub fn filtered(&self, grant: Grant, topic: &Topic) -> Option<Grant> {
         let id = &grant.partition;
@@ -120,7 +97,7 @@ impl State {
             let start = route.start_after_return(&grant).filter(|_| grant.start == StartPosition::Earliest);
             return Some(Grant {
                 start: start.unwrap_or(grant.start),
-                filter: self.late_copies(id, topic).cloned().map(Box::new),
+                filter: self.batch_filter(id, topic).map(Box::new),
                 ..grant
             });
         }
@@ -129,8 +106,12 @@ impl State {
             return None;
         }
         let cursor = self.recovered_cursor(id)?;
-        let filter =
-            BatchFilter { producers: cursor.reverse_producers.clone(), from_offset: 0, end_offset: Some(cursor.until) };
+        let filter = BatchFilter {
+            producers: cursor.reverse_producers.clone(),
+            from_offset: 0,
+            end_offset: Some(cursor.until),
+            origin: None,
+        };
         let start = StartPosition::Offset(NextOffset(cursor.from));
         Some(Grant { start, filter: Some(Box::new(filter)), ..grant })
     }

@@ -28,6 +28,7 @@ impl State {
             options: settings.effective_options(),
             left_out: self.left_out(name),
             guards_tables: settings.holds_ambiguous_ids && route.recovers.is_none(),
+            tags_copies: settings.tags_copies,
             recovers: route.recovers.as_ref().map(|recovers| recovers.route.clone()),
         })
     }

@@ -96,7 +96,7 @@ frozen! {
         commit_interval: Duration,
     } new {
         engine, groups, rename, options, way_back_of, had_record_filter, translates_since_update, has_target_defaults,
-        holds_ambiguous_ids, recompresses
+        holds_ambiguous_ids, recompresses, tags_copies
     };
 
     enum Side { Source, Target };
@@ -135,7 +135,8 @@ frozen! {
         epoch_floor: Epoch,
         leaving: bool,
         keep_offsets: bool,
-    } new { switched, source_seen, switches, handovers, recovers, synced, has_outlived_original, settled, later };
+    } new { switched, source_seen, switches, handovers, recovers, synced, has_outlived_original, settled, rolling,
+        groups_at_target, later };
 
     struct Topic {
         target: TopicName,
@@ -150,7 +151,7 @@ frozen! {
         accepting: Option<Accepting>,
     } new {
         switched, tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
-        later
+        untagged_copies, may_join_rolling, later
     };
 
     struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };
@@ -275,7 +276,7 @@ frozen! {
     } new {
         UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch, Stranded,
         EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced,
-        NoteTombstones, ImportsEnded, ForgetStarts, NoteSchemaIds, DismissSchemaIds
+        NoteTombstones, ImportsEnded, ForgetStarts, NoteSchemaIds, DismissSchemaIds, JoinRolling, MoveGroups
     };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };

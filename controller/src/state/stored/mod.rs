@@ -75,6 +75,9 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::ForgetStarts { .. } => TARGETS,
         Command::NoteSchemaIds { .. } | Command::DismissSchemaIds { .. } => TARGETS,
         Command::ForgetTopic { .. } => GROUPS,
+        Command::JoinRolling { .. } | Command::MoveGroups { .. } | Command::Switch { rolling: true, .. } => TARGETS,
+        Command::Switch { staying_groups, .. } if !staying_groups.is_empty() => TARGETS,
+        Command::Switch { returning_groups, .. } if !returning_groups.is_empty() => TARGETS,
         Command::Switch { left_out, .. } if !left_out.is_empty() => TARGETS,
         Command::Switch { paused, .. } if !paused.is_empty() => TOPOLOGIES,
         Command::Switch { .. } => SWITCHES,
@@ -99,13 +102,14 @@ fn format_of_settings(settings: &RouteSettings) -> u8 {
     let least = if groups.is_some() || rename.is_some() || way_back_of.is_some() { GROUPS } else { OLDEST };
     let least = if *had_record_filter { RECORD_RULES } else { least };
     let has_new_defaults = settings.has_target_defaults || settings.holds_ambiguous_ids || settings.recompresses;
-    let least = if has_new_defaults { TARGETS } else { least };
+    let least = if has_new_defaults || settings.tags_copies { TARGETS } else { least };
     options.changed().map(|(option, _)| option.format).fold(least, u8::max)
 }
 
-/// The first format that has all accepted risks.
+/// The first format that has its kind and all accepted risks.
 fn format_of_plan(plan: &SwitchPlan) -> u8 {
     match plan.accepted.last() {
+        _ if plan.rolling => TARGETS,
         Some(risk) if *risk > Risk::MissingSchemas => TARGETS,
         Some(risk) if *risk > Risk::StaleKeys => RECORD_RULES,
         Some(risk) if *risk > Risk::StrandedRecords => TOPOLOGIES,

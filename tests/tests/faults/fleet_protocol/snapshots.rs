@@ -61,6 +61,7 @@ impl Wanted {
             commit_interval_ms: 1_000,
             origins: None,
             guards_tables: false,
+            tags_copies: false,
             recovers: None,
         };
         Self { session: session.to_owned(), route, ids: (topic_id(source), topic_id(target)) }
@@ -77,6 +78,7 @@ impl Wanted {
             noted_offset: None,
             accept_foreign_offset: false,
             filter: None,
+            is_rolling: false,
         };
         let (routes, grants) = (vec![self.route.clone()], partitions.iter().map(grant).collect());
         let (session, fleet) = (self.session.clone(), self.route.fleet.clone());

@@ -20,7 +20,7 @@ messages! {
         late_copies,
     };
     LastKnown as LastKnown { acked_offset, source_end, offset_syncs as trail, sequence, is_clean };
-    BatchFilter as BatchFilter { producers, from_offset, end_offset };
+    BatchFilter as BatchFilter { producers, from_offset, end_offset, origin };
     SettledRecords as SettledRecords { topic, topic_id, recovered_into, ranges };
     SettledRange as SettledRange { partition, from, until, reverse_producers };
     Recovers as Recovers { route, handover };

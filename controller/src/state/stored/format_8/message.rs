@@ -9,10 +9,12 @@ use common::ids::{
     RouteName, RoutePartition, SessionId, TopicId, TopicName, WorkerId,
 };
 use common::offsets::{NextOffset, OptionalOffset};
+use common::origin_tag::OriginTag;
 use common::reason::Reason;
 use common::weight::Weight;
 use proto::store as m;
 
+use crate::state::rows::HomeCause;
 use crate::state::stored::in_text::InText;
 use crate::state::types::format::Unreadable;
 use crate::state::types::request_id::RequestId;
@@ -120,6 +122,16 @@ impl Stored<u32> for Weight {
 
     fn load(number: u32) -> Result<Self, Unreadable> {
         Self::try_from(number).map_err(damaged)
+    }
+}
+
+impl Stored<u32> for OriginTag {
+    fn store(&self) -> u32 {
+        u32::from(*self)
+    }
+
+    fn load(number: u32) -> Result<Self, Unreadable> {
+        Ok(Self::from(number))
     }
 }
 
@@ -265,6 +277,8 @@ maps! {
     BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },
     BTreeMap<Partition, i64> as FirstCopy { partition, target_offset },
     BTreeMap<Partition, i64> as CopiesUntil { partition, target_offset },
+    BTreeMap<Partition, Vec<i64>> as PartitionProducers { partition, producers },
+    BTreeMap<String, HomeCause> as GroupAtTarget { group, cause },
 }
 
 impl Stored<Vec<m::Property>> for ClientProperties {

@@ -32,7 +32,7 @@ messages! {
     OffsetSync as Mark { source, sequence, target };
     DivergedRange as Differing { from, until };
     SourceSeen as SourceSeen { at_ms, lag_time };
-    SwitchPlan as SwitchPlan { topics, back, now, accepted, detached };
+    SwitchPlan as SwitchPlan { topics, back, now, accepted, detached, rolling };
 }
 
 enumerations! {
@@ -44,7 +44,7 @@ enumerations! {
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
     Risk { GroupsAhead, UnreadRecords, LostRecords, OtherCluster, SplitGroups, OffsetsDiffer, StrandedRecords,
-        SharedTarget, FedSource, StaleKeys, MissingSchemas, OpenTransactions }
+        SharedTarget, FedSource, StaleKeys, MissingSchemas, OpenTransactions, RepeatedRecords }
 }
 
 choices! {
@@ -76,6 +76,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             has_target_defaults,
             holds_ambiguous_ids,
             recompresses,
+            tags_copies,
         } = self;
         let RouteOptions {
             provenance,
@@ -123,6 +124,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             translates_since_update: *translates_since_update,
             holds_ambiguous_ids: *holds_ambiguous_ids,
             recompresses: *recompresses,
+            tags_copies: *tags_copies,
             provenance: provenance == Provenance::Header,
             on_delete: on_delete.store(),
             on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
@@ -178,6 +180,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             has_target_defaults: message.has_target_defaults,
             holds_ambiguous_ids: message.holds_ambiguous_ids,
             recompresses: message.recompresses,
+            tags_copies: message.tags_copies,
             options: RouteOptions::default().with(GivenOptions {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
