@@ -116,10 +116,11 @@ impl Registry {
     }
 
     /// Connects a session, and closes its previous connection. Returns the number of the new one.
-    pub fn attach(&self, session: SessionId, down: ToWorker, deadline: Instant) -> u64 {
+    pub fn attach(&self, session: SessionId, abilities: Abilities, down: ToWorker, deadline: Instant) -> u64 {
         let mut all = self.live();
         let live = all.entry(session).or_insert_with(|| Live::until(deadline));
         live.links += 1;
+        live.abilities = Some(abilities);
         live.has_connected = true;
         let number = live.links;
         (live.deadline, live.heard, live.held_until) = (deadline, Instant::now(), None);
@@ -128,13 +129,6 @@ impl Registry {
         self.attached.send_modify(|count| *count += 1);
         self.announce();
         number
-    }
-
-    /// Records what a session's worker can do.
-    pub fn set_abilities(&self, session: SessionId, abilities: Abilities) {
-        if let Some(live) = self.live().get_mut(&session) {
-            live.abilities = Some(abilities);
-        }
     }
 
     /// The sessions whose workers lack an ability.
@@ -230,10 +224,21 @@ impl Registry {
         all.iter().filter_map(|(session, live)| Some((*session, live.link.as_ref()?.sent))).collect()
     }
 
-    /// Sends a snapshot with this digest, if its session is connected. Returns whether it is.
+    /// Sends a snapshot with this digest, if its session is connected and can follow it. Returns whether it was sent.
     pub fn push(&self, snapshot: Snapshot, digest: u64) -> bool {
         let mut all = self.live();
-        let Some(link) = all.get_mut(&snapshot.session).and_then(|live| live.link.as_mut()) else { return false };
+        let Some(live) = all.get_mut(&snapshot.session) else { return false };
+        let Some(link) = &mut live.link else { return false };
+        // The worker has registered while a rolling switch began. It would copy records back to their origin.
+        if live.abilities.is_some_and(|abilities| !abilities.tags_copies)
+            && let Some(route) = snapshot.routes.iter().find(|route| route.tags_copies)
+        {
+            let name = &route.name;
+            let text =
+                format!("this worker does not support route switch --rolling, which route {name} uses; upgrade it");
+            link.down.send(Down::Refused(Refusal { kind: RefusalKind::Fatal, lease: Duration::ZERO, text }));
+            return false;
+        }
         link.sent = Some(Sent { revision: snapshot.version.revision, digest });
         link.down.send(Down::Snapshot(Arc::new(snapshot)));
         true
@@ -401,13 +406,13 @@ mod tests {
         let (registry, session) = (Registry::default(), SessionId::from_number(1));
         let (begun, second) = (Instant::now(), Duration::from_secs(1));
         let (_up, down) = in_process();
-        let number = registry.attach(session, down.split().1, begun + second * 5);
+        let number = registry.attach(session, Abilities::ALL, down.split().1, begun + second * 5);
         registry.hold(session, begun + second * 5);
         registry.detach(session, number, begun + second);
         assert!(!registry.is_overdue(session, begun + second * 4), "its registration may take as long as a lease");
         assert!(registry.is_overdue(session, begun + second * 5));
         let (_up, down) = in_process();
-        let number = registry.attach(session, down.split().1, begun + second * 9);
+        let number = registry.attach(session, Abilities::ALL, down.split().1, begun + second * 9);
         registry.detach(session, number, begun + second * 7);
         assert!(registry.is_overdue(session, begun + second * 7), "it was served and went again");
     }
@@ -417,7 +422,7 @@ mod tests {
         let (registry, session) = (Registry::default(), SessionId::from_number(1));
         let (begun, second) = (Instant::now(), Duration::from_secs(1));
         let (_up, down) = in_process();
-        registry.attach(session, down.split().1, begun + second * 5);
+        registry.attach(session, Abilities::ALL, down.split().1, begun + second * 5);
         registry.overdue(begun);
         let woke = begun + second * 60;
         assert!(!registry.was_overdue(session, woke), "its words may wait to be read");

@@ -78,8 +78,7 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
     info!(%worker, %session, "a worker connected");
     let config = &context.config;
     down.send(Down::Renewed(context.renewal(0)));
-    let number = context.registry.attach(session, down, Instant::now() + config.lease);
-    context.registry.set_abilities(session, abilities);
+    let number = context.registry.attach(session, abilities, down, Instant::now() + config.lease);
     let (end, leaves) = listen(&context, &server, session, number, &mut up).await;
     context.registry.detach(session, number, Instant::now() + config.reconnect_grace);
     server.observations.shares.forget(session);
