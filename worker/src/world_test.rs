@@ -5,6 +5,7 @@ pub(crate) use std::time::Duration;
 
 pub(crate) use common::assignment::Phase;
 use common::assignment::{Grant, Renewal};
+use common::batch_filter::BatchFilter;
 use common::config::{ClientProperties, ClusterConfig, Engine, RouteConfig};
 use common::ids::{
     ClusterName, Epoch, FleetId, Partition, Revision, RouteName, RoutePartition, SessionId, TopicId, TopicName,
@@ -12,6 +13,7 @@ use common::ids::{
 };
 pub(crate) use common::offsets::NextOffset;
 use common::offsets::StartPosition;
+use common::origin_tag::OriginTag;
 pub(crate) use common::reason::{Reason, Side};
 use common::route_options::RouteOptions;
 use kafka::client::Clients;
@@ -124,6 +126,10 @@ pub(super) struct WorldOf<K: Tested> {
     pub(super) commit_interval: Duration,
     pub(super) options: RouteOptions,
     pub(super) start_position: StartPosition,
+    pub(super) tags_copies: bool,
+    pub(super) is_rolling: bool,
+    /// With `tags_copies`: the producer ids that are left out besides the tagged ones.
+    pub(super) left_out_producers: Vec<i64>,
     pub(super) rates: Arc<Rates>,
     pub(super) now: Instant,
     /// When the end offsets of source partitions are requested next.
@@ -156,6 +162,7 @@ pub(super) fn route() -> RouteConfig {
         commit_interval: Duration::from_secs(1),
         left_out: None,
         guards_tables: false,
+        tags_copies: false,
         recovers: None,
     }
 }
@@ -172,6 +179,7 @@ pub(super) fn grant(partition: u32, epoch: u64) -> Grant {
         noted_offset: None,
         accept_foreign_offset: false,
         filter: None,
+        is_rolling: false,
     }
 }
 
@@ -201,6 +209,9 @@ impl<K: Tested> WorldOf<K> {
             commit_interval,
             options: RouteOptions::default(),
             start_position: StartPosition::Earliest,
+            tags_copies: false,
+            is_rolling: false,
+            left_out_producers: Vec::new(),
             rates: Arc::default(),
             now,
             next_ends_poll_at: now,
@@ -216,6 +227,14 @@ impl<K: Tested> WorldOf<K> {
         let source = self.target.clone();
         let clusters = [(cluster("source").name, source.clone()), (cluster("target").name, next.target.clone())];
         Self { source, clients: Arc::new(FakeClients::new(clusters)), options: self.options.clone(), ..next }
+    }
+
+    /// A world that copies between the same clusters in the opposite direction.
+    pub(super) fn reversed(&self) -> Self {
+        let source = self.target.clone();
+        let target = self.source.clone();
+        let clusters = [(cluster("source").name, source.clone()), (cluster("target").name, target.clone())];
+        Self { source, target, clients: Arc::new(FakeClients::new(clusters)), ..Self::new(1) }
     }
 
     /// Starts a new process, with every partition granted under the next epoch.
@@ -237,15 +256,19 @@ impl<K: Tested> WorldOf<K> {
 
     /// Gives the process a partition of a route that copies topic `t` to this topic.
     pub(super) fn assign(&mut self, route: &RouteConfig, partition: u32, target: &str) {
+        let origin = self.target.topic_id(target).map(OriginTag::of);
+        let filter = BatchFilter { producers: self.left_out_producers.clone(), origin, ..BatchFilter::default() };
         let grant = Grant {
             partition: RoutePartition { route: route.name.clone(), ..route_partition(partition) },
             target_topic: topic(target),
             source_topic_id: self.source.topic_id("t").unwrap_or_default(),
             target_topic_id: self.target.topic_id(target).unwrap_or_default(),
             start: self.start_position,
+            filter: self.tags_copies.then(|| Box::new(filter)),
+            is_rolling: self.is_rolling,
             ..grant(partition, self.epoch)
         };
-        let route = Arc::new(RouteConfig { engine: K::ENGINE, ..route.clone() });
+        let route = Arc::new(RouteConfig { engine: K::ENGINE, tags_copies: self.tags_copies, ..route.clone() });
         let now = self.clock();
         self.process().lane.start(Arc::new(Assignment { route, grant }), now);
     }

@@ -25,6 +25,7 @@ mod codecs;
 mod digest;
 mod fetch_scheduler;
 mod foreign_markers;
+mod foreign_tail;
 mod gaps;
 mod known_ids;
 mod lane;
@@ -44,6 +45,7 @@ mod search;
 mod sequence_check;
 mod source_start;
 mod splitter;
+mod tail_probe;
 mod transformer;
 mod window;
 mod writer;
@@ -56,5 +58,7 @@ mod batches_test;
 mod fetch_scheduler_test;
 #[cfg(test)]
 mod offsets_test;
+#[cfg(test)]
+mod rolling_test;
 #[cfg(test)]
 mod rules_test;

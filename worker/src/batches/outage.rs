@@ -42,6 +42,12 @@ impl Outage {
         }
     }
 
+    /// A search that has many records of other producers to read is no outage.
+    pub(super) fn on_search_progress(&mut self, now: Now) {
+        self.on_search_ended(now);
+        self.record_wait(None, now);
+    }
+
     /// After failed writes, a successful search does not end the outage.
     pub(super) fn on_search_ended(&mut self, now: Now) {
         if self.failures == 0 {

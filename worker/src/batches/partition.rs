@@ -32,6 +32,7 @@
 //!
 //! Invariant: the acked offset moves past a batch only when the target has acknowledged it and all earlier ones.
 
+mod rolling;
 mod rules;
 mod start;
 mod target_checks;
@@ -57,6 +58,7 @@ use tracing::Level;
 
 use super::fetch_scheduler::{FetchDemand, Permit};
 use super::foreign_markers::ForeignMarkers;
+use super::foreign_tail::ForeignTail;
 use super::gaps::{Action, GapStatus, Gaps, Observation, Outcome};
 use super::marker_producer::Owner;
 use super::memory::{MemoryBudget, Usage};
@@ -113,6 +115,7 @@ pub struct Partition {
     has_checked_loss: bool,
     /// Set while the transaction markers of other producers at the target are counted.
     foreign_markers: Option<ForeignMarkers>,
+    foreign_tail: ForeignTail,
     retention: RetentionGuard,
     outage: Outage,
     /// The in-flight fetch of the current stage.
@@ -148,6 +151,8 @@ enum CopyError {
     Source(Error),
     /// The target topic would reject the record.
     Record(Reason, RecordShape),
+    /// The batch at this offset would return to the topic that it came from.
+    CopyFromTarget(i64),
 }
 
 #[derive(Debug)]
@@ -251,6 +256,7 @@ impl Partition {
             awaits_commit: false,
             has_checked_loss: false,
             foreign_markers: None,
+            foreign_tail: ForeignTail::Empty,
             retention: RetentionGuard::default(),
             outage: Outage::default(),
             fetch: None,
@@ -307,10 +313,12 @@ impl Partition {
 
     /// Passes an event to the claim. When the claim succeeds, the partition starts from its committed offset.
     fn on_claim_event(&mut self, event: ClaimEvent, now: Now) {
+        self.pass_foreign_tail(now);
         let Some(start) = self.claim.handle(event, self.state(), now) else { return };
         let offset_syncs = start.offset_syncs.expect("a claim of the batch engine always has offset syncs");
         self.acked_offset = start.position;
-        self.recovery = Recovery::new(offset_syncs);
+        self.writer.tag = self.claim.assignment.origin_tag();
+        self.recovery = Recovery::new(offset_syncs, self.writer.tag);
         self.gaps = Gaps::new(&offset_syncs, now);
         if self.gaps.is_some() {
             self.writer.limits.splits_at_gaps = true;
@@ -325,6 +333,9 @@ impl Partition {
 
     /// Makes the state transitions and sends the requests that are possible after an event.
     fn advance(&mut self, cx: &mut Context<'_>) {
+        if self.hides_origin() && matches!(self.stage, Stage::Copying(_) | Stage::Draining(_)) {
+            self.hold_for_hidden_origin(cx.now);
+        }
         if !self.claim.may_copy() {
             self.stop(cx);
         }
@@ -372,7 +383,7 @@ impl Partition {
             // Offsets without records need no acknowledgement.
             let position = reader.position;
             self.advance_acked_offset(position);
-            if self.transformer.can_leave_out_records() {
+            if self.transformer.can_leave_out_records() || self.claim.assignment.route.tags_copies {
                 self.recovery.on_records_filtered(position.next_offset.0, self.writer.next_sequence());
             }
         }
@@ -381,6 +392,9 @@ impl Partition {
                 Stage::Draining(CopyError::Source(error)) => self.claim.source_failed(&error, self.state(), cx.now),
                 Stage::Draining(CopyError::Record(reason, record)) => {
                     self.claim.hold(reason, Some(record), self.state(), cx.now);
+                }
+                Stage::Draining(CopyError::CopyFromTarget(offset)) => {
+                    self.claim.hold(rolling::returning_copies(offset), None, self.state(), cx.now);
                 }
                 _ => {}
             }
@@ -466,10 +480,25 @@ impl Partition {
     }
 
     fn on_search_fetched(&mut self, outcome: Result<Fetched, Error>, now: Now) {
+        if self.hides_origin()
+            && let Ok(fetched) = &outcome
+        {
+            if self.shows_last_copy(fetched) {
+                self.set_sequence_visibility(SequenceVisibility::Returned, now);
+            } else {
+                self.hold_for_hidden_origin(now);
+            }
+            // This search would take the records of applications for copies.
+            self.stage = Stage::Stopped;
+            return;
+        }
         let Stage::Searching { search, next_offset } = &mut self.stage else { return };
         match outcome {
             Ok(fetched) => match search.on_fetched(fetched) {
-                Step::Fetch(offset) => *next_offset = offset,
+                Step::Fetch(offset) => {
+                    *next_offset = offset;
+                    self.outage.on_search_progress(now);
+                }
                 Step::Retry => self.on_empty_target_response(now),
                 Step::Done(result) => self.on_search_done(result, now),
             },
@@ -507,6 +536,10 @@ impl Partition {
         if result.has_seen_sequence {
             self.set_sequence_visibility(SequenceVisibility::Returned, now);
         }
+        if self.is_rolling() {
+            self.sequence_check.repeat(now.instant);
+        }
+        self.note_searched_records(&result);
         if let Some(gaps) = &mut self.gaps {
             // A reverse route starts at an offset, and the records before it are the originals.
             let earlier_records_diverge = !matches!(self.claim.assignment.grant.start, StartPosition::Offset(_));
@@ -537,7 +570,7 @@ impl Partition {
         if !reader.is_skipping() {
             self.continue_at(reader.position, now);
         }
-        self.stage = Stage::Copying(reader.with_filter(self.claim.assignment.grant.filter.clone()));
+        self.stage = Stage::Copying(reader.with_filter_of(&self.claim.assignment));
     }
 
     /// Called when it is known that the target lacks the records from `position` on.
@@ -644,13 +677,17 @@ impl Partition {
     /// Passes the batches that were read from the source offset `from` on to the writer.
     fn enqueue(&mut self, result: ReadResult, mut from: NextOffset, cx: &mut Context<'_>) {
         let now = cx.now;
-        let ReadResult { skipped_to, pending_batches, error, timestamp_ms, .. } = result;
+        let ReadResult { skipped_to, pending_batches, error, timestamp_ms, left_out_timestamp_ms, .. } = result;
         if let Some(position) = skipped_to {
             from = position.next_offset;
             let before = self.recovery.offset_syncs().newest();
+            let has_found_successor = self.writer.next_sequence().producer != self.recovery.offset_syncs().producer;
             self.recovery.on_skipped(from.0, self.writer.next_sequence());
             let after = self.recovery.offset_syncs().newest();
             self.notify_gaps(Observation::RecordsSkipped { from: before, to: after }, now);
+            if has_found_successor {
+                self.replace_untagged_successor();
+            }
             self.continue_at(position, now);
             if self.transformer.pending_rules.is_some() {
                 // The following records are read again, by the new rules.
@@ -676,12 +713,17 @@ impl Partition {
             self.claim.report.on_read(pending.timestamp_ms(), self.writer.is_empty(), now);
             self.writer.push(pending);
         }
+        if self.writer.is_empty() {
+            // The last copy can be weeks old, which says nothing about the next record.
+            self.claim.report.on_read(left_out_timestamp_ms, false, now);
+        }
         match error {
             Some(ReadError::RecordMismatch) => self.on_mismatch("the source has other records than the target", cx),
             Some(ReadError::Damaged(damaged)) => {
                 let error = Error::new(ErrorKind::Corrupt, format_args!("{}: {damaged}", self.source));
                 self.stage = Stage::Draining(CopyError::Source(error));
             }
+            Some(ReadError::CopyFromTarget(offset)) => self.stage = Stage::Draining(CopyError::CopyFromTarget(offset)),
             Some(ReadError::Unresolved { .. }) | None => {}
         }
     }
@@ -693,7 +735,9 @@ impl Partition {
         if let Some(producer) = self.writer.switch_producer_if_retired() {
             self.recovery.on_producer_switched(producer);
         }
-        while !self.awaits_filling() {
+        // Each batch whose producer id is hidden would come back through the opposite route.
+        let awaits_sequence_check = self.is_rolling() && self.sequence_check.is_awaited();
+        while !awaits_sequence_check && !self.awaits_filling() {
             let base_sequence = self.writer.next_sequence().sequence;
             let Some(batch) = self.writer.next_batch(cx.next_id(), cx.has_high_target_latency, cx.now) else { break };
             let records = self.writer.next_sequence().sequence - base_sequence;
@@ -722,6 +766,9 @@ impl Partition {
             return;
         }
         let offset = outcome.as_ref().ok().map(|written| written.offset);
+        if let Some(offset) = offset {
+            self.recovery.on_copy_at(offset);
+        }
         if let Some(offset) = self.sequence_check.on_written(id, offset, cx.next_id(), cx.now.instant) {
             cx.send(Request::Fetch(cx.next_id(), Side::Target, target_position(offset)));
         }
@@ -1060,7 +1107,7 @@ impl Partition {
             read_offset,
             is_writing,
             is_settled: true,
-            can_detect_foreign_writes: fetch_offset.is_some(),
+            can_detect_foreign_writes: fetch_offset.is_some() && !self.is_rolling(),
         }
     }
 }

@@ -7,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 use common::batch_filter::BatchFilter;
 use common::bug::{self, Bug};
 use common::offsets::{NextOffset, Position};
+use common::origin_tag::OriginTag;
 use common::record_rules::IdMode;
 use kafka::batch::{Batch, Damaged, Transactions};
 use kafka::client::batches::{FetchPosition, Fetched};
@@ -16,6 +17,7 @@ use super::digest::{Comparison, RecordsToSkip};
 use super::splitter::Splitter;
 use super::transformer::Transformer;
 use super::writer::{BatchLimits, PendingBatch};
+use crate::offsets::request::Assignment;
 
 /// A batch keeps the buffer of its whole Fetch response alive. So a partition's data is copied out below this size.
 const COPY_BELOW_BYTES: usize = 64 << 10;
@@ -27,6 +29,9 @@ pub(super) struct Reader {
     /// The records that the target already has.
     skip: Option<RecordsToSkip>,
     filter: Option<Box<BatchFilter>>,
+    /// The reader stops at a batch with this tag that the filter does not leave out. So an owner from before a rolling
+    /// switch returns no copy, even if it has not noticed that it was replaced.
+    target_tag: Option<OriginTag>,
 }
 
 /// What the reader has extracted from one Fetch response.
@@ -41,6 +46,9 @@ pub(super) struct ReadResult {
     pub bytes: usize,
     /// The greatest timestamp of the last decoded batch, even if all its records were dropped.
     pub timestamp_ms: Option<i64>,
+    /// The greatest timestamp of the last batch that the filter has left out, and the size of all such batches.
+    pub left_out_timestamp_ms: Option<i64>,
+    left_out_bytes: usize,
     /// The size of the rebuilt batches.
     rebuilt_bytes: usize,
 }
@@ -50,6 +58,8 @@ pub(super) enum ReadError {
     Damaged(Damaged),
     /// The source has other records than the target where both should have the same.
     RecordMismatch,
+    /// The batch at this offset is a copy from the target topic.
+    CopyFromTarget(i64),
     /// The record at this offset waits for its schema.
     Unresolved {
         offset: i64,
@@ -65,11 +75,13 @@ impl From<Damaged> for ReadError {
 
 impl Reader {
     pub(super) fn new(position: Position, skip: Option<RecordsToSkip>) -> Self {
-        Self { position, skip, filter: None }
+        Self { position, skip, filter: None, target_tag: None }
     }
 
-    pub(super) fn with_filter(self, filter: Option<Box<BatchFilter>>) -> Self {
-        Self { filter, ..self }
+    pub(super) fn with_filter_of(self, Assignment { route, grant }: &Assignment) -> Self {
+        // A recovery copies exactly the records that were counted as stranded.
+        let target_tag = route.recovers.is_none().then(|| OriginTag::of(grant.target_topic_id));
+        Self { filter: grant.filter.clone(), target_tag, ..self }
     }
 
     /// Whether the reader must still skip records that the target already has.
@@ -114,7 +126,8 @@ impl Reader {
                 }
             }
         }
-        if detaches_batches {
+        // Batches that were left out do not count as used memory, so a few others must not keep them alive.
+        if detaches_batches || result.left_out_bytes > result.bytes / 2 {
             for pending in &mut result.pending_batches {
                 pending.batch.detach();
             }
@@ -148,6 +161,12 @@ impl Reader {
         }
         if header.next_offset() <= next_offset {
             return Ok(());
+        }
+        if is_filtered {
+            result.left_out_bytes += batch.size();
+            result.left_out_timestamp_ms = Some(header.max_timestamp).filter(|time| *time >= 0);
+        } else if has_records_to_copy && self.target_tag.is_some_and(|tag| tag.is_on(header.producer)) {
+            return Err(ReadError::CopyFromTarget(header.base_offset));
         }
         if is_forwarded {
             let has_key = !is_decoded || batch.first_has_key()?;
@@ -232,7 +251,7 @@ impl Reader {
                 }
                 look_ahead(&batch, offset, transformer);
             }
-            Err(ReadError::Damaged(_) | ReadError::RecordMismatch) => {}
+            Err(ReadError::Damaged(_) | ReadError::RecordMismatch | ReadError::CopyFromTarget(_)) => {}
         }
         outcome
     }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use common::bug::{self, Bug};
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, Position};
+use common::origin_tag::OriginTag;
 use kafka::batch::ProducerSequence;
 use kafka::client::batches::Written;
 use tokio::time::Instant;
@@ -40,6 +41,8 @@ const SOURCE_BEHIND_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
     offset_syncs: OffsetSyncs,
+    /// The tag for new producer ids.
+    tag: Option<OriginTag>,
     last_search: LastSearch,
     on_duplicate: OnDuplicate,
     /// Why records are copied again, until that is reported.
@@ -100,14 +103,19 @@ pub(super) struct ResumePoint {
 
 /// After a stop.
 impl Recovery {
-    pub(super) fn new(offset_syncs: OffsetSyncs) -> Self {
-        Self { offset_syncs, ..Self::default() }
+    pub(super) fn new(offset_syncs: OffsetSyncs, tag: Option<OriginTag>) -> Self {
+        Self { offset_syncs, tag, ..Self::default() }
     }
 
     /// Creates a search for a partition with translated offsets.
     pub(super) fn search(&self) -> Search {
         let awaits_replicas = self.awaits_replicas || self.refused_sequence().is_some();
-        Search::new(self.offset_syncs, if awaits_replicas { UnreplicatedTail::Await } else { UnreplicatedTail::Ignore })
+        let tail = match self.tag {
+            _ if !awaits_replicas => UnreplicatedTail::Ignore,
+            Some(_) => UnreplicatedTail::Probe,
+            None => UnreplicatedTail::Await,
+        };
+        Search::new(self.offset_syncs, tail)
     }
 
     /// Creates a search for a partition with identical offsets.
@@ -169,7 +177,7 @@ impl Recovery {
             self.offset_syncs.advance_to(sync);
         }
         if bug::is(Bug::NewProducer) {
-            self.offset_syncs.producer = self.offset_syncs.restart_at(acked_offset.next_offset.0, end).producer;
+            self.offset_syncs.producer = self.restarted_at(acked_offset.next_offset.0, end).producer;
             next_sequence.producer = self.offset_syncs.producer;
         }
         let refusals_max = if is_fully_replicated { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
@@ -213,7 +221,8 @@ impl Recovery {
         let OffsetSync { source, target, .. } = self.offset_syncs.newest();
         // An earlier owner may have started here too, with other records. So the producer id must be a new one.
         self.offset_syncs =
-            OffsetSyncs::begin(&format!("{} {}", self.offset_syncs.producer, now.wall_ms), source, target);
+            OffsetSyncs::begin(&format!("{} {}", self.offset_syncs.producer, now.wall_ms), source, target)
+                .tagged(self.tag);
         self.last_search = LastSearch {
             source,
             target_end: target,
@@ -239,7 +248,7 @@ impl Recovery {
 
     fn restart_sequence(&mut self, recopy_reason: Option<String>) -> ResumePoint {
         let LastSearch { source, target_end, .. } = self.last_search;
-        self.offset_syncs = self.offset_syncs.restart_at(source, target_end);
+        self.offset_syncs = self.restarted_at(source, target_end);
         self.recopy_reason = recopy_reason;
         self.source_behind_since = None;
         let reader = Reader::new(Position::at(NextOffset(source)), None);
@@ -250,15 +259,18 @@ impl Recovery {
         }
     }
 
+    fn restarted_at(&self, source: i64, target: i64) -> OffsetSyncs {
+        self.offset_syncs.restart_at(source, target).tagged(self.tag)
+    }
+
     /// Restarts the offset syncs at a later source offset. Nothing was written yet, and the target ends at `target`.
     pub(super) fn start_at(&mut self, source: i64, target: i64) {
-        self.offset_syncs = self.offset_syncs.restart_at(source, target);
+        self.offset_syncs = self.restarted_at(source, target);
     }
 
     /// Discards the offset syncs, because the records at these offsets are compared with the source instead.
     pub(super) fn start_comparison(&mut self, offsets: Range<i64>) {
-        self.offset_syncs =
-            OffsetSyncs::comparing(self.offset_syncs.restart_at(offsets.start, offsets.end).producer, offsets);
+        self.offset_syncs = OffsetSyncs::comparing(self.restarted_at(offsets.start, offsets.end).producer, offsets);
     }
 
     /// Makes the next search start at earlier offset syncs.
@@ -324,6 +336,26 @@ impl Recovery {
     }
 }
 
+/// While other producers write to the target.
+impl Recovery {
+    /// Lets searches start at this target offset. The newest offset sync must count all copies below it.
+    pub(super) fn pass_foreign_records(&mut self, until: i64) {
+        self.offset_syncs.set_next_copy_from(until.max(self.offset_syncs.next_copy_from()));
+    }
+
+    /// Lets searches start at the end of one that has found no further copy.
+    pub(super) fn pass_searched_records(&mut self, result: &SearchResult) {
+        if result.sync == self.offset_syncs.newest() && result.records_after_sync == 0 && !result.restarts_sequence {
+            self.offset_syncs.set_next_copy_from(result.end);
+        }
+    }
+
+    /// Makes searches include a copy at this target offset. After a truncation, it can be among the passed offsets.
+    pub(super) fn on_copy_at(&mut self, offset: i64) {
+        self.offset_syncs.set_next_copy_from(offset.min(self.offset_syncs.next_copy_from()));
+    }
+}
+
 /// While the target is written.
 impl Recovery {
     pub(super) fn reads_back(&self) -> bool {
@@ -373,7 +405,11 @@ impl Recovery {
         match self.offset_syncs.newest() {
             // The oldest offset sync is kept, because it shows where the target ended before it was filled.
             OffsetSync { sequence: 0, .. } => self.offset_syncs.producer = producer,
-            newest => self.offset_syncs = OffsetSyncs::at(producer, OffsetSync { sequence: 0, ..newest }),
+            newest => {
+                let next_copy_from = self.offset_syncs.next_copy_from();
+                self.offset_syncs = OffsetSyncs::at(producer, OffsetSync { sequence: 0, ..newest });
+                self.offset_syncs.set_next_copy_from(next_copy_from);
+            }
         }
     }
 

@@ -9,6 +9,9 @@
 //! The search starts at the newest *offset sync*: a source offset with its target offset and sequence. If the batch
 //! before that target offset is missing, the target was truncated, and the search tries an older offset sync. It also
 //! recognises the *successors* of the producer id, which a worker computes when it must replace the id.
+//!
+//! Between the newest offset sync and `OffsetSyncs::next_copy_from`, only other producers have written. The search skips
+//! these offsets.
 
 use std::ops::Range;
 
@@ -20,6 +23,7 @@ use kafka::client::batches::Fetched;
 
 use super::digest::Digest;
 use super::placement::{Placement, PlacementResult};
+use super::tail_probe::{ProbeStep, TailProbe};
 
 /// With identical offsets, how often the search fetches past a high watermark that keeps moving.
 const TAIL_FETCHES_MAX: u32 = 10;
@@ -64,7 +68,10 @@ pub(super) enum UnreplicatedTail {
     Await,
     /// The fetch past the high watermark is in flight.
     Awaiting,
-    /// The leader had no batches above the high watermark.
+    /// Like `Await`, for a target whose high watermark may never stand still.
+    Probe,
+    Probing(TailProbe),
+    /// The batches that the leader had when the search began are below the high watermark.
     Empty,
 }
 
@@ -93,7 +100,7 @@ pub(super) struct SearchResult {
     pub own_end_offset: i64,
     /// A hash of our records after `sync`, for the comparison with the source.
     pub digest: Digest,
-    /// Whether the leader certainly had no batches above the high watermark.
+    /// Whether the search has certainly seen all batches that the leader had when it began.
     pub is_fully_replicated: bool,
     /// Whether our records could not be counted, so that copying must restart with a new producer id at sequence 0.
     pub restarts_sequence: bool,
@@ -176,6 +183,15 @@ impl Search {
             return self.read_leading_fillers(batches, start..end);
         }
         let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next_offset) } else { end };
+        if let UnreplicatedTail::Probing(probe) = &mut self.tail {
+            self.tail = match probe.on_fetched(end) {
+                ProbeStep::Fetch(offset) => return Step::Fetch(offset),
+                ProbeStep::Replicated => UnreplicatedTail::Empty,
+                ProbeStep::Unknown => UnreplicatedTail::Ignore,
+            };
+            self.stop_offset = None;
+            return Step::Fetch(self.next_offset);
+        }
         if self.tail == UnreplicatedTail::Awaiting {
             // If the high watermark has moved, there can be further batches above it.
             self.tail = if end <= self.next_offset {
@@ -202,24 +218,34 @@ impl Search {
         if self.next_offset.max(target) > end {
             return self.try_older_sync(stop_offset);
         }
-        if target < start {
+        let is_newest_sync = self.sync == self.offset_syncs.newest();
+        let copies_from = if is_newest_sync { self.offset_syncs.next_copy_from().min(end) } else { target };
+        if copies_from < start {
             // The target has deleted the records to count. A restart of the sequence may duplicate them, but loses
             // none.
             return self.finish(stop_offset, true);
         }
         if self.next_offset < start {
-            // Only the batch before the offset sync is deleted.
+            // The batch before the offset sync is deleted, but no later copy.
             self.is_sync_confirmed = true;
-            self.next_offset = start;
-            return Step::Fetch(start);
+            self.next_offset = copies_from;
+            return Step::Fetch(copies_from);
         }
         let previous_offset = self.next_offset;
-        match self.read_batches(batches) {
+        let verdict = self.read_batches(batches);
+        if self.is_sync_confirmed {
+            self.next_offset = self.next_offset.max(copies_from);
+        }
+        match verdict {
             Verdict::Truncated => self.try_older_sync(stop_offset),
             Verdict::SequenceGap => self.finish(stop_offset, true),
             Verdict::Consistent if self.next_offset >= stop_offset && self.tail == UnreplicatedTail::Await => {
                 self.tail = UnreplicatedTail::Awaiting;
                 Step::Fetch(self.next_offset + 1)
+            }
+            Verdict::Consistent if self.next_offset >= stop_offset && self.tail == UnreplicatedTail::Probe => {
+                self.tail = UnreplicatedTail::Probing(TailProbe::new(end));
+                Step::Fetch(end.saturating_add(1))
             }
             Verdict::Consistent if self.next_offset >= stop_offset => self.finish(stop_offset, false),
             Verdict::Consistent if self.next_offset == previous_offset => Step::Retry,

@@ -19,6 +19,8 @@ use super::digest::Digest;
 const FETCHES_MAX: u8 = 4;
 /// How long a search, or the handover of the partition, waits for the result.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// During a rolling switch, this limits how long records circle if both clusters begin to hide producer ids.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct SequenceCheck {
@@ -28,6 +30,9 @@ pub(super) struct SequenceCheck {
     fetch_count: u8,
     /// Set while a result is awaited.
     deadline: Option<Instant>,
+    /// Whether batches are checked although there is a result, and when that was last requested.
+    is_repeating: bool,
+    repeated_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -50,8 +55,19 @@ struct Sample {
 }
 
 impl SequenceCheck {
+    /// Checks the next batches, whatever the result is so far, and again after each `REPEAT_INTERVAL`.
+    pub(super) fn repeat(&mut self, now: Instant) {
+        self.is_repeating = true;
+        self.repeated_at = Some(now);
+        self.fetch_count = 0;
+    }
+
+    fn needs_samples(&self) -> bool {
+        self.result == SequenceVisibility::Unknown || self.is_repeating
+    }
+
     pub(super) fn on_sent(&mut self, request: RequestId, sequenced: &SequencedBatch) {
-        if self.result != SequenceVisibility::Unknown || self.fetch_count >= FETCHES_MAX {
+        if !self.needs_samples() || self.fetch_count >= FETCHES_MAX {
             return;
         }
         let Some(sent_header) = Header::read(&sequenced.header) else { return };
@@ -74,7 +90,7 @@ impl SequenceCheck {
         now: Instant,
     ) -> Option<i64> {
         let sample = self.take_sample(write)?;
-        if self.result != SequenceVisibility::Unknown {
+        if !self.needs_samples() {
             // Another batch or another partition of the topic has given the result in the meantime.
             return None;
         }
@@ -102,7 +118,7 @@ impl SequenceCheck {
         let offset = offset?;
         if outcome.as_ref().map_or_else(Error::is_retryable, |fetched| fetched.batches.is_empty()) {
             // This attempt does not count, and a later batch is checked instead.
-            self.fetch_count -= 1;
+            self.fetch_count = self.fetch_count.saturating_sub(1);
         }
         let mut fetched = outcome.ok()?;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut fetched.batches)).map_while(Result::ok);
@@ -111,6 +127,7 @@ impl SequenceCheck {
         let sequence = i64::from(header.base_sequence).saturating_add(offset.saturating_sub(header.base_offset));
         let expected = i64::from(sent_header.base_sequence) + i64::from(sent_header.last_offset_delta);
         if header.producer == sent_header.producer && sequence == expected {
+            self.is_repeating = false;
             return (header.base_sequence > 0).then_some(SequenceVisibility::Returned);
         }
         let is_same_record = digest_of_record(&batch, offset).is_copy_of(&last_record);
@@ -127,6 +144,9 @@ impl SequenceCheck {
 
     /// Ends the wait at its deadline. A later response still counts.
     pub(super) fn advance(&mut self, now: Instant) {
+        if self.repeated_at.is_some_and(|at| at + REPEAT_INTERVAL <= now) {
+            self.repeat(now);
+        }
         if self.deadline.is_some_and(|deadline| deadline <= now) {
             self.deadline = None;
         }

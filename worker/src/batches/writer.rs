@@ -20,6 +20,7 @@ use std::time::Duration;
 use common::bug::{self, Bug};
 use common::offset_syncs::{OffsetSync, successor};
 use common::offsets::LeaderEpoch;
+use common::origin_tag::OriginTag;
 use kafka::batch::{Batch, Builder, Codec, Header, ProducerSequence, SequencedBatch};
 use kafka::client::batches::RequestId;
 use kafka::engines::producer_state_retention;
@@ -54,6 +55,8 @@ pub(super) struct Writer {
     pub read_back: ReadBack,
     /// `producer.id.expiration.ms` of the target, if it is known.
     pub producer_expiry: Option<Duration>,
+    /// The tag for the successors of the producer id.
+    pub tag: Option<OriginTag>,
     /// The producer id and sequence of the next record.
     next_sequence: ProducerSequence,
     /// Whether the next batch gets the successor of the producer id.
@@ -256,10 +259,13 @@ impl Writer {
 
     /// Switches to the successor of the producer id, and returns it. No batch may be in flight.
     pub(super) fn switch_producer(&mut self) -> i64 {
-        self.next_sequence = ProducerSequence {
-            producer: successor(self.next_sequence.producer, self.next_sequence.sequence),
-            sequence: 0,
-        };
+        let mut producer = successor(self.next_sequence.producer, self.next_sequence.sequence);
+        if let Some(tag) = self.tag
+            && !bug::is(Bug::UntaggedSuccessor)
+        {
+            producer = tag.apply(producer);
+        }
+        self.next_sequence = ProducerSequence { producer, sequence: 0 };
         self.needs_new_producer = false;
         self.last_acked_timestamp_ms = None;
         self.next_sequence.producer

@@ -378,8 +378,9 @@ impl Claim {
         if now.instant < self.next_request_at(copy_state)? {
             return None;
         }
-        let needs_check =
-            self.needs_check || self.report.foreign_writes.needs_evaluation(copy_state.acked_offset.next_offset);
+        let may_find_foreign_writes = !self.assignment.grant.is_rolling
+            && self.report.foreign_writes.needs_evaluation(copy_state.acked_offset.next_offset);
+        let needs_check = self.needs_check || may_find_foreign_writes;
         let checks_idle = (include_idle || needs_check) && self.next_check_at <= now.instant;
         let commits = self.next_commit_at <= now.instant || self.is_drained(copy_state);
         self.next_check_at = next_tick(self.next_check_at, CHECK_INTERVAL, now.instant);

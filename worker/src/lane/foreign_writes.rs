@@ -55,6 +55,7 @@ pub struct ForeignWrites {
     accounted_surplus: Option<i64>,
     /// The target offset up to which the surplus is accounted for.
     accounted_until: i64,
+    has_accepted_initial_records: bool,
     unexplained: Option<UnexplainedRange>,
     sample: Option<Sample>,
     /// When the last check began that found the partition still ours.
@@ -114,6 +115,7 @@ impl ForeignWrites {
             valid_since: now,
             accounted_surplus: None,
             accounted_until: 0,
+            has_accepted_initial_records: false,
             unexplained: None,
             sample: None,
             ownership_confirmed_at: None,
@@ -177,15 +179,29 @@ impl ForeignWrites {
         self.last_ack = Some(Ack { end_offset: newest.target, surplus: newest.target - self.own_offset_count });
         let previous = self.producer.replace(offset_syncs.producer);
         if previous != self.producer {
-            self.accounted_surplus = Some(newest.target - self.own_offset_count);
+            self.accounted_surplus = Some(offset_syncs.next_copy_from() - self.own_offset_count);
             self.sample = None;
-            self.accounted_until = newest.target;
+            self.accounted_until = offset_syncs.next_copy_from();
             if previous.is_some()
                 && let Some(oldest) = offset_syncs.entries().last()
             {
                 self.expect_previous_owner(oldest.source, now);
             }
         }
+    }
+
+    /// Reports nothing below the target offset `end`, where the route has `own_records`: the other records can be from a
+    /// rolling switch. Only the first call has an effect.
+    pub fn accept_initial_records(&mut self, end: i64, own_records: u64) {
+        if !self.has_accepted_initial_records {
+            self.has_accepted_initial_records = true;
+            self.accounted_surplus = Some(end - own_records.cast_signed());
+            self.accounted_until = end;
+        }
+    }
+
+    pub fn target_end(&self) -> Option<i64> {
+        self.target_end
     }
 
     pub fn update_target_end(&mut self, end: &EndOffsets) {

@@ -40,7 +40,8 @@ pub struct CopyState {
     pub is_writing: bool,
     /// Whether the next owner will repeat no record that was sent.
     pub is_settled: bool,
-    /// Whether the partition is being fetched, and `ForeignWrites` has counted all copies below the acked offset.
+    /// Whether the partition is being fetched, `ForeignWrites` has counted all copies below the acked offset, and no other
+    /// producer is expected.
     pub can_detect_foreign_writes: bool,
 }
 

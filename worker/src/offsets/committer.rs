@@ -320,7 +320,7 @@ fn begin_offset_syncs(job: &mut Job) {
             grant.target(),
             grant.target_topic_id
         );
-        OffsetSyncs::begin(&name, position(job).next_offset.0, end)
+        OffsetSyncs::begin(&name, position(job).next_offset.0, end).tagged(job.request.assignment.origin_tag())
     };
     let offset_syncs = job.target_end.map(|end| job.request.offset_syncs.unwrap_or_else(|| begin(end.0)));
     let mut offset_syncs =

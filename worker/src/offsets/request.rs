@@ -10,6 +10,7 @@ use common::assignment::Grant;
 use common::config::RouteConfig;
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
+use common::origin_tag::OriginTag;
 use common::reason::Reason;
 use common::record_rules::RuleHistory;
 use kafka::client::record::PartitionIndex;
@@ -23,6 +24,13 @@ use crate::offsets::limits::Limits;
 pub struct Assignment {
     pub route: Arc<RouteConfig>,
     pub grant: Grant,
+}
+
+impl Assignment {
+    /// The tag that each new producer id of the partition gets.
+    pub fn origin_tag(&self) -> Option<OriginTag> {
+        self.route.tags_copies.then(|| OriginTag::of(self.grant.source_topic_id))
+    }
 }
 
 /// A request about one partition.

@@ -118,6 +118,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         commit_interval: Duration::from_secs(1),
         left_out: None,
         guards_tables: false,
+        tags_copies: false,
         recovers: None,
     };
     let grant = |(number, epoch): &(u32, u64)| Grant {
@@ -130,6 +131,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         noted_offset: None,
         accept_foreign_offset: false,
         filter: None,
+        is_rolling: false,
     };
     let incarnation = FleetIncarnation(1);
     let version = Version { incarnation, controller_epoch: ControllerEpoch(1), revision: Revision(revision) };
@@ -248,6 +250,23 @@ async fn runs(link: &mut WorkerLink, expected: &[(u32, u64)]) -> Inventory {
         if running == expected {
             return inventory;
         }
+    }
+}
+
+#[test]
+fn only_a_partition_whose_rolling_switch_begins_or_ends_is_restarted() {
+    let engine = Arc::new(FakeEngine { slow_release: true, ..FakeEngine::default() });
+    let stopping = || Vec::from_iter(engine.statuses().iter().map(|status| status.stopping));
+    let mut supervisor = Supervisor::new(engine.clone(), SESSION);
+    let Down::Snapshot(mut snapshot) = snapshot(5, SESSION, &[(0, 1), (1, 1)]) else { panic!("it is a snapshot") };
+    supervisor.apply(&snapshot, Instant::now());
+    for is_rolling in [true, false] {
+        Arc::make_mut(&mut snapshot).grants[0].is_rolling = is_rolling;
+        supervisor.apply(&snapshot, Instant::now());
+        assert_eq!(stopping(), [true, false]);
+        engine.release(&partition(0));
+        supervisor.reconcile(Instant::now());
+        assert_eq!(stopping(), [false, false]);
     }
 }
 

@@ -60,7 +60,7 @@ impl<E: Engine> Supervisor<E> {
             return;
         }
         self.applied = snapshot.version;
-        self.stop_other_incarnations(snapshot, now);
+        self.stop_outdated(snapshot, now);
         self.routes = snapshot.routes.iter().map(|route| (route.name.clone(), Arc::new(route.clone()))).collect();
         self.grant_count = snapshot.grants.len();
         let grants = snapshot.grants.iter().filter(|_| !self.is_draining);
@@ -69,17 +69,21 @@ impl<E: Engine> Supervisor<E> {
     }
 
     /// Stops the partitions of routes that have a new incarnation, because they were updated or recreated. Epochs of
-    /// different incarnations cannot be compared.
-    fn stop_other_incarnations(&self, snapshot: &Snapshot, now: Instant) {
+    /// different incarnations cannot be compared. Also stops those whose rolling switch has begun or ended.
+    fn stop_outdated(&self, snapshot: &Snapshot, now: Instant) {
         let is_other = |route: &&RouteConfig| {
             self.routes.get(&route.name).is_some_and(|current| current.incarnation != route.incarnation)
         };
         let routes: BTreeSet<&RouteName> = snapshot.routes.iter().filter(is_other).map(|route| &route.name).collect();
-        if routes.is_empty() {
+        let has_changed =
+            |grant: &&Grant| self.wanted.get(&grant.partition).is_some_and(|old| old.is_rolling != grant.is_rolling);
+        let partitions: BTreeSet<&RoutePartition> =
+            snapshot.grants.iter().filter(has_changed).map(|grant| &grant.partition).collect();
+        if routes.is_empty() && partitions.is_empty() {
             return;
         }
         for Status { running, stopping, .. } in self.engine.statuses() {
-            if !stopping && routes.contains(&running.partition.route) {
+            if !stopping && (routes.contains(&running.partition.route) || partitions.contains(&running.partition)) {
                 self.engine.stop(&running.partition, now + RELEASE_TIMEOUT);
             }
         }

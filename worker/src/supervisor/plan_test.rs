@@ -25,6 +25,7 @@ fn grant(number: u32, epoch: u64) -> Grant {
         noted_offset: None,
         accept_foreign_offset: false,
         filter: None,
+        is_rolling: false,
     }
 }
 
