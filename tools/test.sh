@@ -83,6 +83,7 @@ long() {
     tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome-sim
   section "simulation" "$target/debug/replisome-sim" --seed "${REPLISOME_TEST_SEED:-1}" --seeds 100 --twice-each 20
   section "simulated switches" "$target/debug/replisome-sim" --seed $((2000000 + ${REPLISOME_TEST_SEED:-1})) --seeds 300 --twice-each 20
+  section "simulated rolling switches" "$target/debug/replisome-sim" --seed $((3000000 + ${REPLISOME_TEST_SEED:-1})) --seeds 100 --twice-each 20
   section "fuzzing" tools/fuzz.sh 30
 }
 

@@ -215,7 +215,8 @@ impl Found {
                 }
             }
         }
-        if all - switches >= ALL_KINDS_FROM {
+        let with_faults = self.reports.iter().filter(|report| Scenario::of(report.seed) == Scenario::Faults).count();
+        if with_faults >= ALL_KINDS_FROM {
             let bites = self.bites();
             // Only the engine `records` counts denied topics, and it cannot keep offsets identical.
             let has_records = self.reports.iter().any(|report| report.seed < crate::pools::ALL_IDENTICAL_FROM);

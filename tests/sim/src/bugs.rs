@@ -8,7 +8,7 @@ use std::thread;
 use common::bug::Bug;
 
 use crate::batch::Batch;
-use crate::scenario::SWITCH_FROM;
+use crate::scenario::{ROLLING_FROM, SWITCH_FROM};
 
 /// The first seed of each search for a bug.
 const STARTS: [u64; 5] = [1, 1_001, 2_001, 3_001, 4_001];
@@ -48,9 +48,13 @@ pub fn run(prefix: &str, jobs: usize) -> ExitCode {
 
 impl Hunt {
     fn of(bug: Bug) -> Self {
-        let is_in_switch = matches!(bug, Bug::SwitchAtCurrentEnd | Bug::SwitchUnconfirmed);
-        let find = |start| {
-            let first = if is_in_switch { SWITCH_FROM + start } else { start };
+        let scenario_from = match bug {
+            Bug::SwitchAtCurrentEnd | Bug::SwitchUnconfirmed => SWITCH_FROM,
+            Bug::UntaggedSuccessor => ROLLING_FROM,
+            _ => 0,
+        };
+        let find = |start: u64| {
+            let first = scenario_from + start;
             let batch = Batch { first, seeds: SEEDS_MAX, jobs: 1, twice_each: None, stops: true, bug: Some(bug) };
             batch.first_violation().map(|(seed, invariant)| (invariant, seed - first + 1))
         };

@@ -41,7 +41,7 @@ use run::Run;
 fault never had an effect, or too few seeds are valid runs; 2 wrong command line."
 )]
 struct Args {
-    /// The seed, or the first seed; seeds from 2000000 on simulate a switch
+    /// The seed, or the first seed; seeds from 2000000 on simulate a switch, and from 3000000 on a rolling one
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Run this number of seeds, each in its own process; without it, run one seed in this process

@@ -38,7 +38,7 @@ impl Orders {
         let flags = FLAGS.iter().map(|name| route(name, "nothing"));
         match scenario {
             Scenario::Faults => clusters.chain(routes).chain(flags).collect(),
-            Scenario::Switch => clusters.chain(routes.take(1)).collect(),
+            Scenario::Switch | Scenario::Rolling => clusters.chain(routes.take(1)).collect(),
         }
     }
 

@@ -5,7 +5,7 @@ use common::ids::PoolName;
 use proto::v1::Engine;
 
 use crate::dice::Dice;
-use crate::scenario::SWITCH_FROM;
+use crate::scenario::{SWITCH_FROM, Scenario};
 use crate::workload::ROUTES;
 use crate::world::World;
 
@@ -36,6 +36,9 @@ pub const ALL_IDENTICAL_FROM: u64 = 1_000_000;
 impl Pools {
     /// Draws the number of pools.
     pub fn new(world: &World) -> Self {
+        if world.scenario() == Scenario::Rolling {
+            return Self { are_two: false, batches: [true; 2], keeps_offsets: false };
+        }
         let mut dice = world.dice("pools");
         Self {
             are_two: dice.hits(TWO),

@@ -2,6 +2,8 @@
 
 /// The first seed that simulates a switch.
 pub const SWITCH_FROM: u64 = 2_000_000;
+/// The first seed that simulates a rolling switch.
+pub const ROLLING_FROM: u64 = 3_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Scenario {
@@ -9,17 +11,23 @@ pub enum Scenario {
     Faults,
     /// A small fleet with one route, whose switch is interrupted.
     Switch,
+    /// The same fleet copies in both directions under random faults.
+    Rolling,
 }
 
 impl Scenario {
     pub fn of(seed: u64) -> Self {
-        if seed >= SWITCH_FROM { Self::Switch } else { Self::Faults }
+        match seed {
+            0..SWITCH_FROM => Self::Faults,
+            SWITCH_FROM..ROLLING_FROM => Self::Switch,
+            ROLLING_FROM.. => Self::Rolling,
+        }
     }
 
     pub fn workers(self) -> usize {
         match self {
             Self::Faults => 4,
-            Self::Switch => 2,
+            Self::Switch | Self::Rolling => 2,
         }
     }
 }

@@ -34,7 +34,7 @@ pub enum Phase {
     Moves,
     /// An election moves nothing (C6), and assigned partitions continue (C9).
     Election,
-    /// Replaces the phases from `Trouble` on in `Scenario::Switch`.
+    /// Replaces the phases from `Trouble` on in `Scenario::Switch` and `Scenario::Rolling`.
     Switch,
     Over,
 }

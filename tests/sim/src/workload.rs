@@ -16,7 +16,7 @@ use crate::world::lock;
 pub const ROUTES: [(&str, &str); 2] = [("east", "t.*"), ("west", "u.*")];
 /// Routes without topics, which callers pause and resume concurrently.
 pub const FLAGS: [&str; 3] = ["flag0", "flag1", "flag2"];
-/// The topics of `Scenario::Switch`, which has only the first route.
+/// The topics of the scenarios with a switch, which have only the first route.
 pub const SWITCH_TOPICS: [&str; 2] = ["t0", "t1"];
 /// The normal value of `Workload::rate`.
 pub const RATE: u64 = 80;
@@ -35,7 +35,7 @@ pub struct Workload {
     /// A partition that gets its first records after a switch.
     unused: Option<TopicPartition>,
     /// The topics whose producers have moved. See `move_producers`.
-    moved: BTreeMap<String, Option<Direction>>,
+    moved: BTreeMap<String, Vec<Direction>>,
     /// How many of a thousand partitions get records at a time.
     pub rate: u64,
 }
@@ -44,7 +44,7 @@ impl Workload {
     /// Creates empty topics. For identical offsets, the second partition of each starts later.
     pub fn new(brokers: &Arc<Brokers>, keeps_offsets: bool) -> Self {
         let mut dice = brokers.world.dice("workload");
-        let switches = brokers.world.scenario() == Scenario::Switch;
+        let switches = brokers.world.scenario() != Scenario::Faults;
         let names: &[&str] = if switches { &SWITCH_TOPICS } else { &["t0", "t1", "u0"] };
         let topics: Vec<(String, u32)> =
             names.iter().map(|&name| (name.to_owned(), u32::try_from(dice.between(2, 4)).expect("small"))).collect();
@@ -71,10 +71,10 @@ impl Workload {
         }
     }
 
-    /// Lets the producers of a topic write to the source of this direction. `None` stops them.
-    pub fn move_producers(&mut self, topic: &str, direction: Option<Direction>) {
-        self.brokers.world.note("workload", format_args!("producers of {topic}: {direction:?}"));
-        self.moved.insert(topic.to_owned(), direction);
+    /// Lets the producers of a topic write to the sources of these directions. Without any, they stop.
+    pub fn move_producers(&mut self, topic: &str, directions: &[Direction]) {
+        self.brokers.world.note("workload", format_args!("producers of {topic}: {directions:?}"));
+        self.moved.insert(topic.to_owned(), directions.to_vec());
     }
 
     /// Writes records that are due.
@@ -88,18 +88,34 @@ impl Workload {
             self.grow();
         }
         for (topic, partitions) in self.topics.clone() {
-            let Some(direction) = self.moved.get(&topic).copied().unwrap_or(Some(Direction::Forward)) else { continue };
-            for partition in 0..partitions {
-                if direction == Direction::Forward && self.unused == Some(place(&topic, partition)) {
-                    continue;
+            for direction in self.moved.get(&topic).cloned().unwrap_or_else(|| vec![Direction::Forward]) {
+                for partition in 0..partitions {
+                    self.write(direction, &topic, partition);
                 }
-                if self.dice.hits(self.rate) {
-                    let records = self.dice.between(1, 6);
-                    (0..records).for_each(|_| self.append(direction, &topic, partition));
-                }
-                if self.rate > 0 {
-                    self.disturb(direction, &topic, partition);
-                }
+            }
+        }
+    }
+
+    fn write(&mut self, direction: Direction, topic: &str, partition: u32) {
+        if direction == Direction::Forward && self.unused == Some(place(topic, partition)) {
+            return;
+        }
+        if self.dice.hits(self.rate) {
+            let records = self.dice.between(1, 6);
+            (0..records).for_each(|_| self.append(direction, topic, partition));
+        }
+        if self.rate > 0 {
+            self.disturb(direction, topic, partition);
+        }
+    }
+
+    /// Forces a new producer id in each partition of both clusters that has copies.
+    pub fn refuse_known_producers(&self) {
+        self.brokers.world.note("workload", "both clusters refuse the known producer ids");
+        for (topic, partitions) in &self.topics {
+            for partition in 0..*partitions {
+                self.brokers.source.refuse_known_producers(topic, partition);
+                self.brokers.target.refuse_known_producers(topic, partition);
             }
         }
     }
@@ -141,7 +157,9 @@ impl Workload {
             return;
         }
         copies.may_repeat(&place);
+        // A rolling switch leaves out compacted topics.
         if dice.hits(10)
+            && self.brokers.world.scenario() != Scenario::Rolling
             && let Some(offset) = copies.latest(&place)
         {
             source.compact_away(topic, partition, offset);

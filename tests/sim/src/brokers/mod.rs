@@ -172,7 +172,7 @@ impl Brokers {
         let mut trouble = lock(&self.trouble);
         if trouble.late_at.is_some_and(|at| at <= self.world.now()) {
             trouble.late_at = None;
-            let stored = self.source.store_late_commits();
+            let stored = self.source.store_late_commits() + self.target.store_late_commits();
             self.world.note("brokers", format_args!("{stored} late offsets arrive"));
         }
     }

@@ -7,6 +7,7 @@ use kafka::fake::CommitFault;
 
 use super::{Direction, View};
 use crate::checks::copies::rank;
+use crate::scenario::Scenario;
 use crate::world::lock;
 
 /// An offset store that may be unreachable, and whose commits may fail.
@@ -84,8 +85,8 @@ impl OffsetStore for ViewedOffsets {
             if fault == Some(CommitFault::Late) && before.is_none() {
                 copies.claims_late(partition);
             }
-            if self.direction() == Direction::Reverse {
-                // The log also has the copies of the forward route, which the workload has not reported.
+            if self.direction() == Direction::Reverse || self.view.brokers.world.scenario() == Scenario::Rolling {
+                // The log also has the copies of the opposite route, which the workload has not reported.
                 copies.skipped(partition, source.end(partition.topic.as_str(), partition.partition.0).0);
             }
             if is_stored {

@@ -4,18 +4,19 @@ use common::config::Engine;
 use common::ids::TopicName;
 use proto::v1::AdvanceSwitchReply;
 
+use crate::brokers::Direction;
 use crate::site::Site;
 use crate::world::lock;
 
 /// The number of source records of these topics that the target lacks.
-pub fn missing_records(site: &Site, topics: &[TopicName]) -> usize {
-    let copies = lock(&site.brokers.copies);
+pub fn missing_records(site: &Site, direction: Direction, topics: &[TopicName]) -> usize {
+    let copies = site.brokers.copies_of(direction);
     let partitions = copies.all().filter(|(partition, _)| topics.contains(&partition.topic));
     partitions.map(|(_, copied)| copied.written() - copied.arrived()).sum()
 }
 
-pub fn check_complete(site: &Site, topics: &[TopicName]) {
-    let missing = missing_records(site, topics);
+pub fn check_complete(site: &Site, direction: Direction, topics: &[TopicName]) {
+    let missing = missing_records(site, direction, topics);
     if missing > 0 {
         let found = format!("the target lacks {missing} records");
         site.world.violated("W4", "a planned switch copies all records from before its pause", found);

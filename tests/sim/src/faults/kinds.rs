@@ -9,7 +9,7 @@ use turmoil::Sim;
 
 use super::Faults;
 use super::outage::Outage;
-use crate::brokers::{SOURCE, TARGET};
+use crate::brokers::{Direction, SOURCE, TARGET};
 use crate::hosts::operator;
 use crate::site::Site;
 use crate::world::lock;
@@ -113,6 +113,22 @@ impl Kind {
         Self::TopicDenied,
         Self::Outage,
     ];
+
+    /// The kinds during a rolling switch. None of them excuses a repeated record.
+    pub const WHILE_ROLLING: &[Self] = &[
+        Self::LeaderDies,
+        Self::WorkerDies,
+        Self::WorkerDies,
+        Self::WorkerShutDown,
+        Self::WorkerStops,
+        Self::WorkerStops,
+        Self::Partition,
+        Self::OneWay,
+        Self::KafkaCut,
+        Self::KafkaDown,
+        Self::CommitsFail,
+        Self::TargetStalls,
+    ];
 }
 
 impl Faults {
@@ -150,7 +166,9 @@ impl Faults {
             Kind::WorkerStops => {
                 let (victim, lasts) = (self.dice.pick(&workers)?, self.dice.millis(300, 12_000));
                 site.stops.stop(&victim, now + lasts);
-                lock(&site.brokers.copies).stands_still(&victim, now + lasts);
+                for direction in Direction::ALL {
+                    site.brokers.copies_of(direction).stands_still(&victim, now + lasts);
+                }
                 Some((lasts, Undo::Nothing))
             }
             Kind::Partition => {

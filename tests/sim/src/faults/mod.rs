@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
+use crate::brokers::Direction;
 use crate::dice::Dice;
 use crate::faults::kinds::{Kind, Undo};
+use crate::scenario::Scenario;
 use crate::site::Site;
-use crate::world::lock;
 
 /// The maximum number of simultaneous faults.
 const AT_A_TIME: usize = 3;
@@ -50,7 +51,8 @@ impl Faults {
         let is_alone = self.active.iter().any(|fault| matches!(fault.undo, Undo::Outage(_)));
         if now >= self.next && self.active.len() < AT_A_TIME && !is_alone {
             self.next = now + self.dice.millis(300, 4_000);
-            let kind = self.dice.pick(Kind::ALL).expect("the list is not empty");
+            let kinds = if self.site.world.scenario() == Scenario::Rolling { Kind::WHILE_ROLLING } else { Kind::ALL };
+            let kind = self.dice.pick(kinds).expect("the list is not empty");
             if let Some((lasts, undo)) = self.begin(sim, kind) {
                 self.active.push(Active { until: now + lasts, undo });
             }
@@ -63,7 +65,9 @@ impl Faults {
             self.undo(sim, fault.undo);
         }
         self.site.stops.clear();
-        lock(&self.site.brokers.copies).all_go_on();
+        for direction in Direction::ALL {
+            self.site.brokers.copies_of(direction).all_go_on();
+        }
     }
 
     /// Kills the process of a host.

@@ -67,7 +67,7 @@ const ACTS_FOR: Duration = Duration::from_millis(ELECTION_MS_MIN - 25);
 fn tuning(site: &Site, dice: &mut Dice) -> RaftTuning {
     let election = dice.between(ELECTION_MS_MIN, 999);
     let (election_ms, acts_for): (Range<u64>, _) = (election..election + 1, ACTS_FOR);
-    let needs_newest = site.pools.keeps_offsets || site.world.scenario() == Scenario::Switch;
+    let needs_newest = site.pools.keeps_offsets || site.world.scenario() != Scenario::Faults;
     RaftTuning {
         snapshot_entries: dice.between(20, 120),
         keep_entries: dice.between(0, 20),

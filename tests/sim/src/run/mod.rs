@@ -94,6 +94,10 @@ impl Run {
                 self.site.set_phase(Phase::Switch);
                 switch::Switch::new(self).run()
             }
+            Scenario::Rolling => {
+                self.site.set_phase(Phase::Switch);
+                switch::Switch::new(self).run_rolling()
+            }
         }
     }
 
@@ -255,7 +259,7 @@ fn hosts(sim: &mut Sim<'static>, site: &Arc<Site>) {
             worker::run(site.clone(), name.clone(), Dice::new(dice.borrow_mut().draw(), "worker"))
         });
     }
-    if site.world.scenario() == Scenario::Switch {
+    if site.world.scenario() != Scenario::Faults {
         let site = site.clone();
         sim.host(switch_client::NAME, move || switch_client::run(site.clone()));
     }

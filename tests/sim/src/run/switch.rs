@@ -7,6 +7,8 @@
 //!
 //! The stage of the switch is read from the table, and never from a response.
 
+mod rolling;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +19,7 @@ use proto::v1::{CancelSwitchRequest, StartSwitchRequest};
 
 use super::late_producer::LateProducer;
 use super::{Run, Wrong};
-use crate::brokers::{Direction, REVERSE_ROUTE, SOURCE, TARGET};
+use crate::brokers::{Direction, REVERSE_ROUTE};
 use crate::checks::{offsets, switch};
 use crate::dice::Dice;
 use crate::hosts::switch_client::{self, Command, Exit, Terminal};
@@ -79,6 +81,8 @@ pub(super) struct Switch<'a> {
     /// The topics that move.
     topics: Vec<TopicName>,
     mode: Mode,
+    /// Whether the command has `--rolling`. It is done when the route is rolling.
+    starts_rolling: bool,
     late_producer: LateProducer,
     stage: Stage,
     /// While the client is dead: how often the stage may still change, by a request that was in flight.
@@ -103,6 +107,7 @@ impl<'a> Switch<'a> {
             scope,
             topics: topics.iter().map(|topic| topic.parse().expect("a legal name")).collect(),
             mode,
+            starts_rolling: false,
             late_producer,
             stage: Stage::Absent,
             changes_left: None,
@@ -110,10 +115,7 @@ impl<'a> Switch<'a> {
     }
 
     pub fn run(mut self) -> Result<(), Wrong> {
-        self.until(("C10", "each partition gets a checkpoint"), |switch| {
-            switch.table().slots().values().all(|slot| slot.checkpoint.is_some())
-        })?;
-        self.sleep_ms(0, 2_000)?;
+        self.await_checkpoints()?;
         if self.mode == Mode::Now && self.dice.hits(800) {
             self.lose_source()?;
         }
@@ -137,12 +139,19 @@ impl<'a> Switch<'a> {
         self.copy(Direction::Reverse, ("W4", "the reverse route copies all that producers write to the target"))
     }
 
+    fn await_checkpoints(&mut self) -> Result<(), Wrong> {
+        self.until(("C10", "each partition gets a checkpoint"), |switch| {
+            switch.table().slots().values().all(|slot| slot.checkpoint.is_some())
+        })?;
+        self.sleep_ms(0, 2_000)
+    }
+
     /// The source is lost with a lag: alone, or together with the workers and the leader.
     fn lose_source(&mut self) -> Result<(), Wrong> {
         let site = self.site.clone();
-        self.set_cut(&site.workers, TARGET, Some("kafka-cut"));
+        self.set_cut(&site.workers, self.direction().target(), Some("kafka-cut"));
         self.sleep_ms(0, 4_000)?;
-        self.set_cut(&site.workers, TARGET, None);
+        self.set_cut(&site.workers, self.direction().target(), None);
         self.set_source_cut(Some("kafka-down"));
         self.run.workload.rate = 0;
         if self.dice.hits(500) {
@@ -219,7 +228,8 @@ impl<'a> Switch<'a> {
         }
         let mut exit = self.exit(FINISHES)?;
         // With new records on both clusters, only the operator can decide to leave those of the source behind.
-        let has_diverged = has_early_producer && switch::missing_records(&self.site, &self.topics) > 0;
+        let has_diverged =
+            has_early_producer && switch::missing_records(&self.site, Direction::Forward, &self.topics) > 0;
         if has_diverged && self.mode == Mode::Planned && matches!(exit, Ok(Exit::Refused)) {
             self.count("refused");
             self.mode = Mode::Now;
@@ -231,7 +241,7 @@ impl<'a> Switch<'a> {
         };
         self.site.world.bit(&format!("switched/{}-{}", self.mode, self.scope));
         if self.mode != Mode::Now {
-            switch::check_complete(&self.site, &self.topics);
+            switch::check_complete(&self.site, Direction::Forward, &self.topics);
         }
         let engine = self.table().routes()[&self.route].settings.engine;
         switch::check_report(&self.site, &self.topics, engine, response);
@@ -258,15 +268,17 @@ impl<'a> Switch<'a> {
     }
 
     fn start(&mut self, mode: Mode) {
+        let back = if self.direction() == Direction::Forward { REVERSE_ROUTE } else { ROUTES[0].0 };
         self.execute(Command::Switch(StartSwitchRequest {
             context: None,
             name: self.route.to_string(),
             topics: self.named_topics(),
-            back: REVERSE_ROUTE.to_owned(),
+            back: back.to_owned(),
             now: mode == Mode::Now,
             // The workload causes duplicates and late markers.
             accept: vec![Risk::OffsetsDiffer.to_string()],
             detach: mode == Mode::Detached,
+            rolling: self.starts_rolling,
         }));
     }
 
@@ -292,13 +304,13 @@ impl<'a> Switch<'a> {
 
     fn move_producers(&mut self, direction: Option<Direction>) {
         for topic in &self.topics {
-            self.run.workload.move_producers(topic.as_str(), direction);
+            self.run.workload.move_producers(topic.as_str(), direction.as_slice());
         }
     }
 
     fn set_source_cut(&self, kind: Option<&'static str>) {
-        self.set_cut(&self.site.workers, SOURCE, kind);
-        self.set_cut(&self.site.controllers, SOURCE, kind);
+        self.set_cut(&self.site.workers, self.direction().source(), kind);
+        self.set_cut(&self.site.controllers, self.direction().source(), kind);
     }
 
     fn set_cut(&self, hosts: &[String], cluster: &str, kind: Option<&'static str>) {
@@ -363,7 +375,13 @@ impl<'a> Switch<'a> {
     fn stage_in_table(&self) -> Stage {
         let table = self.table();
         let Some(switch) = table.routes()[&self.route].switches.first() else {
-            let is_done = self.topics.iter().all(|topic| offsets::is_switched(table, &self.route, topic));
+            let is_done = self.topics.iter().all(|topic| {
+                if self.starts_rolling {
+                    table.rolling_role(&self.route, topic).is_some()
+                } else {
+                    offsets::is_switched(table, &self.route, topic)
+                }
+            });
             return if is_done { Stage::Done } else { Stage::Absent };
         };
         match &switch.pause {
@@ -371,6 +389,11 @@ impl<'a> Switch<'a> {
             Some(pause) if pause.start_offsets.is_empty() => Stage::Paused,
             Some(_) => Stage::CutOver,
         }
+    }
+
+    /// The direction of the route that is switched.
+    fn direction(&self) -> Direction {
+        Direction::of_route(&self.route)
     }
 
     fn table(&self) -> &State {
