@@ -81,7 +81,9 @@ impl Client {
             let response = self.send(|mut admin| async move { admin.advance_switch(advance.clone()).await }).await?;
             self.site.world.note(NAME, format_args!("{}: {:?}", response.state, response.obstacle));
             match (SwitchState::parse(&response.state), &response.obstacle) {
-                (Some(SwitchState::Done | SwitchState::Rolling), _) => return Ok(Exit::Switched(response)),
+                (Some(SwitchState::Done), _) | (Some(SwitchState::Rolling), None) => {
+                    return Ok(Exit::Switched(response));
+                }
                 (Some(SwitchState::Cancelled), _) => return Ok(Exit::Cancelled),
                 (_, Some(Obstacle::Refusal(_))) => return Ok(Exit::Refused),
                 (_, Some(_)) => sleep(POLL_INTERVAL).await,
