@@ -31,6 +31,11 @@ pub fn is_of_registry(topic: &TopicName) -> bool {
     matches!(tool(topic), Some(SCHEMA_REGISTRY | APICURIO))
 }
 
+/// Whether Kafka Streams regroups records through a topic with such a name, and purges them afterwards.
+pub fn is_repartition(topic: &TopicName) -> bool {
+    topic.as_str().ends_with("-repartition")
+}
+
 fn is_of_connect(name: &str) -> bool {
     // Strimzi's names are like `connect-cluster-offsets`.
     let mut words = name.rsplit(['-', '_', '.']).filter(|word| *word != "cluster");

@@ -1,7 +1,7 @@
 //! Finds flows that cannot run beside each other.
 //!
 //! - In a loop, a record returns to its source topic and is copied again without end. A loop is no conflict if all its
-//!   routes add a provenance header.
+//!   routes add a provenance header, or if it is the two directions of a rolling topic.
 //! - If two routes copy one topic to the same target topic, that contains each record twice.
 //! - Offsets cannot be identical in a topic that two routes write.
 //!
@@ -24,7 +24,7 @@ impl Topology<'_> {
             format!("{conflict}; remove the topic from one of the routes: {remove}")
         };
         let conflict = self.conflict(flow).or_else(|| self.not_switched(flow)).or_else(|| self.offsets_conflict(flow));
-        conflict.map(with_remedy).or_else(|| self.wrong_way(flow))
+        conflict.or_else(|| self.rolling_conflict(flow)).map(with_remedy).or_else(|| self.wrong_way(flow))
     }
 
     /// Describes the conflict of a flow with one that comes first.
@@ -104,7 +104,7 @@ impl Topology<'_> {
         let Flow { route, target, .. } = flow;
         let other = self.state.routes().get(route)?.settings.way_back_of.as_ref().filter(|_| flow.rank.is_waiting)?;
         let copies = self.flow(other, &target.topic).filter(|copies| copies.is_opposite_of(flow))?;
-        (copies.can_continue() && !copies.rank.is_waiting).then(|| {
+        (copies.can_continue() && !copies.rank.is_waiting && !self.is_rolling(&copies)).then(|| {
             format!("route {other} has copied topic {} and not switched it, so its copies would return", target.topic)
         })
     }
@@ -134,7 +134,8 @@ impl Topology<'_> {
     /// The active flows that read a topic and come before `flow`.
     fn readers_before(&self, topic: &ClusterTopic, flow: &Flow) -> Vec<Flow> {
         let mut readers = self.readers(topic);
-        readers.retain(|reader| reader.is_active() && reader.comes_before(flow));
+        readers
+            .retain(|reader| reader.is_active() && reader.comes_before(flow) && !self.leaves_out_copies(reader, flow));
         readers
     }
 }

@@ -3,6 +3,7 @@
 //! ```text
 //!   the table ──> Topology ──> flows ──┬─> neighbours  which routes share a topic with this one?
 //!                                      ├─> conflicts   may this topic be copied?
+//!                                      ├─> partners    which route of a rolling switch copies it?
 //!                                      └─> origins     where does a renamed topic come from?
 //! ```
 //!
@@ -17,6 +18,7 @@ mod conflicts;
 mod flow;
 mod neighbours;
 pub mod origins;
+mod partners;
 #[cfg(test)]
 pub(crate) mod topology_test;
 
@@ -155,12 +157,18 @@ impl<'a> Topology<'a> {
         if let Some(flow) = self.flow(name, topic) {
             return Some(flow);
         }
+        let is_removed = self.state.routes().get(name)?.removed_topics.contains(topic);
+        if is_removed || self.one_way_writer(name, topic).is_some() { None } else { self.matched_flow(name, topic) }
+    }
+
+    /// The flow that the patterns of a route give a source topic.
+    fn matched_flow(&self, name: &RouteName, topic: &TopicName) -> Option<Flow> {
         let route = self.state.routes().get(name)?;
         let settings = &route.settings;
         let mut matchers = self.matchers.borrow_mut();
         let matcher =
             matchers.entry(name.clone()).or_insert_with(|| NameMatcher::new(&settings.filter).ok()).as_ref()?;
-        if route.removed_topics.contains(topic) || !matcher.matches(topic) || self.excludes(settings, topic) {
+        if !matcher.matches(topic) || self.excludes(settings, topic) {
             return None;
         }
         Some(Flow::new(name, route, topic, &matcher.renamed(settings.rename.as_deref(), topic)?, None))

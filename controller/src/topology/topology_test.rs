@@ -1,13 +1,15 @@
 use std::fmt::Debug;
 use std::str::FromStr;
 
-use common::config::{ClientProperties, ClusterConfig, NameFilter};
+use common::config::{ClientProperties, ClusterConfig, Engine, NameFilter};
 use common::ids::{FleetId, FleetIncarnation, Partition};
 use common::offsets::StartPosition;
+use common::reason::Reason;
 use common::route_options::Offsets;
 
 use super::*;
 use crate::state::command::{Finding, TopicReport};
+use crate::state::stored::TARGETS;
 use crate::state::{Command, Envelope, PartitionFacts, TopicFacts};
 
 pub(crate) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
@@ -18,6 +20,7 @@ pub(crate) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
 fn settings(route: &str, offsets: Offsets) -> RouteSettings {
     let mut settings = RouteSettings::new(name(&route[..1]), name(&route[1..2]), route.to_owned());
     settings.filter = NameFilter { include: vec![".*".to_owned()], exclude: Vec::new() };
+    settings.engine = Engine::Batches;
     settings.options.offsets = offsets;
     settings
 }
@@ -49,6 +52,38 @@ impl Table {
         table
     }
 
+    /// Routes `ab` and `ba` in a whole rolling switch of topic `t`. Only `ab` copies topic `table`.
+    pub fn rolling() -> Self {
+        let mut table = Self::rolling_uninspected();
+        table.copy("ba", "t", "t");
+        table
+    }
+
+    fn rolling_uninspected() -> Self {
+        let mut table = Self::copying(&[("ab", "t table")]);
+        table.apply(Command::EnableFormat { format: TARGETS });
+        table.pause("ab");
+        table.apply(Command::Switch {
+            route: name("ab"),
+            back: name("ba"),
+            settings: settings("ba", Offsets::Translated),
+            topics: BTreeSet::from([name("t")]),
+            named: BTreeSet::new(),
+            is_whole: true,
+            paused: BTreeSet::new(),
+            left_out: BTreeSet::new(),
+            rolling: true,
+            staying_groups: BTreeSet::new(),
+            returning_groups: BTreeSet::new(),
+        });
+        table.apply(Command::ResumeRoute { route: name("ab") });
+        table
+    }
+
+    pub fn state(&self) -> &State {
+        &self.0
+    }
+
     pub fn topology(&self) -> Topology<'_> {
         Topology::of(&self.0)
     }
@@ -70,6 +105,9 @@ impl Table {
             is_whole: true,
             paused: BTreeSet::new(),
             left_out: BTreeSet::new(),
+            rolling: false,
+            staying_groups: BTreeSet::new(),
+            returning_groups: BTreeSet::new(),
         });
         for topic in topics {
             self.copy(reverse, topic.as_str(), topic.as_str());
@@ -80,20 +118,29 @@ impl Table {
         self.apply(Command::AddRoute { route: name(route), settings: settings(route, offsets) });
     }
 
-    fn copy(&mut self, route: &str, topic: &str, target: &str) {
+    pub fn copy(&mut self, route: &str, topic: &str, target: &str) {
         let facts = TopicFacts {
             source_topic_id: topic_id(&route[..1], topic),
             target_topic_id: topic_id(&route[1..2], target),
             partitions: 1,
         };
         let partition = PartitionFacts { stored_epoch: Default::default(), start: StartPosition::Earliest };
+        let finding = Finding::Ready { facts, new_partitions: [(Partition(0), partition)].into(), beyond: None };
+        self.report(route, topic, target, finding);
+    }
+
+    pub fn wait(&mut self, route: &str, topic: &str, reason: Reason) {
+        self.report(route, topic, topic, Finding::Waiting(reason));
+    }
+
+    fn report(&mut self, route: &str, topic: &str, target: &str, finding: Finding) {
         let report = TopicReport {
             route: name(route),
             incarnation: self.0.routes()[&name::<RouteName>(route)].incarnation,
             seen: self.0.revision(),
             topic: name(topic),
             target: name(target),
-            finding: Finding::Ready { facts, new_partitions: [(Partition(0), partition)].into(), beyond: None },
+            finding,
         };
         self.apply(Command::ReportTopics(vec![report]));
     }
@@ -184,4 +231,35 @@ fn a_route_that_was_switched_back_still_continues_a_chain() {
     table.switch("cb", "bc");
     table.copy("ab", "new", "new");
     assert!(!table.topology().excludes(&table.0.routes()[&name::<RouteName>("bc")].settings, &name("new")));
+}
+
+#[test]
+fn only_a_rolling_topic_runs_in_both_directions_and_it_gets_no_third_writer() {
+    for mut table in [Table::rolling_uninspected(), Table::rolling()] {
+        assert_eq!(["ab", "ba"].map(|route| table.reason_to_wait(route)), [None, None]);
+        assert_eq!(table.topology().conflict_of_resumed(&name("ab"), &name("t")), None);
+        let back = Flow::requested(&name("ba"), &settings("ba", Offsets::Translated), &name("table"), &name("table"));
+        assert!(table.topology().conflict(&back).is_some());
+        for third in ["ca", "cb"] {
+            table.add(third, Offsets::Translated);
+            assert!(table.reason_to_wait(third).is_some_and(|reason| reason.contains("rolling switch")), "{third}");
+        }
+    }
+}
+
+#[test]
+fn a_new_topic_belongs_to_the_route_that_creates_its_copy_and_otherwise_to_the_forward_one() {
+    let is_left = |table: &Table| {
+        ["ab", "ba"].map(|route| {
+            let flow = Flow::requested(&name(route), &settings(route, Offsets::Translated), &name("n"), &name("n"));
+            table.topology().is_left_to_partner(&flow)
+        })
+    };
+    let mut table = Table::rolling();
+    assert_eq!(is_left(&table), [false, true]);
+    table.wait("ba", "n", Reason::TopicMissing { side: common::reason::Side::Target });
+    assert_eq!(is_left(&table), [true, false]);
+    let topology = table.topology();
+    assert_eq!(topology.reason_to_wait(&topology.flow(&name("ba"), &name("n")).unwrap()), None);
+    assert_eq!(topology.one_way_copies(&name("ab")), BTreeSet::from([name("n")]));
 }

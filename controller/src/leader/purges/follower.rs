@@ -262,7 +262,8 @@ impl Follower {
         let translation = self.translator.get(&purge.starts).ok().flatten();
         // A comparison that misses records may have passed copies that it did not recognise.
         let trusted = translation.filter(|translation| translation.missing == 0).map(|translation| translation.offset);
-        let mut exclusive = Vec::from_iter(view.originals.get(target).cloned());
+        let mut exclusive =
+            Vec::from_iter(view.originals.get(target).and_then(|originals| originals.deletable(*source_offset)));
         exclusive.extend(self.translator.exclusive_ranges(source));
         if offset_syncs.diverged.is_some_and(DivergedRange::is_empty) {
             // These existing records were compared with the source.

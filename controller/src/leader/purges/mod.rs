@@ -9,7 +9,7 @@
 //!
 //! - A translation is exact or too early, so no record is deleted that the source still has.
 //! - Kafka deletes only the beginning of a log. So a purge ends at the first record that is not the route's own.
-//! - Nothing is deleted for a topic that is paused, waits, or has another id than the one that was copied.
+//! - Nothing is deleted for a topic that is paused, waits, is rolling, or has another id than the one that was copied.
 
 mod conditions;
 mod follower;

@@ -14,6 +14,20 @@ pub(super) struct Ownership {
     pub exclusive: Vec<Range<i64>>,
 }
 
+/// The records of a reverse route's target whose copies are at its source.
+pub(super) struct Originals {
+    pub offsets: Range<i64>,
+    /// After a rolling switch, the clusters can have another order of the records before this source offset.
+    pub reordered_until: i64,
+}
+
+impl Originals {
+    /// The offsets that may be deleted, as far as the translated log start offset of the source goes.
+    pub fn deletable(&self, source_start: i64) -> Option<Range<i64>> {
+        (source_start >= self.reordered_until).then(|| self.offsets.clone())
+    }
+}
+
 impl Ownership {
     /// The first offset from `start` on whose owner only a fetch can show.
     pub fn known_until(&self, start: i64) -> i64 {
@@ -30,6 +44,12 @@ impl Ownership {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn originals_stay_until_the_source_has_purged_all_reordered_records() {
+        let originals = Originals { offsets: 0..90, reordered_until: 100 };
+        assert_eq!([99, 100].map(|start| originals.deletable(start)), [None, Some(0..90)]);
+    }
 
     #[test]
     fn only_copies_and_copied_originals_belong_to_the_route() {

@@ -6,6 +6,8 @@ use std::time::Duration;
 use common::ids::{TopicName, TopicPartition};
 use tokio::time::Instant;
 
+use crate::state_topics::is_repartition;
+
 /// Purges that are further apart are single ones. It covers a weekly job.
 const INTERVAL_MAX: Duration = Duration::from_hours(8 * 24);
 
@@ -31,7 +33,7 @@ impl Recurrence {
     }
 
     pub fn is_regular(&self, source: &TopicPartition, now: Instant) -> bool {
-        let is_of_streams = source.topic.as_str().ends_with("-repartition");
+        let is_of_streams = is_repartition(&source.topic);
         is_of_streams || self.0.get(source).is_some_and(|last| last.is_repeated && now - last.seen_at < INTERVAL_MAX)
     }
 

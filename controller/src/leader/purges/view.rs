@@ -1,11 +1,11 @@
 //! The part of the table that a round needs, as a value for a blocking thread.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 
+use super::ownership::Originals;
 use crate::leader::base::each_route::Incarnation;
 use crate::leader::groups::scan::Filters;
 use crate::leader::groups::{current_route, other_copies};
@@ -18,8 +18,8 @@ pub(super) struct View {
     pub topics: BTreeMap<TopicName, Topic>,
     /// The source topics whose target topics also have records of other routes.
     pub shared: BTreeSet<TopicName>,
-    /// For a reverse route: the offsets of each target partition that the switched route has copied.
-    pub originals: BTreeMap<TopicPartition, Range<i64>>,
+    /// For a reverse route: what the switched route has copied of each target partition.
+    pub originals: BTreeMap<TopicPartition, Originals>,
     pub batch_filters: Filters,
 }
 
@@ -45,7 +45,7 @@ impl View {
             topics,
             shared,
             originals,
-            batch_filters: state.late_copies_of(name),
+            batch_filters: state.batch_filters_of(name),
         })
     }
 }
@@ -56,20 +56,24 @@ pub(super) fn clusters(state: &State, route: &Incarnation) -> Option<[ClusterCon
     Some([state.clusters().get(&settings.source)?.clone(), state.clusters().get(&settings.target)?.clone()])
 }
 
-/// The topics that are being copied. A recovery keeps all records.
+/// The topics that are being copied one way. A recovery keeps all records.
 pub(super) fn running_topics<'a>(
     state: &'a State,
     name: &'a RouteName,
 ) -> impl Iterator<Item = (&'a TopicName, &'a Topic)> {
     let route = state.routes().get(name);
     let runs = route.is_some_and(|route| !route.paused && route.recovers.is_none());
-    state.topics_of(name).filter(move |(_, topic)| {
-        runs && topic.facts.is_some() && topic.waiting.is_none() && !topic.paused && !topic.leaving
+    state.topics_of(name).filter(move |(source, topic)| {
+        runs && topic.facts.is_some()
+            && topic.waiting.is_none()
+            && !topic.paused
+            && !topic.leaving
+            && state.rolling_role(name, source).is_none()
     })
 }
 
 /// The source offsets of a switched partition whose records were all copied to the source of the `reverse` topic.
-fn copied_offsets(state: &State, id: &RoutePartition, reverse: &Topic) -> Option<Range<i64>> {
+fn copied_offsets(state: &State, id: &RoutePartition, reverse: &Topic) -> Option<Originals> {
     let settings = &state.routes().get(&id.route)?.settings;
     let facts = state.topics().get(&(id.route.clone(), id.topic.clone()))?.facts?;
     let is_same_pair = reverse.facts?.ids() == (facts.target_topic_id, facts.source_topic_id);
@@ -78,5 +82,13 @@ fn copied_offsets(state: &State, id: &RoutePartition, reverse: &Topic) -> Option
     }
     let slot = state.slots().get(id)?;
     let checkpoint = slot.checkpoint.as_deref()?;
-    Some(checkpoint.offset_syncs?.first.source..checkpoint.copied_until().0)
+    let offset_syncs = checkpoint.offset_syncs?;
+    let end = checkpoint.copied_until().0;
+    Some(if settings.tags_copies {
+        // Where the copies after the newest offset sync are is unknown.
+        let newest = offset_syncs.newest;
+        Originals { offsets: offset_syncs.first.source..end.min(newest.source), reordered_until: newest.target }
+    } else {
+        Originals { offsets: offset_syncs.first.source..end, reordered_until: 0 }
+    })
 }

@@ -63,6 +63,7 @@ struct Known {
     /// The settings that the target refused at the last attempt.
     refused: BTreeSet<String>,
     is_source_compacted: bool,
+    cleanup: Cleanup,
     /// The ids of the topics whose first copy waits or has waited for a comparison.
     starting: Option<(TopicId, TopicId)>,
     /// Whether both clusters have responded since then, at least with a refusal.
@@ -80,6 +81,16 @@ struct Known {
     deferred: BTreeMap<String, String>,
     /// Whether it was shared before the first copy, and is not widened for this source yet.
     is_joining: bool,
+}
+
+/// The cleanup policies of a topic and its target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Cleanup {
+    #[default]
+    Unknown,
+    /// Neither is compacted.
+    Delete,
+    Compact,
 }
 
 /// What decides about the changes of a target topic.
@@ -244,6 +255,10 @@ impl ConfigSync {
         self.0.values().flat_map(|known| known.conditions.iter().flatten())
     }
 
+    pub fn cleanup(&self, topic: &TopicName) -> Cleanup {
+        self.0.get(topic).map(|known| known.cleanup).unwrap_or_default()
+    }
+
     pub fn compacted_sources(&self) -> impl Iterator<Item = &TopicName> {
         self.0.iter().filter(|(_, known)| known.is_source_compacted).map(|(topic, _)| topic)
     }
@@ -379,6 +394,7 @@ impl Known {
         self.refused = errors.keys().cloned().collect();
         self.note_attempt(&Vec::from_iter(errors.values()));
         self.is_source_compacted = is_compacted(source);
+        self.cleanup = if is_compacted(source) || is_compacted(target) { Cleanup::Compact } else { Cleanup::Delete };
         self.retention = Some(Retention::of(target));
         self.conditions = Some(rules.reporter.conditions(alteration.comparison(), rules.replicas, errors));
     }

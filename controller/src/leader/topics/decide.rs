@@ -8,6 +8,8 @@
 //!                                                    enough?          -> copy
 //!                                                    mirrored before? -> grow, else wait with the command to run
 //! ```
+//!
+//! A rolling topic is created only if an operator accepts its loss, and grown only by the forward route.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +20,7 @@ use common::reason::{Reason, Side};
 use kafka::client::admin::TopicDescription;
 
 use super::configs::Selection;
-use crate::state::TopicFacts;
+use crate::state::{RollingRole, TopicFacts};
 
 /// All facts about one topic.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +45,8 @@ pub struct Observation<'a> {
     pub accept_foreign: bool,
     /// Whether an operator accepts once that one of the topics was recreated or deleted.
     pub accept_recreated: bool,
+    /// `None` if the topic is copied one way.
+    pub rolling: Option<RollingRole>,
 }
 
 /// The topic ids in the stored offsets of a topic.
@@ -95,7 +99,7 @@ pub fn is_first_start<'a>(stored: impl IntoIterator<Item = &'a CommittedOffset>)
 
 /// Decides.
 pub fn decide(observation: &Observation<'_>) -> Decision {
-    let Observation { source, target, known, stored, manage, accept_recreated, .. } = *observation;
+    let Observation { source, target, known, stored, manage, accept_recreated, rolling, .. } = *observation;
     if !source.may_read {
         return Decision::Wait(Reason::Denied { side: Side::Source });
     }
@@ -116,6 +120,7 @@ pub fn decide(observation: &Observation<'_>) -> Decision {
     }
     let Some(target) = target else {
         return match target_ids.last() {
+            _ if rolling.is_some() && !accept_recreated => Decision::Wait(Reason::TopicMissing { side: Side::Target }),
             Some(id) => Decision::Wait(deleted(observation, *id)),
             None if manage => Decision::Create,
             None => Decision::Wait(unmanaged(observation)),
@@ -132,7 +137,7 @@ pub fn decide(observation: &Observation<'_>) -> Decision {
     if target.partitions >= source.partitions {
         return Decision::Copy { partitions: source.partitions, beyond: None };
     }
-    match (is_ours(observation), manage) {
+    match (is_ours(observation), manage && rolling != Some(RollingRole::Reverse)) {
         (true, true) => Decision::Grow,
         (true, false) => copy_what_fits(observation, too_few(observation)),
         (false, _) => Decision::Wait(too_few(observation)),
@@ -143,7 +148,10 @@ pub fn decide(observation: &Observation<'_>) -> Decision {
 pub fn is_ours(observation: &Observation<'_>) -> bool {
     let is_stored =
         |target: &TopicDescription| target.id != TopicId::NONE && observation.stored.target.contains(&target.id);
-    observation.is_created_by_us || observation.known.is_some() || observation.target.is_some_and(is_stored)
+    observation.is_created_by_us
+        || observation.known.is_some()
+        || observation.rolling.is_some()
+        || observation.target.is_some_and(is_stored)
 }
 
 /// Copies the partitions that both sides have. `beyond` is the reason for the others.

@@ -3,7 +3,7 @@ use common::reason::Reason;
 use kafka::client::admin::TopicDescription;
 
 use super::decide::{Decision, Observation, StoredIds, decide};
-use crate::state::TopicFacts;
+use crate::state::{RollingRole, TopicFacts};
 
 fn id(number: u128) -> TopicId {
     TopicId(uuid::Uuid::from_u128(number))
@@ -150,7 +150,40 @@ fn each_inspection_result_has_its_decision() {
             manage: case.manage,
             accept_foreign: case.accept,
             accept_recreated: case.once,
+            rolling: None,
         };
         assert_eq!(word(&decide(&observation)), expected, "{name}");
+    }
+}
+
+#[test]
+fn a_rolling_topic_grows_only_forward_and_is_created_only_on_request() {
+    use RollingRole::{Forward, Reverse};
+    let name = TopicName::new("t").unwrap();
+    let route = "r".parse().unwrap();
+    let narrow = topic(id(2), 2);
+    for (role, target, accept_recreated, expected) in [
+        (Forward, Some(&narrow), false, "grow"),
+        (Reverse, Some(&narrow), false, "copy 2, too-few-partitions"),
+        (Forward, None, false, "wait: topic-missing"),
+        (Reverse, None, false, "wait: topic-missing"),
+        (Reverse, None, true, "create"),
+    ] {
+        for known in [None, Some(facts(1, 2, 2))] {
+            let observation = Observation {
+                place: (&route, &name),
+                target_name: &name,
+                source: &topic(id(1), 4),
+                target,
+                known,
+                stored: &StoredIds::default(),
+                is_created_by_us: false,
+                manage: true,
+                accept_foreign: false,
+                accept_recreated,
+                rolling: Some(role),
+            };
+            assert_eq!(word(&decide(&observation)), expected, "{role:?} with {known:?}");
+        }
     }
 }

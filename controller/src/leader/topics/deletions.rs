@@ -55,7 +55,7 @@ pub(super) enum Action<'a> {
 }
 
 /// The fates of the topics that were copied and are missing at the source. Paused topics have none: after a switch, the old cluster is
-/// cleared while applications use the target.
+/// cleared while applications use the target. Nor have rolling ones, whose target has originals.
 pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> BTreeMap<&'a TopicName, Action<'a>> {
     if view.settings.options.on_delete == OnDelete::Stop || view.paused {
         return BTreeMap::new();
@@ -88,7 +88,10 @@ pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> B
             Some(found) => Action::Delete(found),
         })
     };
-    missing.filter(|(_, topic)| !topic.paused).filter_map(|(name, topic)| Some((name, action(topic)?))).collect()
+    missing
+        .filter(|(name, topic)| !topic.paused && !view.rolling.contains_key(*name))
+        .filter_map(|(name, topic)| Some((name, action(topic)?)))
+        .collect()
 }
 
 impl Deletions {

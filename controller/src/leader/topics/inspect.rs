@@ -33,7 +33,7 @@ use super::plan::{Plan, Planner};
 use super::replicas::Replicas;
 use super::shared_target::peers;
 use super::view::RouteView;
-use super::{announcement, notes, tool_state, way_back};
+use super::{announcement, notes, rolling, tool_state, way_back};
 use crate::leader::base::command_log::CommandLog;
 use crate::leader::clusters::{Cluster, Expected};
 use crate::state::command::{Finding, TopicReport};
@@ -223,7 +223,9 @@ impl Inspector {
         let memory = self.memory.clone();
         let Memory { config_sync, acls } = &mut *memory.lock();
         self.sync_settings(view, clusters, observed, config_sync, findings, inspection);
-        acls.inspect(view, clusters, existing.filter(|(topic, _)| is_copying(view, topic, ids[*topic])), inspection);
+        inspection.may_roll = rolling::candidates(view, ids.keys(), config_sync);
+        let following = existing.filter(|(topic, _)| is_copying(view, topic, ids[*topic]) && !view.rolls_back(topic));
+        acls.inspect(view, clusters, following, inspection);
         self.deletions.inspect(view, clusters, (&observed.source, &observed.target), inspection);
     }
 
@@ -256,6 +258,7 @@ impl Inspector {
         let matters = |topic: &TopicName| is_ready(topic) || view.facts(topic).is_some();
         let mut conditions =
             Vec::from_iter(sync.conditions().filter(|one| one.scope.topics.iter().all(matters)).cloned());
+        conditions.extend(rolling::compacted(view, sync));
         for (topic, cut) in self.cuts.get(source.admin(), late_start::starts_of(view, sync.compacted_sources())) {
             conditions.push(late_start::condition(&Reporter { view, is_mirror, topic, name: &names[topic] }, cut));
         }
@@ -287,7 +290,9 @@ impl Inspector {
                 let own = Flow::new(&view.route, route, topic, name, view.topics.get(topic)).with_ids(ids);
                 others = peers(&state, &own);
                 // A flow that will not be copied must change nothing.
-                if mode == Mode::Join && Topology::of(&state).reason_to_wait(&own).is_some() {
+                let topology = Topology::of(&state);
+                if mode == Mode::Join && (topology.is_left_to_partner(&own) || topology.reason_to_wait(&own).is_some())
+                {
                     mode = Mode::New;
                 }
             }
@@ -392,11 +397,12 @@ fn mode(view: &RouteView, topic: &TopicName, ids: (TopicId, TopicId), is_ready: 
     let is_paused = view.paused || view.topics.get(topic).is_some_and(|known| known.paused);
     // A higher limit at the source must reach a topic that waits for it.
     let awaits_limit = is_ready && !is_paused && held_for(view, topic).is_some() && !view.is_accepting(topic);
-    if view.settings.follows_settings() && (is_copying(view, topic, ids) || awaits_limit) {
+    let may_change = !view.rolls_back(topic);
+    if may_change && view.settings.follows_settings() && (is_copying(view, topic, ids) || awaits_limit) {
         Mode::Follow
     } else if !is_new(view, topic, ids) {
         Mode::Watch
-    } else if view.settings.manage_topics && is_ready {
+    } else if may_change && view.settings.manage_topics && is_ready {
         Mode::Join
     } else {
         Mode::New

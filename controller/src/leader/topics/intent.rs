@@ -51,6 +51,15 @@ impl Intent {
         is_shared: bool,
         history: History,
     ) -> Self {
+        if view.rolls_back(topic) {
+            // The target is the measure of the source, so it only has to accept the records.
+            return Self {
+                is_shared,
+                may_keep_less: true,
+                original: Some(BTreeMap::new()),
+                widening: Widening::Forbidden,
+            };
+        }
         let (name, id) = target;
         let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
         let original = match (&view.synced_before_switch, view.originals.get(topic)) {

@@ -11,11 +11,17 @@ use crate::state::{State, Topic};
 use crate::topology::{Flow, Topology};
 
 /// Makes topics wait that conflict with another route. `is_thorough` includes topics without news: two routes that were added at
-/// the same time did not know of each other.
+/// the same time did not know of each other. Drops the topics that belong to the route's partner.
 pub(super) fn hold_back(state: &State, route: &RouteName, inspection: &mut Inspection, is_thorough: bool) {
     let Some(row) = state.routes().get(route) else { return };
     let topology = Topology::of(state);
     let known = |topic: &TopicName| state.topics().get(&(route.clone(), topic.clone()));
+    inspection.reports.retain(|report| match report.finding {
+        Finding::Ready { .. } | Finding::Waiting(Reason::TooFewPartitions { .. }) => {
+            !topology.is_left_to_partner(&Flow::new(route, row, &report.topic, &report.target, None))
+        }
+        Finding::Waiting(_) => topology.one_way_writer(route, &report.topic).is_none(),
+    });
     for report in &mut inspection.reports {
         let Finding::Ready { facts, .. } = &report.finding else { continue };
         let flow = Flow::new(route, row, &report.topic, &report.target, known(&report.topic)).with_ids(facts.ids());

@@ -51,6 +51,7 @@ pub(crate) mod positions;
 pub(crate) mod preview;
 pub(crate) mod replicas;
 mod report;
+mod rolling;
 pub(crate) mod selection;
 #[cfg(test)]
 mod settings_test;
@@ -68,7 +69,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::backoff::Backoff;
-use common::ids::{Revision, RouteName};
+use common::ids::{Revision, RouteName, TopicName};
 use kafka::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -84,7 +85,7 @@ use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools, REUSE_MAX};
 use crate::leader::observed::Observations;
-use crate::state::State;
+use crate::state::{Command, State};
 use inspect::{Inspector, Memory};
 use notes::TopicNotes;
 use outcome::Inspection;
@@ -113,6 +114,7 @@ pub(crate) struct Results {
     pub errors: Arc<RouteErrors>,
     pub notes: TopicNotes,
     /// Held from the comparison of new topics until the table has them: see `RouteView::competes_for_targets`.
+    /// Partners compete for the direction of a topic.
     admission: tokio::sync::Mutex<()>,
 }
 
@@ -209,8 +211,9 @@ impl RouteTask for TopicsTask {
                 self.observations.first_offsets.note(&route, std::mem::take(&mut inspection.committed));
                 results.errors.clear(&route);
                 results.notes.set(&route, std::mem::take(&mut inspection.notes));
-                let competes = view.competes_for_targets && !inspection.reports.is_empty();
+                let competes = (view.competes_for_targets || view.has_partner) && !inspection.reports.is_empty();
                 let _admission = if competes { Some(results.admission.lock().await) } else { None };
+                let may_roll = std::mem::take(&mut inspection.may_roll);
                 let inspection = self.compare(inspection).await;
                 let is_watching = self.inspector.lock().opposite.is_watching();
                 let regular = if is_watching { interval } else { inspection.interval(interval) };
@@ -226,6 +229,7 @@ impl RouteTask for TopicsTask {
                     self.pools.next_tick(regular, Duration::ZERO)
                 };
                 report::report(&self.context, &route, incarnation, inspection).await?;
+                self.join_rolling(may_roll).await?;
                 outcome = RoundOutcome::Complete(());
                 next
             }
@@ -306,6 +310,19 @@ impl TopicsTask {
         let inspection = compared.await;
         self.compared = (is_thorough && inspection.reports.is_empty()).then_some(revision);
         inspection
+    }
+
+    async fn join_rolling(&mut self, candidates: Vec<TopicName>) -> Result<(), End> {
+        if candidates.is_empty() {
+            return Ok(());
+        }
+        let log = self.context.log.clone();
+        let route = self.route.0.clone();
+        let topics = self.work.run(move || rolling::joining(&log.read(), &route, candidates)).await;
+        let route = &self.route.0;
+        let commands =
+            Vec::from_iter(topics.into_iter().map(|topic| Command::JoinRolling { route: route.clone(), topic }));
+        report::propose_all(&self.context, &commands).await
     }
 
     /// Waits until `next`, until the table needs an inspection, or until an opposite copier moves. An extended pause

@@ -140,7 +140,8 @@ impl Opposite {
         own: &BTreeSet<String>,
         now: Instant,
     ) -> Result<(), Error> {
-        self.copiers.retain(|(topic, _), _| topics.contains_key(topic));
+        // A search can find the group of a new reverse route before it knows that route.
+        self.copiers.retain(|(topic, group), _| topics.contains_key(topic) && !own.contains(group));
         self.announced.retain(|topic, _| topics.contains_key(topic));
         if topics.iter().any(|(topic, ids)| self.topics.get(topic) != Some(ids)) {
             self.read.clear();

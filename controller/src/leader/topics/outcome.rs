@@ -45,6 +45,8 @@ pub(crate) struct Inspection {
     pub stop: BTreeSet<TopicName>,
     /// Topics to forget, because the source has deleted them, or they are copies.
     pub forget: Vec<TopicName>,
+    /// See `rolling::candidates`.
+    pub may_roll: Vec<TopicName>,
     /// The partitions of all topics of the source. Each inspection reads their metadata.
     pub source_partitions: u32,
     /// When the first topic was created or grown.

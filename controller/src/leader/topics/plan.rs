@@ -75,6 +75,7 @@ impl Planner<'_> {
             manage: view.settings.manage_topics,
             accept_foreign: view.settings.accept_foreign_offsets,
             accept_recreated: view.is_accepting(topic),
+            rolling: view.rolling.get(topic).copied(),
         };
         match decide(&observation) {
             Decision::Wait(reason) => return Some(Finding::Waiting(reason)),

@@ -104,6 +104,7 @@ impl Preview {
                 manage: view.settings.manage_topics,
                 accept_foreign: view.settings.accept_foreign_offsets,
                 accept_recreated: false,
+                rolling: view.rolling.get(topic).copied(),
             };
             let partitions = counted(source.partitions, "partition");
             let decision = decide(&observation);

@@ -61,17 +61,24 @@ pub(super) async fn report(
     for changes in entries(synced, |_| 1) {
         context.propose_or_log(Command::UpdateSynced { route: route.clone(), incarnation, changes }).await?;
     }
-    for topics in forget.chunks(PROPOSALS_MAX) {
-        // Raft combines waiting commands into one entry.
-        let mut proposals = Vec::new();
-        for topic in topics {
-            proposals.push(context.propose_or_log(Command::ForgetTopic { route: route.clone(), topic: topic.clone() }));
-        }
-        try_join_all(proposals).await?;
-    }
+    let forget = Vec::from_iter(forget.into_iter().map(|topic| Command::ForgetTopic { route: route.clone(), topic }));
+    propose_all(context, &forget).await?;
     let surveyed = context.log.read().routes().get(route).is_none_or(|route| route.surveyed);
     if is_complete && all_stand && !surveyed {
         context.propose_or_log(Command::SurveyRoute { route: route.clone(), incarnation }).await?;
+    }
+    Ok(())
+}
+
+/// Proposes commands that do not depend on each other.
+pub(super) async fn propose_all(context: &Context, commands: &[Command]) -> Result<(), End> {
+    for chunk in commands.chunks(PROPOSALS_MAX) {
+        // Raft combines waiting commands into one entry.
+        let mut proposals = Vec::new();
+        for command in chunk {
+            proposals.push(context.propose_or_log(command.clone()));
+        }
+        try_join_all(proposals).await?;
     }
     Ok(())
 }

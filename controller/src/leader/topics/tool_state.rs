@@ -26,10 +26,12 @@ pub(super) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'stat
     view.matcher.as_ref().ok()?.tool_of_unnamed(topic)
 }
 
-/// Takes out the guarded topics that the table must have before they are created, and returns their reports.
+/// Takes out the topics that the table must have before they are created, and returns their reports. Besides guarded
+/// topics, these are all of a route with a partner, which would take the copy for a new topic of its own source.
 pub(super) fn take_unrecorded(view: &RouteView, create: &mut Vec<Missing>) -> Vec<TopicReport> {
-    let unrecorded =
-        create.extract_if(.., |one| !view.topics.contains_key(&one.topic) && guarded_tool(view, &one.topic).is_some());
+    let unrecorded = create.extract_if(.., |one| {
+        !view.topics.contains_key(&one.topic) && (view.has_partner || guarded_tool(view, &one.topic).is_some())
+    });
     let report = |one: Missing| TopicReport {
         route: view.route.clone(),
         incarnation: view.incarnation,

@@ -9,7 +9,7 @@ use common::offsets::StartPosition;
 
 use super::intent::shorter_retention;
 use crate::name_matcher::{BadPattern, NameMatcher};
-use crate::state::{Direction, State, Synced, Topic, TopicFacts};
+use crate::state::{Direction, RollingRole, State, Synced, Topic, TopicFacts};
 use crate::topology::origins::Origins;
 use crate::topology::{OtherWriters, Topology};
 
@@ -33,8 +33,12 @@ pub(crate) struct RouteView {
     pub is_recovery: bool,
     /// Whether it has copied its topics before a switch.
     pub was_switched: bool,
-    /// Including the switched ones.
+    /// Including the switched ones, and the one-way copies of its partner.
     pub removed_topics: BTreeSet<TopicName>,
+    /// See `Topology::partner`.
+    pub has_partner: bool,
+    /// The source topics that are copied in both directions.
+    pub rolling: BTreeMap<TopicName, RollingRole>,
     /// Which source topic writes each target topic.
     pub sources: BTreeMap<TopicName, TopicName>,
     /// The settings and ACLs that the route has given its target; `None` if the table does not keep them.
@@ -98,6 +102,12 @@ impl RouteView {
                 .iter()
                 .chain(switched.iter().map(|(name, _)| *name))
                 .cloned()
+                .chain(topology.one_way_copies(name))
+                .collect(),
+            has_partner: topology.partner(name).is_some(),
+            rolling: state
+                .topics_of(name)
+                .filter_map(|(topic, _)| Some((topic.clone(), state.rolling_role(name, topic)?)))
                 .collect(),
             sources: route.sources.clone(),
             synced: state.keeps_failover_state().then(|| route.synced.clone()),
@@ -143,7 +153,7 @@ impl RouteView {
                 .collect(),
             gets_acls_back: topology
                 .opposite_routes(&route.settings)
-                .any(|(_, other)| other.settings.options.acls && !other.switched),
+                .any(|(other, row)| row.settings.options.acls && !row.switched && !topology.only_rolls_back(other)),
             fleet: state.fleet().clone(),
             settings: route.settings.clone(),
         })
@@ -152,6 +162,11 @@ impl RouteView {
     /// The facts about a topic, if it was ever ready to be copied.
     pub fn facts(&self, topic: &TopicName) -> Option<TopicFacts> {
         self.topics.get(topic)?.facts
+    }
+
+    /// Whether the route copies only the records of a topic. Its settings, partitions and ACLs go the other way.
+    pub fn rolls_back(&self, topic: &TopicName) -> bool {
+        self.rolling.get(topic) == Some(&RollingRole::Reverse)
     }
 
     /// Whether only the whole table can tell that target topic `name` has no records of other routes.
@@ -189,12 +204,15 @@ impl RouteView {
     }
 }
 
-/// By source topic of a way back: the id of the topic from which the switched route has copied it. Empty if that route is gone.
+/// By source topic of a way back: the id of the topic from which the switched or rolling route has copied it. Empty if
+/// that route is gone.
 pub(crate) fn originals(state: &State, settings: &RouteSettings) -> BTreeMap<TopicName, TopicId> {
     let opposite = settings.way_back_of.iter().filter_map(|name| state.routes().get_key_value(name));
-    let topics = opposite
-        .filter(|(_, other)| other.settings.target == settings.source)
-        .flat_map(|(name, other)| state.topics_of(name).filter(|(_, topic)| other.switched || topic.switched));
+    let topics = opposite.filter(|(_, other)| other.settings.target == settings.source).flat_map(|(name, other)| {
+        state
+            .topics_of(name)
+            .filter(move |(topic, row)| other.switched || row.switched || state.rolling_role(name, topic).is_some())
+    });
     topics
         .map(|(_, topic)| (topic.target.clone(), topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id)))
         .collect()
