@@ -19,6 +19,8 @@ pub struct FailoverLoss {
     pub group_age_seconds: Option<f64>,
     /// Whether the target has lost copies, or does not keep them. The lag does not count those.
     pub lacks_copies: bool,
+    /// Whether the lag can include copies of the opposite route, whose originals the target has.
+    pub is_rolling: bool,
     /// When the source last responded, in milliseconds since the Unix epoch.
     pub source_seen_ms: Option<i64>,
 }
@@ -83,6 +85,7 @@ impl Add for FailoverLoss {
             groups,
             group_age_seconds,
             lacks_copies: self.lacks_copies || other.lacks_copies,
+            is_rolling: self.is_rolling || other.is_rolling,
             source_seen_ms: self.source_seen_ms.into_iter().chain(other.source_seen_ms).min(),
         }
     }
@@ -103,6 +106,7 @@ impl fmt::Display for FailoverLoss {
                 }
                 write!(f, ", {UNCOUNTED}")?;
             }
+            Some(records @ 1..) if self.is_rolling => write!(f, "at most {}", counted(records, "record"))?,
             Some(records) => write!(f, "{}", counted(records, "record"))?,
         }
         match self.rpo_seconds {
@@ -143,6 +147,7 @@ mod tests {
         groups: GroupLoss::NotKept,
         group_age_seconds: None,
         lacks_copies: false,
+        is_rolling: false,
         source_seen_ms: Some(1_700_000_060_000),
     };
     const LAST_KNOWN: FailoverLoss = FailoverLoss {
@@ -151,6 +156,7 @@ mod tests {
         groups: GroupLoss::NotCurrent(2),
         group_age_seconds: Some(30.0),
         lacks_copies: false,
+        is_rolling: false,
         source_seen_ms: Some(1_700_000_000_123),
     };
     const UNKNOWN: FailoverLoss = FailoverLoss {
@@ -159,6 +165,7 @@ mod tests {
         groups: GroupLoss::Unknown,
         group_age_seconds: None,
         lacks_copies: false,
+        is_rolling: false,
         source_seen_ms: None,
     };
 
@@ -175,6 +182,7 @@ mod tests {
                 "about 250 records, plus any number of later or uncounted ones \
                  (RPO 4.2s, all groups current at the last sync, group age 30.0s)",
             ),
+            (FailoverLoss { is_rolling: true, ..CURRENT }, "at most 1 record (RPO 0.5s, no groups kept)"),
             (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
             (
                 CURRENT + LAST_KNOWN,

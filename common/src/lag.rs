@@ -34,6 +34,12 @@ impl Lag {
         Self { records, basis }
     }
 
+    /// The same lag without offsets that need no copy.
+    #[must_use]
+    pub fn without(self, offsets: u64) -> Self {
+        Self { records: self.records.saturating_sub(offsets), ..self }
+    }
+
     /// The lag for scripts and metrics. It is 0 only if the target certainly has all records; an uncertain 0 is `None`.
     pub fn certain(self) -> Option<u64> {
         (self.records > 0 || self.basis == Basis::Current).then_some(self.records)

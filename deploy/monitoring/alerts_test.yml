@@ -305,6 +305,17 @@ tests:
         eval_time: 1445m
         exp_samples: []
 
+  - name: one direction of a rolling switch is behind
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x5'}
+      - {series: 'replisome_condition{code="rolling-lag", route="r", kind="routes", state="failed", severity="warning"}', values: '1x5'}
+    promql_expr_test:
+      - expr: count by (alertname, route) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeRollingLag", route="r"}', value: 1}
+
   - name: the alerts for mirrors leave a route to its leader
     interval: 1m
     input_series:

@@ -87,7 +87,7 @@ impl Process {
             let reported = slot.life.owner().map(|owner| self.handle.reported(owner, partition));
             let (phase, progress) = reported.unwrap_or_default();
             let lag = view.lags.entry(partition.topic.clone()).or_insert(Lag::ZERO);
-            *lag = *lag + self.handle.lag(partition, slot, progress.as_ref(), true);
+            *lag = *lag + self.handle.lag(&state, partition, slot, progress.as_ref(), true);
             let diverged =
                 self.handle.reached(partition, slot).and_then(|it| it.offset_syncs?.diverged).unwrap_or_default();
             view.partitions.insert(partition.source(), PartitionView { phase, progress, diverged });

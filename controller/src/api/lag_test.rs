@@ -65,7 +65,7 @@ async fn a_paused_partition_lags_behind_what_is_stored() {
     until(&fleet, exactly(2)).await;
     drop(worker);
     let slot = fleet.handle.state().slots()[&id("a", 0)].clone();
-    assert_eq!(fleet.handle.lag(&id("a", 0), &slot, None, false), exactly(2));
+    assert_eq!(fleet.handle.lag(&fleet.handle.state(), &id("a", 0), &slot, None, false), exactly(2));
 }
 
 #[tokio::test(start_paused = true)]

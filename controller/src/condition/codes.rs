@@ -231,6 +231,14 @@ codes! {
 
     // Switches and failovers
 
+    /// An option, a topic, a permission, a worker or another route rules out a rolling switch.
+    RollingRefused = "rolling-refused" => Rule::at_switch(Routes).refuses("rolling"),
+    /// A cluster does not return the producer ids by which a rolling switch recognises copies. Only a dry run can pass
+    /// while that is unknown.
+    ProducerIdsHidden = "producer-ids-hidden" =>
+        Rule::at_switch(Clusters).refuses("producer-ids").if_unknown(Effect::Warn),
+    /// A rolling switch leaves topics out, so their producers must stay at the source until it ends.
+    OneWayTopics = "one-way-topics" => Rule::at_switch(Topics).warns("one-way"),
     /// A failover moves changelog topics of Kafka Streams, which need not fit the copied offsets and input.
     StreamsState = "streams-state" => Rule::at_switch(Topics).warns("streams"),
     /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or
@@ -240,6 +248,15 @@ codes! {
     /// The target has topics of its own that match the route's patterns. The reverse route leaves them out. It fails
     /// if they are too many to store.
     OwnTopics = "own-topics" => Rule::at_switch(Topics).warns("own-topics").in_failover(Effect::Warn),
+
+    // During a rolling switch
+
+    /// One direction of a rolling switch is paused, or more than 10 s behind.
+    RollingLag = "rolling-lag" => Rule::new(Routes, Warning),
+    /// One cluster has deleted a rolling topic, or has created it again.
+    RollingTopicLost = "rolling-topic-lost" => Rule::new(Topics, Critical),
+    /// A rolling topic has become compacted, so the clusters can keep different values of a key.
+    RollingCompacted = "rolling-compacted" => Rule::new(Topics, Warning).warns("retention"),
 
     // Permissions and quotas
 

@@ -8,6 +8,8 @@ use common::assignment::{Abilities, Phase, Progress, RELEASE_TIMEOUT};
 use common::id_ranges::IdRanges;
 use common::ids::{Epoch, FleetId, Revision, RouteName, RoutePartition, SessionId, TopicName, WorkerId};
 use common::lag::{Basis, Lag};
+use common::offset_syncs::OffsetSyncs;
+use common::offsets::NextOffset;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -25,6 +27,7 @@ use super::observed::incidents::Subject;
 use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
+use super::observed::writes::Writes;
 use super::purges;
 use super::schema_ids;
 use super::schemas;
@@ -35,6 +38,7 @@ use super::topics::notes::Notes;
 use crate::compare::transactions::TransactionWatch;
 use crate::condition::Condition;
 use crate::state::{Command, Envelope, Outcome, PartitionRow, RequestId, State, Topic};
+use crate::topology::Topology;
 
 /// The origin of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -153,6 +157,17 @@ impl LeaderHandle {
     /// Forgets that for partitions that are gone.
     pub fn prune_reached(&self, state: &State) {
         self.observations.positions.prune(state);
+        self.lags.opposite_copies.retain(|id| state.slots().contains_key(id));
+    }
+
+    /// What this leader has seen of the applications that write to a source partition.
+    pub fn writes(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Writes> {
+        self.observations.positions.writes(partition, slot)
+    }
+
+    /// When a worker has last noticed records of other producers in the target of a topic, if that was recently.
+    pub fn last_foreign_ms(&self, route: &RouteName, topic: &TopicName) -> Option<i64> {
+        self.observations.incidents.last_foreign_ms(route, topic)
     }
 
     /// When the source of a route last responded to this leader or an earlier one, in milliseconds since the Unix epoch.
@@ -171,18 +186,47 @@ impl LeaderHandle {
     /// The lag of a partition. `progress` is the last report of its owner, and `is_heard` says whether that owner is connected.
     pub fn lag(
         &self,
+        state: &State,
         partition: &RoutePartition,
         slot: &PartitionRow,
         progress: Option<&Progress>,
         is_heard: bool,
     ) -> Lag {
-        match progress.filter(|progress| progress.next_offset.is_some()) {
-            Some(progress) if is_heard && !progress.source_silent => progress.lag(),
+        let (lag, next_offset) = match progress.filter(|progress| progress.next_offset.is_some()) {
+            Some(progress) if is_heard && !progress.source_silent => (progress.lag(), progress.next_offset),
             _ => {
-                let last_known = || Some(self.reached(partition, slot)?.checkpoint().lag());
-                self.lags.of(partition).or_else(last_known).unwrap_or(Lag::UNKNOWN)
+                let reached = self.reached(partition, slot);
+                let lag = self.lags.of(partition).or_else(|| Some(reached?.checkpoint().lag()));
+                (lag.unwrap_or(Lag::UNKNOWN), reached.map(|reached| reached.next_offset))
             }
-        }
+        };
+        next_offset.map_or(lag, |next_offset| self.without_opposite_copies(state, partition, next_offset, lag))
+    }
+
+    /// Reduces the lag after an offset by the copies that the other direction of a rolling switch has written there.
+    pub fn without_opposite_copies(
+        &self,
+        state: &State,
+        partition: &RoutePartition,
+        from: NextOffset,
+        lag: Lag,
+    ) -> Lag {
+        let Some(opposite) = self.opposite_syncs(state, partition) else { return lag };
+        let offsets = from.0..from.0.saturating_add_unsigned(lag.records());
+        lag.without(self.lags.opposite_copies.count(partition, offsets, &opposite))
+    }
+
+    fn opposite_syncs(&self, state: &State, id: &RoutePartition) -> Option<OffsetSyncs> {
+        let route = state.routes().get(&id.route).filter(|route| route.settings.tags_copies)?;
+        let own = state.topics().get(&(id.route.clone(), id.topic.clone())).filter(|own| !own.is_source_recreated())?;
+        let (source_id, target_id) = own.facts?.ids();
+        let topology = Topology::of(state);
+        let (other, _) = topology.opposite_routes(&route.settings).find(|&(name, other)| {
+            let facts = state.topics().get(&(name.clone(), own.target.clone())).and_then(|topic| topic.facts);
+            other.settings.tags_copies && facts.is_some_and(|facts| facts.ids() == (target_id, source_id))
+        })?;
+        let opposite = RoutePartition { route: other.clone(), topic: own.target.clone(), partition: id.partition };
+        self.reached(&opposite, state.slots().get(&opposite)?)?.offset_syncs
     }
 
     /// The lag of those partitions of a topic that the table does not contain.

@@ -24,6 +24,7 @@ impl v1::Route {
             groups,
             group_age_seconds: self.group_age_seconds,
             lacks_copies: self.lacks_copies,
+            is_rolling: !self.rolling_with.is_empty(),
             source_seen_ms: self.source_seen_ms,
         })
     }

@@ -15,7 +15,7 @@ use crate::api::base::{Api, Caller, Leadership};
 use crate::api::checks::outages::{CopyingRoutes, Outages};
 use crate::api::checks::quotas::{Quotas, of_rate_limits};
 use crate::api::checks::stalls::{self, Stall};
-use crate::api::checks::{delivery, identical, members, schemas, standing, switches, task_errors};
+use crate::api::checks::{delivery, identical, members, rolling, schemas, standing, switches, task_errors};
 use crate::condition::{self, Area, Condition};
 use crate::leader::now_ms;
 use crate::state::DesiredState;
@@ -78,11 +78,13 @@ pub fn survey(leading: &Leadership) -> Survey {
     let mut stalls: Vec<Stall> = stalls::standing_topics(&state, &notes).collect();
     let (mut quotas, mut offsets) = (Quotas::default(), identical::Findings::default());
     let mut copying = CopyingRoutes::default();
+    let mut slow = rolling::SlowTopics::default();
     leading.handle.prune_reached(&state);
     let sums = observed.sums(&state, |row| {
         row.progress.iter().for_each(|progress| quotas.note(progress));
         offsets.note(&row);
         copying.note(&row);
+        slow.note(&row);
         if row.condition == PartitionState::Unassigned && state.desired_state_in(row.topic, row.id) == DesiredState::Run
         {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
@@ -99,7 +101,8 @@ pub fn survey(leading: &Leadership) -> Survey {
     let reachability = leading.answers.borrow().clusters.clone();
     let outages = Outages::new(&reachability, &routes, &copying);
     let troubles = outages.unexplained(troubles);
-    stalls.retain(|stall| !outages.explains(stall));
+    stalls.retain(|stall| !outages.explains(stall) && !rolling::explains(&state, stall));
+    of_targets.retain(|condition| !rolling::replaces(&state, condition));
     let mut conditions = outages.conditions();
     conditions.extend(members::of_pools(&state, &unassigned, &workers));
     conditions.extend(members::of_releases(&state, is_there, leading.handle.overdue_releases()));
@@ -118,6 +121,8 @@ pub fn survey(leading: &Leadership) -> Survey {
     conditions.extend(task_errors::of_claims(&state, &outages.unexplained(leading.handle.claim_errors())));
     conditions.extend(task_errors::of_purges(&state, &outages.unexplained(leading.handle.purge_errors())));
     conditions.extend(task_errors::of_groups(&outages.unexplained(leading.handle.group_errors())));
+    conditions.extend(rolling::lost_topics(&state));
+    rolling::add_lags(&state, &slow, &mut conditions);
     let count =
         |condition: PartitionState| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
     let page = v1::GetStatusReply {

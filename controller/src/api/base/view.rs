@@ -180,7 +180,10 @@ impl Observed {
                 partitions: 1,
                 lag: row.lag,
                 conditions: PartitionState::ALL.map(|condition| u32::from(condition == row.condition)),
-                lag_time: row.progress.as_ref().map(|progress| progress.lag_time).unwrap_or_default(),
+                lag_time: match &row.progress {
+                    Some(progress) if row.lag != Lag::ZERO => progress.lag_time,
+                    _ => Duration::ZERO,
+                },
                 is_owned: owner.is_some(),
                 is_heard: owner.is_some_and(|(owner, _)| self.is_heard(owner)),
             });
@@ -204,6 +207,12 @@ impl Observed {
         let mut syncs = slots.filter_map(|(id, slot, _)| self.handle.reached(id, slot)?.offset_syncs).peekable();
         syncs.peek()?;
         Some(syncs.map(|syncs| FilterCounts::of_syncs(&syncs)).sum())
+    }
+
+    /// How many records a partition has copied with its current producer id. `None` unless its topic is rolling.
+    pub fn rolling_sequence(&self, state: &State, id: &RoutePartition, slot: &PartitionRow) -> Option<u64> {
+        state.rolling_role(&id.route, &id.topic)?;
+        Some(self.handle.reached(id, slot)?.offset_syncs?.newest().sequence)
     }
 
     /// See `OffsetSyncs::hides_sequences`.
@@ -319,7 +328,7 @@ impl Observed {
             let may_be_outdated = left > 0 && slot.life.owner().is_some() && !is_heard;
             Lag::new(left, if may_be_outdated { Basis::LastKnown } else { Basis::Current })
         } else {
-            self.handle.lag(id, slot, progress.as_ref(), is_heard)
+            self.handle.lag(state, id, slot, progress.as_ref(), is_heard)
         };
         let keeps_offsets = state.routes()[&id.route].settings.options.keeps_offsets();
         let reached = keeps_offsets.then(|| self.handle.reached(id, slot)).flatten();

@@ -14,8 +14,11 @@ pub fn of_route(state: &State, handle: &LeaderHandle, route: &RouteName) -> Vec<
         return Vec::new();
     }
     let describe = |topic: &TopicName| {
-        let reached = state.slots_of(route, topic).map(|(id, slot)| handle.reached(id, slot));
-        let lag: Lag = reached.map(|reached| reached.map_or(Lag::UNKNOWN, |it| it.checkpoint().lag())).sum();
+        let lags = state.slots_of(route, topic).map(|(id, slot)| match handle.reached(id, slot) {
+            Some(reached) => handle.without_opposite_copies(state, id, reached.next_offset, reached.checkpoint().lag()),
+            None => Lag::UNKNOWN,
+        });
+        let lag: Lag = lags.sum();
         let detail = |outcome: &str| format!("the source has deleted topic {topic}; {outcome}");
         let remedy = format!("to forget it: {}", command!("replisome topic remove --route {} {}", route, topic));
         let condition = if lag.records() > 0 {

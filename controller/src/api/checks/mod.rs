@@ -11,6 +11,7 @@
 
 pub mod access;
 pub mod admission;
+mod batch_headers;
 mod deleted_records;
 mod deleted_topics;
 pub mod delivery;
@@ -25,12 +26,16 @@ pub mod outages;
 pub mod own_topics;
 #[cfg(test)]
 mod problems_test;
+pub mod producer_ids;
 pub mod quotas;
 pub mod regular;
+pub mod rolling;
+pub mod rolling_start;
 pub mod route_check;
 mod schema_ids;
 pub mod schemas;
 mod settings_check;
+pub mod source_writes;
 pub mod stalls;
 pub mod standing;
 pub mod stranded;

@@ -140,7 +140,9 @@ impl<'a> Outages<'a> {
                 format!("cluster {target} does not respond either, so the leader itself may be cut off")
             } else {
                 let switch = command!("replisome route switch --from {} --to {} --now", cluster, target);
-                format!("if it is lost, fail over to cluster {target}: {switch}")
+                let is_rolling = routes.iter().any(|route| !route.rolling_with.is_empty());
+                let effect = if is_rolling { ", which ends the rolling switch there" } else { "" };
+                format!("if it is lost, fail over to cluster {target}{effect}: {switch}")
             });
         }
         if !switched.is_empty() {

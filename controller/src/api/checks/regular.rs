@@ -25,6 +25,7 @@ use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
 use crate::leader::{Health, TaskName, catch_panic};
 use crate::state::State;
+use crate::topology::Topology;
 
 /// A new leader first needs the reports of its workers.
 const FIRST_DELAY: Duration = Duration::from_secs(10);
@@ -124,10 +125,11 @@ fn has_problem(leading: &Leadership, route: &RouteName) -> bool {
     leading.checked.lock().get(route).is_some_and(|known| known.iter().any(is_problem))
 }
 
-/// `None` if the route has ended, or recovers stranded records: no application moves with those.
+/// `None` if the route has ended, or recovers stranded records: no application moves with those. Also for the reverse
+/// route of a rolling switch, which would repeat the results of its partner.
 fn view_of(leading: &Leadership, route: &RouteName) -> Option<RouteView> {
     let state = leading.handle.state();
-    if state.routes().get(route)?.recovers.is_some() {
+    if state.routes().get(route)?.recovers.is_some() || Topology::of(&state).only_rolls_back(route) {
         return None;
     }
     RouteView::of(&state, route).ok()
@@ -149,12 +151,14 @@ async fn compare_partitions(api: &Api, leading: &Leadership, routes: &[RouteName
     }
 }
 
+/// Omits rolling topics, whose reverse route reports the partitions that it cannot copy.
 fn wider_topics(state: &State, route: &RouteName, target_counts: &BTreeMap<TopicName, u32>) -> Vec<Condition> {
     let mut conditions = vec![Condition::cleared(Code::TargetWider)];
     for (topic, row) in state.topics_of(route).filter(|(_, row)| !row.is_source_missing()) {
         if let Some(facts) = row.facts
             && let Some(&count) = target_counts.get(&row.target)
             && count > facts.partitions
+            && state.rolling_role(route, topic).is_none()
         {
             let detail = format!("topic {topic} has {}: {WIDER_TARGET}", partition_counts(facts.partitions, count));
             conditions.push(Condition::failed(Code::TargetWider, detail, "").on_topic(topic));

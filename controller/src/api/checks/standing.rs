@@ -11,6 +11,7 @@ use crate::api::base::Leadership;
 use crate::condition::{self, Code, Condition, ConditionState};
 use crate::leader::observed::incidents::{Kind, Subject};
 use crate::state::{Route, State};
+use crate::switch::rolling::unsupported;
 
 /// The conditions of all routes. Those of single topics are not merged.
 pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
@@ -121,14 +122,34 @@ fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Condit
                 Code::OtherProducer,
                 format!("another producer has written {records} to target topic {target}"),
                 format!(
-                    "stop that producer, or let it write to the source; this is shown for an hour after its last \
-                     record; to find its records: {verify}"
+                    "stop that producer, or let it write to the source{}; this is shown for an hour after its last \
+                     record; to find its records: {verify}",
+                    advice_on_moves(state, route, topic)
                 ),
             ),
         };
         Some(condition.on_route(route).on_topic(topic))
     };
     incidents.iter().filter_map(describe).collect()
+}
+
+/// What the records of another producer mean for a migration. Continues a remedy.
+fn advice_on_moves(state: &State, name: &RouteName, topic: &TopicName) -> String {
+    let settings = &state.routes()[name].settings;
+    let mut advice = "; consumers at the source do not get its records".to_owned();
+    if settings.groups.is_some() {
+        advice += ", so their groups stay before them at the target, and repeat the later copies after a move";
+    }
+    let switch = command!("replisome route switch {} --rolling", name);
+    match state.rolling_of(name) {
+        None if unsupported(settings).is_none() => advice += &format!("; to let producers move one by one: {switch}"),
+        Some((forward, rolling)) if forward == name && !rolling.is_whole => {
+            advice += &format!("; to let its producers move one by one: {}", switch.with("--topic", [topic]));
+        }
+        Some(_) => advice += "; the rolling switch does not include this topic",
+        None => {}
+    }
+    advice
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 //! - If workers report all partitions, the leader sends no requests and has no connections for this.
 //! - The offsets also become checkpoints. After each read the task rests several times as long as the read took.
 
+mod opposite_copies;
 mod read;
 mod results;
 mod unreported;

@@ -8,6 +8,7 @@ use common::lag::{Basis, Lag};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::opposite_copies::OppositeCopies;
 use crate::leader::base::latest::Latest;
 
 /// The results, by route.
@@ -15,6 +16,7 @@ use crate::leader::base::latest::Latest;
 pub(crate) struct Lags {
     routes: Mutex<BTreeMap<RouteName, RouteLags>>,
     pub reads: Latest<()>,
+    pub opposite_copies: OppositeCopies,
 }
 
 /// The results for one route.

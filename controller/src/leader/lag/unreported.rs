@@ -13,6 +13,7 @@ use common::reason::{Reason, Side};
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::Incarnation;
 use crate::state::{PartitionRow, Topic};
+use crate::topology::Topology;
 
 /// The questions about one route.
 pub(super) struct LagQuery {
@@ -52,7 +53,7 @@ pub(super) struct Unreported {
 pub(super) struct Listing {
     /// The topics that the route copies by pattern.
     pub filter: NameFilter,
-    /// Topics that an operator removed from the route.
+    /// Topics that an operator removed from the route, and the one-way copies of its partner.
     pub removed: BTreeSet<TopicName>,
     /// The topics of the table, with their number of partitions and the start that an operator chose.
     pub known: BTreeMap<TopicName, (u32, Option<StartPosition>)>,
@@ -113,7 +114,7 @@ impl LagQuery {
         };
         let listing = (lists && !is_recovery).then(|| Listing {
             filter: route.settings.filter.clone(),
-            removed: route.removed_topics.clone(),
+            removed: &route.removed_topics | &Topology::of(&state).one_way_copies(name),
             known: state.topics_of(name).map(known).collect(),
             identity: identity(TopicId::NONE, TopicId::NONE),
             // Topics that appear after the first read start at their first record.

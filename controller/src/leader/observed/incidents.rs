@@ -87,11 +87,17 @@ impl Incidents {
     pub fn recent(&self, state: &State, now_ms: i64) -> BTreeMap<Subject, u64> {
         let mut sums = self.sums();
         sums.topics.retain(|(kind, route, topic), incident| {
-            kind.is_recent(incident, now_ms) && state.topics().contains_key(&(route.clone(), topic.clone()))
+            kind.is_recent(incident, now_ms)
+                && state.topics().contains_key(&(route.clone(), topic.clone()))
+                && (*kind == Kind::Lost || state.rolling_role(route, topic).is_none())
         });
         let is_unexpected = |(kind, route, topic): &Subject| *kind == Kind::Lost || is_sole_writer(state, route, topic);
         let unexpected = sums.topics.iter().filter(|(subject, _)| is_unexpected(subject));
         unexpected.map(|(subject, incident)| (subject.clone(), incident.records)).collect()
+    }
+
+    pub fn last_foreign_ms(&self, route: &RouteName, topic: &TopicName) -> Option<i64> {
+        self.sums().topics.get(&(Kind::Foreign, route.clone(), topic.clone())).map(|incident| incident.at_ms)
     }
 
     pub fn forget_lost(&self, route: &RouteName, topic: &TopicName) {
@@ -128,13 +134,14 @@ impl Sums {
     }
 }
 
-/// Whether nobody else is meant to write to the target of a topic. A provenance header is for clusters that applications use
-/// at the same time.
+/// Whether nobody else is meant to write to the target of a topic. A provenance header and a rolling switch are for
+/// clusters that applications use at the same time.
 fn is_sole_writer(state: &State, route: &RouteName, topic: &TopicName) -> bool {
     let topology = Topology::of(state);
     let Some(flow) = topology.flow(route, topic) else { return false };
     let row = state.topics().get(&(route.clone(), topic.clone()));
     !flow.has_provenance
+        && !topology.is_rolling(&flow)
         && row.is_some_and(|row| row.former_writers.is_empty())
         && topology.writers(&flow.target).iter().all(|writer| writer.route == *route)
 }

@@ -112,6 +112,14 @@ groups:
           summary: "Route {{ $labels.route }} is {{ $value | humanizeDuration }} behind"
           runbook_url: docs/monitoring.md#replisomeroutelagging
 
+      - alert: ReplisomeRollingLag
+        expr: max without (instance, pod, code, kind, severity, state) (replisome_condition{code="rolling-lag"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Route {{ $labels.route }} is paused or behind during a rolling switch"
+          runbook_url: docs/monitoring.md#replisomerollinglag
+
       # A source that does not respond may still accept writes, so the time since its last response counts too.
       - alert: ReplisomeRpoExceeded
         expr: |
