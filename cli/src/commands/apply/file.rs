@@ -63,6 +63,12 @@ pub struct RouteFile {
     /// Only for a route of the fleet: the patterns in `exclude` that stand for topics that an operator removed.
     #[serde(skip)]
     pub removed: Vec<String>,
+    /// Only for a route of the fleet: the other route, if this is the reverse route of a rolling switch.
+    #[serde(skip)]
+    pub rolling_reverse_of: Option<String>,
+    /// Only for a route of the fleet: the topics that it copies in a rolling switch.
+    #[serde(skip)]
+    pub rolling_topics: BTreeSet<String>,
     /// Topics that are copied by name.
     #[serde(default)]
     pub topics: BTreeMap<String, TopicFile>,

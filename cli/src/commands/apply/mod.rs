@@ -16,6 +16,7 @@ use std::time::Duration;
 use common::file::{SETTINGS_MIB_MAX, read_from};
 use common::plural::counted_with;
 use common::route_options::Delivery;
+use controller::switch::request::rolling_switch;
 use kafka::properties::is_needless_secret;
 use proto::v1::{
     AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, ListClustersRequest, ListTopicsRequest,
@@ -31,7 +32,7 @@ use crate::input::start;
 use crate::output;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Format};
-use plan::plan;
+use plan::{keep_rolling_switches, plan};
 
 pub use file::{FleetFile, Properties, RouteFile, TopicFile};
 pub use plan::Change;
@@ -111,6 +112,9 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
             ));
         }
     }
+    for name in keep_rolling_switches(&current, &mut wanted) {
+        output::note(format!("note: route {name} stays as it is, because a rolling switch needs it"));
+    }
     let (steps, left) =
         plan(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;
     let changes: Vec<String> = steps.iter().map(Change::to_string).collect();
@@ -176,6 +180,11 @@ async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
             route.removed.push(pattern);
         }
     }
+    for topic in topics.iter().filter(|topic| topic.rolling) {
+        if let Some(route) = file.routes.get_mut(&topic.route) {
+            route.rolling_topics.insert(topic.topic.clone());
+        }
+    }
     let is_named = |topic: &Topic| topic.by_name && topic.state != "leaving" && !topic.switched;
     for Topic { route, topic, target_topic, start, .. } in topics.into_iter().filter(is_named) {
         let Some(route) = file.routes.get_mut(&route) else { continue };
@@ -197,8 +206,11 @@ fn of_route(route: Route) -> RouteFile {
     let removed = route.removed_topics.iter().map(|topic| regex::escape(topic));
     let removed: Vec<String> = removed.filter(|pattern| !route.exclude.contains(pattern)).collect();
     spec.exclude.extend_from_slice(&removed);
+    let is_forward = rolling_switch(&route).is_some();
+    let is_reverse = !route.rolling_with.is_empty() && !is_forward;
     RouteFile {
         spec,
+        rolling_reverse_of: is_reverse.then_some(route.rolling_with),
         is_exact,
         removed,
         paused: route.state == "paused",

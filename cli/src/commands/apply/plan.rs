@@ -158,6 +158,30 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<C
     if wrong.is_empty() { Ok((steps, left)) } else { Err(wrong) }
 }
 
+/// Gives a file from before a rolling switch what that has added. Such a file lacks the reverse route, or has it paused
+/// by an earlier switch. Returns the names of those routes.
+pub fn keep_rolling_switches(fleet: &FleetFile, wanted: &mut FleetFile) -> Vec<String> {
+    let mut kept = Vec::new();
+    for (name, known) in &fleet.routes {
+        let is_needed = known.rolling_reverse_of.as_ref().is_some_and(|forward| wanted.routes.contains_key(forward));
+        if is_needed && wanted.routes.get(name).is_none_or(|route| route.paused && !known.paused) {
+            wanted.routes.insert(name.clone(), known.clone());
+            kept.push(name.clone());
+        }
+        let Some(route) = wanted.routes.get_mut(name) else { continue };
+        for (topic, settings) in known.topics.iter().filter(|(topic, _)| known.rolling_topics.contains(*topic)) {
+            route.topics.entry(topic.clone()).or_insert_with(|| settings.clone());
+        }
+        // An export excludes the topics that the reverse route had not got yet.
+        let exported = BTreeSet::from_iter(known.rolling_topics.iter().map(|topic| regex::escape(topic)));
+        route
+            .spec
+            .exclude
+            .retain(|pattern| !is_needed || !exported.contains(pattern) || known.spec.exclude.contains(pattern));
+    }
+    kept
+}
+
 fn update_cluster(name: &str, known: &Properties, wanted: &Properties) -> Option<Change> {
     let is_new = |(key, value): &(&String, &String)| known.0.get(*key) != Some(value);
     let set: BTreeMap<String, String> =
@@ -265,6 +289,19 @@ mod tests {
             r#"delivery: "at-least-once" -> "exactly-once""#,
         ];
         assert_eq!(details, expected);
+    }
+
+    #[test]
+    fn a_file_from_before_a_rolling_switch_changes_nothing() {
+        let with_reverse = format!("{FLEET}[routes.back]\nsource = 'b'\ntarget = 'a'\n");
+        let mut fleet = file(&with_reverse.replace("one = {}", "one = {}\njoined = {}"));
+        fleet.routes.get_mut("r").unwrap().rolling_topics.insert("joined".to_owned());
+        fleet.routes.get_mut("back").unwrap().rolling_reverse_of = Some("r".to_owned());
+        for text in [FLEET.to_owned(), format!("{with_reverse}paused = true")] {
+            let mut wanted = file(&text);
+            assert_eq!(keep_rolling_switches(&fleet, &mut wanted), ["back"]);
+            assert_eq!(plan(&fleet, &wanted, true), Ok((Vec::new(), Vec::new())));
+        }
     }
 
     #[test]

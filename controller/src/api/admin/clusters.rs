@@ -67,7 +67,10 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
     } else if !in_batches.is_empty() {
         notes.extend(unused.iter().map(|note| format!("no effect on these routes: {}; {note}", in_batches.join(", "))));
     }
-    notes.extend(notes_on_access(api, &to, "updated").await);
+    let (of_access, checked) =
+        tokio::join!(notes_on_access(api, &to, "updated"), super::rolling_limits::check_cluster(api, &from, &to));
+    checked?;
+    notes.extend(of_access);
     if from != to && !routes.is_empty() {
         notes.push(format!("the partitions of these routes restart at their committed offsets: {}", routes.join(", ")));
     }

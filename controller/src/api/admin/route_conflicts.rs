@@ -171,7 +171,9 @@ fn added_flows(
     let mut added = Vec::new();
     let mut conflicts = Vec::new();
     for (topic, ids) in &topics {
-        let is_matched = matcher.matches(topic) && known.is_none_or(|known| !known.removed_topics.contains(topic));
+        let is_matched = matcher.matches(topic)
+            && topology.one_way_writer(route, topic).is_none()
+            && known.is_none_or(|known| !known.removed_topics.contains(topic));
         let row = state.topics().get(&(route.clone(), topic.clone()));
         let target = match row {
             Some(row) if row.by_name || is_matched => Some(row.target.clone()),
@@ -220,6 +222,9 @@ async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) ->
         }
         let remedy = "give each route its own target topic, or use --offsets translated on both";
         let conflicts = flows.iter().filter_map(|flow| topology.offsets_conflict(flow));
+        refuse(&Vec::from_iter(conflicts.map(|what| Conflict { what, remedy: remedy.to_owned() })))?;
+        let remedy = "choose another target topic, or end the rolling switch first";
+        let conflicts = flows.iter().filter_map(|flow| topology.rolling_conflict(flow));
         refuse(&Vec::from_iter(conflicts.map(|what| Conflict { what, remedy: remedy.to_owned() })))?;
         notes.extend(flows.iter().find_map(|flow| note_on_switched_target(&topology, flow)));
         Ok(notes)

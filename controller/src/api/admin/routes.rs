@@ -7,7 +7,7 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{PoolName, RouteName, TopicName};
 use common::plural::counted_with;
 use common::route_options::{Schemas, WidenTopics};
-use common::states::RouteState;
+use common::states::{RouteState, SwitchState};
 use kafka::error::Error;
 use proto::v1;
 use tokio::time::Instant;
@@ -16,7 +16,9 @@ use super::engines::{self, TargetTopics};
 use super::pauses::Pauses;
 use super::route_conflicts::{self, Topics};
 use super::same_cluster::{self, Comparison};
-use super::{failover_loss, groups, path_change, record_options, route_recover, route_settings, route_start};
+use super::{
+    failover_loss, groups, path_change, record_options, rolling_limits, route_recover, route_settings, route_start,
+};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
 use crate::api::base::{Api, lookup, parse};
@@ -24,7 +26,7 @@ use crate::api::checks::task_errors::RouteErrors;
 use crate::api::checks::{admission, filters, identical, marker_check, schemas, standing, stranded};
 use crate::condition::add_outlook;
 use crate::state::stored::TARGETS;
-use crate::state::{Command, Route, State, Switch, Topic};
+use crate::state::{Command, Rolling, Route, State, Switch, Topic};
 use crate::switch::reverse;
 
 /// Adds a route. Clusters that do not respond are accepted. Two names of one cluster are refused, because the route
@@ -203,6 +205,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         route_recover::check_not_recovery(&state, &route)?;
         let from = known.settings.clone();
         let to = route_settings::updated(&route, &from, asked)?;
+        rolling_limits::check_update(&state, &route, &from, &to)?;
         record_options::check_paths(&state, &route, &to)?;
         let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
         let mut notes = route_settings::dropped_pattern_notes(&from, &to);
@@ -427,6 +430,7 @@ pub fn all(
         let filtered = observed.filter_counts(state, name);
         v1::Route {
             left_out,
+            rolling_with: state.rolling_partner(name).map(ToString::to_string).unwrap_or_default(),
             stalled_partitions: sum.count(PartitionState::Waiting) + sum.count(PartitionState::Failed),
             kept_records: filtered.map(|counts| counts.kept),
             dropped_records: filtered.map(|counts| counts.dropped),
@@ -496,7 +500,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         translates_since_update: settings.translates_since_update,
         switched: route.switched,
         recovers: route.recovers.as_ref().map(|recovers| recovers.route.to_string()).unwrap_or_default(),
-        switches: route.switches.iter().map(switch_row).collect(),
+        switches: route.switches.iter().map(switch_row).chain(route.rolling.iter().map(rolling_row)).collect(),
         way_back_of: settings.way_back_of.map(String::from).unwrap_or_default(),
         ..v1::Route::default()
     }
@@ -510,5 +514,17 @@ fn switch_row(switch: &Switch) -> v1::SwitchInProgress {
         started_ms: switch.started_ms,
         started_by: switch.started_by.clone(),
         detached: switch.plan.detached,
+        starts_rolling: switch.plan.rolling,
+    }
+}
+
+fn rolling_row(rolling: &Rolling) -> v1::SwitchInProgress {
+    v1::SwitchInProgress {
+        state: SwitchState::Rolling.to_string(),
+        topics: if rolling.is_whole { Vec::new() } else { rolling.topics.iter().map(ToString::to_string).collect() },
+        back: rolling.back.to_string(),
+        started_ms: rolling.started_ms,
+        started_by: rolling.started_by.clone(),
+        ..v1::SwitchInProgress::default()
     }
 }

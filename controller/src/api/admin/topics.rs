@@ -9,7 +9,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::pauses::Pauses;
-use super::{groups, route_conflicts, route_settings};
+use super::{groups, rolling_limits, route_conflicts, route_settings};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::probes::BRIEFLY;
@@ -25,6 +25,7 @@ pub async fn add(api: &Api, asked: v1::AddTopicRequest) -> Result<v1::ChangeRepl
     let route: RouteName = parse::name(&asked.route)?;
     super::route_recover::check_not_recovery(&api.leading().await?.handle.state(), &route)?;
     let topic = copyable(&asked.topic)?;
+    rolling_limits::check_added_topic(&api.leading().await?.handle.state(), &route, &topic)?;
     let target = match asked.target.as_str() {
         "" => default_target(api, &route, &topic).await?,
         target => copyable(target)?,
@@ -191,6 +192,7 @@ fn describe(
         reason,
         by_name: topic.by_name,
         switched: topic.switched,
+        rolling: state.rolling_role(route, name).is_some(),
         source_recreated: topic.follows_deleted_topic || topic.is_source_recreated(),
         route_switched: state.routes().get(route).is_some_and(|route| route.switched),
         start: topic.start.map(Into::into),

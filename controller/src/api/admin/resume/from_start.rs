@@ -13,7 +13,7 @@ use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 
 use super::{Selection, log_ranges};
-use crate::api::admin::route_start;
+use crate::api::admin::{rolling_limits, route_start};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::leader::LeaderHandle;
@@ -31,6 +31,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Returns a note on the target topics that are not empty.
 pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -> Result<Option<String>, ApiError> {
     let handle = api.leading().await?.handle;
+    for topic in selection.topics.keys() {
+        rolling_limits::check_from_start(&handle.state(), route, topic)?;
+    }
     let written = wait_for_workers(&handle, route, &selection).await;
     let originals = originals(&handle.state(), &selection.settings);
     let clusters = (selection.source.clone(), selection.target.clone());
