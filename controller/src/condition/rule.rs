@@ -92,7 +92,12 @@ impl Rule {
 
     /// The switch waits while the state is unknown.
     pub const fn stops(self, check: &'static str, risk: Risk) -> Self {
-        Self { if_failed: Effect::Stop, risk: Some(risk), ..self.waits(check) }
+        Self { risk: Some(risk), ..self.refuses(check) }
+    }
+
+    /// Like `stops`, for what an operator cannot accept.
+    pub const fn refuses(self, check: &'static str) -> Self {
+        Self { if_failed: Effect::Stop, ..self.waits(check) }
     }
 
     pub const fn if_unknown(self, effect: Effect) -> Self {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use common::plural::listed;
+use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
 use crate::condition::{Area, Code, Condition, ConditionState, Effect, Rule, followed_by_names};
@@ -116,8 +117,22 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
 
 /// Why these conditions alone refuse a switch.
 pub fn refusal_by(conditions: &[Condition], plan: &SwitchPlan) -> Option<String> {
-    let checks = conditions.iter().filter_map(Condition::check).map(|found| Check::judge(found, plan));
-    refusal(&Vec::from_iter(checks))
+    refusal(&judge_all(conditions, plan))
+}
+
+/// Like `refusal`, and tells whether waiting can help.
+pub(super) fn obstacle(checks: &[Check]) -> Option<Obstacle> {
+    let is_final = checks.iter().any(|check| check.result == Verdict::Stop);
+    refusal(checks).map(if is_final { Obstacle::Refusal } else { Obstacle::WaitingFor })
+}
+
+/// The same by these conditions alone.
+pub fn obstacle_by(conditions: &[Condition], plan: &SwitchPlan) -> Option<Obstacle> {
+    obstacle(&judge_all(conditions, plan))
+}
+
+fn judge_all(conditions: &[Condition], plan: &SwitchPlan) -> Vec<Check> {
+    conditions.iter().filter_map(Condition::check).map(|found| Check::judge(found, plan)).collect()
 }
 
 impl From<Check> for v1::SwitchCheck {

@@ -6,10 +6,14 @@
 //!                                      └── no ──> Drain
 //! ```
 //!
+//! The start of a rolling switch needs a low lag instead of a quiet source, and checks only before the pause. At its end,
+//! a topic is quiet if the route copies no record although it keeps up with the source.
+//!
 //! With `now`, only the check of the target counts. A new leader starts with a new machine, and repeats its waits.
 
 use std::time::{Duration, Instant};
 
+use common::backoff::Backoff;
 use common::bug::{self, Bug};
 use common::command;
 use common::plural::listed;
@@ -17,8 +21,8 @@ use common::states::{GroupState, SwitchState};
 use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{self, RouteCheck};
 
-use super::check::{Verdict, refusal};
-use super::observation::Observation;
+use super::check::obstacle;
+use super::observation::{Observation, RollingTopics};
 use super::readiness::readiness;
 use crate::state::{Risk, SwitchPlan};
 
@@ -38,6 +42,11 @@ const FAILOVER_RELEASE_WAIT: Duration = Duration::from_secs(3);
 const CLUSTER_CHECKS_AGE_MAX: Duration = Duration::from_secs(30);
 /// The same if one of the checks is an obstacle.
 const CLUSTER_CHECKS_RETRY: Duration = Duration::from_secs(3);
+/// The longest pause of rolling topics, whose applications keep running. It outlasts a worker's lease and a release,
+/// and ends before the CLI gives up.
+const ROLLING_PAUSE_MAX: Duration = Duration::from_secs(45);
+/// How long they are copied before the next pause. A new owner must first find and commit the copies of a lost one.
+const ROLLING_RETRY: Backoff = Backoff::from_millis(3_000, 30_000);
 
 /// How far a switch has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -77,17 +86,29 @@ pub struct Machine {
     are_checks_used: bool,
     /// Whether they began before the end of `QUIET`. They are then repeated unless they pass.
     are_checks_early: bool,
+    /// The rolling topics when the quiet time began.
+    rolling_before_quiet: RollingTopics,
+    retry: Option<Retry>,
+}
+
+/// Why the last pause of a rolling switch was in vain.
+struct Retry {
+    obstacle: Obstacle,
+    not_before: Instant,
+    count: u32,
 }
 
 impl Machine {
     /// What to refresh before `next`. A failover does not wait for the source.
     pub fn refresh(&self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Option<Refresh> {
-        if plan.now {
+        if plan.now || plan.rolling {
             return None;
         }
         let is_copied = observed.topics.behind.is_empty();
         if stage != Stage::Draining {
-            let is_unconfirmed = !is_copied && observed.topics.paused.is_empty();
+            let rolling = &observed.rolling.names;
+            let is_unconfirmed =
+                !observed.topics.behind.is_subset(rolling) && observed.topics.paused.is_subset(rolling);
             return (is_unconfirmed && !observed.has_workers).then_some(Refresh::Lag);
         }
         // The last commits of the consumers would otherwise appear later, and restart the quiet time.
@@ -102,7 +123,11 @@ impl Machine {
     pub fn next(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
         if stage == Stage::Draining {
             self.paused_since = None;
-            self.drain(plan, observed, now)
+            match &self.retry {
+                Some(retry) if now < retry.not_before && !plan.now => Step::Stay(retry.obstacle.clone()),
+                _ if plan.rolling => self.catch_up(plan, observed, now),
+                _ => self.drain(plan, observed, now),
+            }
         } else {
             self.quiet_since = None;
             self.finish(stage, plan, observed, now)
@@ -115,6 +140,12 @@ impl Machine {
         self.are_checks_used = false;
     }
 
+    /// Delays the next pause, and shows the cause until then. The caller must execute `Step::Drain`.
+    pub fn retry_later(&mut self, obstacle: Obstacle, now: Instant) {
+        let count = self.retry.as_ref().map_or(0, |retry| retry.count.saturating_add(1));
+        self.retry = Some(Retry { obstacle, not_before: now + ROLLING_RETRY.delay(count), count });
+    }
+
     /// The response after a step.
     pub fn report(
         &self,
@@ -123,7 +154,9 @@ impl Machine {
         plan: &SwitchPlan,
         observed: Observation,
     ) -> v1::AdvanceSwitchReply {
-        let checks = readiness(&observed, &self.cluster_checks, plan);
+        // The pause and the lag that the start of a rolling switch causes are no findings.
+        let judged = if plan.rolling { self.previous.as_ref() } else { Some(&observed) };
+        let checks = judged.map(|judged| readiness(judged, &self.cluster_checks, plan)).unwrap_or_default();
         let is_last = state == SwitchState::Done || matches!(obstacle, Some(Obstacle::Refusal(_)));
         v1::AdvanceSwitchReply {
             state: state.to_string(),
@@ -132,9 +165,18 @@ impl Machine {
             lag_records: observed.lag.records(),
             lag_state: observed.lag.state().to_owned(),
             source_seen_ms: observed.source_seen_ms,
-            groups_left: observed.groups_left().count() as u32,
+            groups_left: if plan.rolling { 0 } else { observed.groups_left().count() as u32 },
             partitions: if is_last { observed.positions } else { Vec::new() },
             notes: Vec::new(),
+        }
+    }
+
+    /// Drains for the start of a rolling switch.
+    fn catch_up(&mut self, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        self.previous = Some(observed.clone());
+        match obstacle(&readiness(observed, &[], plan)) {
+            Some(obstacle) => Step::Stay(obstacle),
+            None => self.if_checks_pass(Step::Pause, plan, observed, now),
         }
     }
 
@@ -165,10 +207,18 @@ impl Machine {
             self.quiet_since = None;
             return Some(Obstacle::WaitingFor(obstacles.join("; ")));
         }
+        if self.quiet_since.is_none() {
+            self.rolling_before_quiet = observed.rolling.clone();
+        }
         let quiet_since = *self.quiet_since.get_or_insert(now);
         let quiet_for = now - quiet_since;
         if quiet_for < QUIET {
             return Some(Obstacle::QuietLeftMs((QUIET - quiet_for).as_millis() as u64));
+        }
+        let blocked = observed.rolling.behind_ends_of(&self.rolling_before_quiet);
+        if !blocked.is_empty() {
+            let why = format!("these topics have an open transaction at the source, or a backlog: {}", listed(blocked));
+            return Some(Obstacle::WaitingFor(why));
         }
         // Nothing changes either while the leader cannot read the clusters.
         if !observed.may_lack_topics && are_groups_read_within(observed, quiet_for) {
@@ -186,11 +236,24 @@ impl Machine {
     fn finish(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
         let paused_since = *self.paused_since.get_or_insert(now);
         let route = &observed.route;
+        let rolling = &observed.rolling;
+        let is_only_rolling = observed.is_only_rolling(plan);
+        if is_only_rolling && now - paused_since > ROLLING_PAUSE_MAX {
+            let why = format!("route {route} was paused for {ROLLING_PAUSE_MAX:?} without a result, and copies again");
+            self.retry_later(Obstacle::WaitingFor(why), now);
+            return Step::Drain;
+        }
         if observed.has_workers && (!plan.now || now - paused_since < FAILOVER_RELEASE_WAIT) {
             return Step::Stay(Obstacle::WaitingFor(format!("workers still copy route {route}")));
         }
-        if bug::is(Bug::SwitchUnconfirmed) {
+        if plan.rolling || bug::is(Bug::SwitchUnconfirmed) {
             return Step::Complete;
+        }
+        if !rolling.names.is_empty() && !rolling.are_confirmed {
+            let cause = rolling.read_error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+            return Step::Stay(Obstacle::WaitingFor(format!(
+                "the source has not confirmed that it gets only copies{cause}"
+            )));
         }
         if plan.now || observed.topics.behind.is_empty() {
             return self.if_checks_pass(Step::Complete, plan, observed, now);
@@ -198,7 +261,12 @@ impl Machine {
         let late = &observed.topics.paused;
         if late.is_empty() {
             Step::Stay(Obstacle::WaitingFor("the source has not confirmed that all records are copied".to_owned()))
-        } else if stage == Stage::Paused && observed.topics.shared.is_empty() {
+        } else if is_only_rolling || stage == Stage::Paused && observed.topics.shared.is_empty() {
+            if !rolling.names.is_empty() {
+                let why = format!("applications have written to these topics at the source: {}", listed(late));
+                self.retry = None;
+                self.retry_later(Obstacle::WaitingFor(why), now);
+            }
             Step::Drain
         } else {
             // Producers may have started at the target. Further copies would come behind their records.
@@ -210,23 +278,18 @@ impl Machine {
     }
 
     fn if_checks_pass(&mut self, step: Step, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
-        let checks = readiness(observed, &self.cluster_checks, plan);
-        let refusal = refusal(&checks);
+        let obstacle = obstacle(&readiness(observed, &self.cluster_checks, plan));
         let are_checks_early = std::mem::take(&mut self.are_checks_early);
-        if are_checks_early && refusal.is_some() {
+        if are_checks_early && obstacle.is_some() {
             self.clusters_checked_at = None;
         }
         let age_max =
-            if refusal.is_some() && self.are_checks_used { CLUSTER_CHECKS_RETRY } else { CLUSTER_CHECKS_AGE_MAX };
+            if obstacle.is_some() && self.are_checks_used { CLUSTER_CHECKS_RETRY } else { CLUSTER_CHECKS_AGE_MAX };
         if self.clusters_checked_at.is_none_or(|checked_at| now - checked_at > age_max) {
             return Step::CheckClusters;
         }
         self.are_checks_used = true;
-        match refusal {
-            None => step,
-            Some(why) if checks.iter().any(|check| check.result == Verdict::Stop) => Step::Stay(Obstacle::Refusal(why)),
-            Some(why) => Step::Stay(Obstacle::WaitingFor(why)),
-        }
+        obstacle.map_or(step, Step::Stay)
     }
 }
 

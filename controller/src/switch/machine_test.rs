@@ -8,20 +8,24 @@ use super::readiness_test::{cluster, group, listing, plan};
 use super::*;
 use crate::state::SwitchPlan;
 
-struct Switch {
-    machine: Machine,
-    plan: SwitchPlan,
-    start: Instant,
+pub(super) struct Switch {
+    pub machine: Machine,
+    pub plan: SwitchPlan,
+    pub start: Instant,
     target: CheckOutcome,
 }
 
 impl Switch {
-    fn new(now: bool) -> Self {
+    pub fn new(now: bool) -> Self {
         Self { machine: Machine::default(), plan: plan(now, &[]), start: Instant::now(), target: CheckOutcome::Passed }
     }
 
-    fn at(&mut self, seconds: u64, stage: Stage, listing: &Listing) -> Step {
-        let (now, observed) = (self.start + Duration::from_secs(seconds), Observation::of(listing, &self.plan));
+    pub fn at(&mut self, seconds: u64, stage: Stage, listing: &Listing) -> Step {
+        self.observe(seconds, stage, Observation::of(listing, &self.plan))
+    }
+
+    pub fn observe(&mut self, seconds: u64, stage: Stage, observed: Observation) -> Step {
+        let now = self.start + Duration::from_secs(seconds);
         match self.machine.next(stage, &self.plan, &observed, now) {
             Step::CheckClusters => {
                 self.machine.on_cluster_checks(vec![cluster("target", self.target)], now);
@@ -32,7 +36,7 @@ impl Switch {
     }
 }
 
-fn released(lag: Lag) -> Listing {
+pub(super) fn released(lag: Lag) -> Listing {
     let mut listing = listing(lag, Vec::new());
     listing.route.state = "paused".into();
     listing.topics[0].state = "paused".into();
@@ -41,12 +45,12 @@ fn released(lag: Lag) -> Listing {
 }
 
 #[track_caller]
-fn assert_waits(step: Step, text: &str) {
+pub(super) fn assert_waits(step: Step, text: &str) {
     assert!(matches!(&step, Step::Stay(Obstacle::WaitingFor(why)) if why.contains(text)), "{step:?}");
 }
 
 #[track_caller]
-fn assert_refuses(step: Step, text: &str) {
+pub(super) fn assert_refuses(step: Step, text: &str) {
     assert!(matches!(&step, Step::Stay(Obstacle::Refusal(why)) if why.contains(text)), "{step:?}");
 }
 

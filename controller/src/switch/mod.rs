@@ -5,6 +5,7 @@
 //!   Listing ──> Observation ──> readiness ──> checks ──> Machine ──> the next Step
 //!   Topology ──> Neighbours ──────┘
 //!   reverse ── the settings of the reverse route
+//!   rolling ── which routes and topics can be copied in both directions
 //! ```
 //!
 //! The leader executes the steps (`api/admin/switch/`), and the table has the state (`state/commands/switch_progress.rs`).
@@ -12,10 +13,12 @@
 //! the steps itself while a fleet lacks data format 12.
 
 mod check;
+mod groups;
 mod machine;
 #[cfg(test)]
 mod machine_test;
 mod neighbours;
+pub mod next_step;
 mod observation;
 mod own_topics;
 mod readiness;
@@ -23,10 +26,13 @@ mod readiness;
 mod readiness_test;
 pub mod request;
 pub mod reverse;
+pub mod rolling;
+#[cfg(test)]
+mod rolling_test;
 
-pub use check::{Check, Verdict, refusal, refusal_by};
+pub use check::{Check, Verdict, obstacle_by, refusal, refusal_by};
 pub use machine::{Machine, QUIET, Refresh, Stage, Step};
 pub use neighbours::Neighbours;
-pub use observation::{Listing, Observation};
+pub use observation::{Listing, Observation, SourceWrites};
 pub use own_topics::OwnTopics;
 pub use readiness::readiness;

@@ -55,6 +55,18 @@ impl Neighbours {
         [self.shared_target(), self.fed_source(), self.readers()].into_iter().flatten().collect()
     }
 
+    /// The same for the start of a rolling switch, which cannot accept another writer.
+    pub fn rolling_conditions(&self) -> Vec<Condition> {
+        let refused = |side: &str, links: &[Link]| {
+            let detail = format!("the {side} is also written by {}", other_routes(links));
+            let remedy = "choose other topics with --topic, or switch without --rolling";
+            Condition::failed(Code::RollingRefused, detail, remedy).about_topics(own_topics(links))
+        };
+        let writers = [("target", &self.target_writers), ("source", &self.source_writers)];
+        let shared = writers.into_iter().filter(|(_, links)| !links.is_empty());
+        shared.map(|(side, links)| refused(side, links)).chain(self.readers()).collect()
+    }
+
     /// The source topics that would get the records of other sources from the reverse route.
     pub fn topics_with_shared_target(&self) -> BTreeSet<TopicName> {
         self.target_writers.iter().map(|link| link.own.source.topic.clone()).collect()

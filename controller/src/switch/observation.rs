@@ -1,15 +1,16 @@
 //! What the lists of the admin API say about the topics of a switch and their groups.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use common::ids::TopicName;
 use common::lag::{Basis, Lag};
 use common::plural::listed;
 use common::record_rules::RecordFilter;
-use common::states::{GroupState, OffsetsState, RouteState, TopicState};
+use common::states::{OffsetsState, RouteState, TopicState};
 use proto::v1;
 
+use super::groups::Groups;
+use super::rolling;
 use crate::state::SwitchPlan;
 
 /// The rows of one route.
@@ -28,6 +29,7 @@ pub struct Observation {
     pub(super) is_route_paused: bool,
     pub(super) filter: RecordFilter,
     pub(super) had_filter: bool,
+    pub(super) has_rolling_topics: bool,
     pub(super) translates_since_update: bool,
     /// Whether the source can have topics that the route has not found.
     pub(super) may_lack_topics: bool,
@@ -42,9 +44,34 @@ pub struct Observation {
     /// Whether a worker fills a target for identical offsets, or has not reported yet whether it must.
     pub is_preparing: bool,
     pub(super) topics: Topics,
+    pub(super) rolling: RollingTopics,
     /// `None` if the route keeps no groups.
     pub(super) groups: Option<Groups>,
 }
+
+/// The rolling topics of a planned switch. Their sources grow by copies, so offsets do not show whether they are quiet.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RollingTopics {
+    pub names: BTreeSet<String>,
+    pub partitions: BTreeMap<(String, u32), RollingPartition>,
+    /// The lag of the switch's other topics. `None` if it has none.
+    pub one_way_lag: Option<Lag>,
+    /// Whether the source was read after the pause.
+    pub are_confirmed: bool,
+    /// Why that has failed.
+    pub read_error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RollingPartition {
+    /// It changes with each copied record.
+    sequence: Option<u64>,
+    next_offset: Option<i64>,
+    lag: u64,
+}
+
+/// The rolling topics whose sources have more than copies after the route's position, or why that is unknown.
+pub type SourceWrites = Result<BTreeSet<TopicName>, String>;
 
 /// The topics of the switch, by finding.
 #[derive(Clone, Debug, Default)]
@@ -65,30 +92,6 @@ pub(super) struct Topics {
     pub offsets: BTreeMap<OffsetsState, BTreeSet<String>>,
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct Groups {
-    pub all: Vec<Group>,
-    /// How long ago they were read, and why they are not read now.
-    pub age: Option<Duration>,
-    pub unread: Option<String>,
-}
-
-/// A group that reads topics of the switch.
-#[derive(Clone, Debug)]
-pub(super) struct Group {
-    pub name: String,
-    /// By all topics of the route.
-    pub state: GroupState,
-    pub trouble: String,
-    /// Whether its offsets cannot move, however long the switch waits.
-    pub is_unsupported: bool,
-    /// In the topics of the switch.
-    pub offsets: Vec<v1::GroupOffset>,
-    /// Its other topics: those that the route goes on copying, and those that it does not copy.
-    pub staying: BTreeSet<String>,
-    pub left_out: Vec<String>,
-}
-
 impl Observation {
     pub fn of(listing: &Listing, plan: &SwitchPlan) -> Self {
         let route = &listing.route;
@@ -99,6 +102,7 @@ impl Observation {
             may_lack_topics: !matches!(state, Some(RouteState::Running | RouteState::Paused)),
             filter: route.spec().options.record_filter(),
             had_filter: route.had_record_filter,
+            has_rolling_topics: listing.moving_topics(plan).any(|topic| topic.rolling),
             translates_since_update: route.translates_since_update,
             lag: Lag::ZERO,
             source_seen_ms: route.source_seen_ms,
@@ -107,12 +111,17 @@ impl Observation {
             has_stalls: false,
             is_preparing: false,
             topics: Topics::default(),
+            rolling: RollingTopics::default(),
             groups: (!route.groups.is_empty()).then(|| Groups::of(listing, plan)),
         };
         let mut moving = BTreeSet::new();
+        let copying = plan.rolling.then(|| rolling::copying_topics(&listing.topics, &listing.partitions));
         for topic in listing.topics.iter().filter(|topic| moves(plan, topic)) {
             moving.insert(&topic.topic);
-            observed.add_topic(topic);
+            observed.add_topic(topic, plan);
+            if let Some(copying) = &copying {
+                observed.topics.judge_for_start(route, topic, copying.contains(topic.topic.as_str()));
+            }
         }
         for row in &listing.partitions {
             if let Some(partition) = row.partition.as_ref().filter(|partition| moving.contains(&partition.topic)) {
@@ -126,18 +135,25 @@ impl Observation {
         observed
     }
 
-    fn add_topic(&mut self, topic: &v1::Topic) {
-        let lag = Lag::read(topic.lag_records, &topic.lag_state).unwrap_or(Lag::UNKNOWN);
+    fn add_topic(&mut self, topic: &v1::Topic, plan: &SwitchPlan) {
+        let lag = lag_of(topic);
         self.lag = self.lag + lag;
+        let ends_rolling = topic.rolling && !plan.now;
+        if ends_rolling {
+            self.rolling.names.insert(topic.topic.clone());
+        } else {
+            self.rolling.one_way_lag = Some(self.rolling.one_way_lag.unwrap_or(Lag::ZERO) + lag);
+        }
         let is_paused = TopicState::parse(&topic.state) == Some(TopicState::Paused);
         // Even if the new topic is empty, groups would get the records of the deleted one.
         let awaits_decision = topic.source_recreated && topic.reason.as_ref().is_some_and(|reason| !reason.heals);
-        let is_behind = lag != Lag::ZERO || awaits_decision;
+        let may_lag_by_copies = ends_rolling && !is_paused && topic.reason.is_none() && lag.current().is_some();
+        let is_behind = lag != Lag::ZERO && !may_lag_by_copies || awaits_decision;
         let findings = [
             (&mut self.topics.behind, is_behind),
             (&mut self.topics.waiting, is_behind && (is_paused || topic.reason.is_some())),
             (&mut self.topics.paused, is_paused && lag.current().is_some_and(|records| records > 0)),
-            (&mut self.topics.shared, topic.foreign_records > 0),
+            (&mut self.topics.shared, topic.foreign_records > 0 && !topic.rolling),
             (&mut self.topics.damaged, topic.lost_records > 0),
             (&mut self.topics.changelogs, topic.topic.ends_with("-changelog")),
         ];
@@ -160,6 +176,11 @@ impl Observation {
             self.is_preparing |= state == OffsetsState::Unknown && !row.worker.is_empty();
             self.topics.offsets.entry(state).or_default().insert(partition.topic.clone());
         }
+        if self.rolling.names.contains(&partition.topic) {
+            let progress =
+                RollingPartition { sequence: row.sequence, next_offset: row.next_offset, lag: row.lag_records };
+            self.rolling.partitions.insert((partition.topic.clone(), partition.partition), progress);
+        }
         self.positions.push(v1::SourcePosition {
             topic: partition.topic.clone(),
             partition: partition.partition,
@@ -168,19 +189,43 @@ impl Observation {
         });
     }
 
+    /// The groups that read topics of the switch.
+    pub fn group_names(&self) -> impl Iterator<Item = &String> {
+        self.groups().map(|group| &group.name)
+    }
+
+    /// Whether the switch only starts or ends rolling. It can then resume the route even after the cutover.
+    pub fn is_only_rolling(&self, plan: &SwitchPlan) -> bool {
+        plan.rolling || !self.rolling.names.is_empty() && self.rolling.one_way_lag.is_none()
+    }
+
+    /// Whether a paused switch needs `on_source_writes` before its next step.
+    pub fn needs_source_writes(&self) -> bool {
+        !self.has_workers && !self.rolling.names.is_empty()
+    }
+
+    /// Replaces what the lag says about the rolling topics.
+    pub fn on_source_writes(&mut self, writes: SourceWrites) {
+        let written = match writes {
+            Ok(written) => written,
+            Err(error) => {
+                self.rolling.read_error = Some(error);
+                return;
+            }
+        };
+        self.rolling.are_confirmed = true;
+        for topics in [&mut self.topics.behind, &mut self.topics.waiting, &mut self.topics.paused] {
+            topics.retain(|topic| !self.rolling.names.contains(topic));
+            topics.extend(written.iter().map(TopicName::to_string));
+        }
+        if written.is_empty() && !self.may_lack_topics {
+            self.lag = self.rolling.one_way_lag.unwrap_or(Lag::ZERO);
+        }
+    }
+
     /// Adds topics whose copies are followed by records of other producers.
     pub fn add_shared(&mut self, topics: &BTreeSet<TopicName>) {
         self.topics.shared.extend(topics.iter().map(TopicName::to_string));
-    }
-
-    pub(super) fn groups(&self) -> impl Iterator<Item = &Group> {
-        self.groups.iter().flat_map(|groups| &groups.all)
-    }
-
-    /// The groups whose offsets a planned switch waits for.
-    pub(super) fn groups_left(&self) -> impl Iterator<Item = &Group> {
-        let behind = self.groups().filter(|group| group.state == GroupState::Failing || group.is_behind());
-        behind.filter(|group| !group.is_unsupported)
     }
 
     /// Why the source is not quiet or not completely copied. `before` is the previous observation.
@@ -189,8 +234,13 @@ impl Observation {
             before.positions.iter().map(|at| (&at.topic, at.partition, at.next_offset)).collect();
         let moved = self.positions.iter().filter(|at| !earlier.contains(&(&at.topic, at.partition, at.next_offset)));
         let copying = self.topics.behind.difference(&self.topics.waiting);
-        let active: BTreeSet<&String> = moved.map(|at| &at.topic).chain(copying).collect();
+        let moved = moved.map(|at| &at.topic).filter(|topic| !self.rolling.names.contains(*topic));
+        let active: BTreeSet<&String> = moved.chain(copying).collect();
         let mut texts = Vec::new();
+        let written = self.rolling.copied_since(&before.rolling);
+        if !written.is_empty() {
+            texts.push(format!("applications still write to these topics at the source: {}", listed(written)));
+        }
         if !active.is_empty() {
             texts.push(format!("these topics still receive records or are being copied: {}", listed(active)));
         }
@@ -200,58 +250,48 @@ impl Observation {
                 listed(&self.topics.waiting)
             ));
         }
-        let behind: Vec<&String> = self.groups_left().map(|group| &group.name).collect();
-        if !behind.is_empty() {
-            texts.push(format!("the offsets of these groups are not at the target yet: {}", listed(behind)));
-        } else if self.committed_offsets().ne(before.committed_offsets()) {
-            texts.push("consumer groups still commit offsets".to_owned());
-        }
+        texts.extend(self.group_obstacle(before));
         texts
     }
-
-    /// Those of all groups at the source, in a stable order.
-    fn committed_offsets(&self) -> impl Iterator<Item = i64> {
-        self.groups().flat_map(|group| &group.offsets).map(|offset| offset.source_offset)
-    }
 }
 
-impl Groups {
-    fn of(listing: &Listing, plan: &SwitchPlan) -> Self {
-        let switched: BTreeSet<&String> =
-            listing.topics.iter().filter(|topic| topic.switched).map(|topic| &topic.topic).collect();
-        let mut all = Vec::new();
-        for group in &listing.groups.groups {
-            let (offsets, staying): (Vec<_>, Vec<_>) =
-                group.offsets.iter().cloned().partition(|offset| covers(plan, &offset.topic));
-            if offsets.is_empty() && !staying.is_empty() {
-                continue;
-            }
-            all.push(Group {
-                name: group.name.clone(),
-                state: GroupState::parse(&group.state).unwrap_or(GroupState::Failing),
-                trouble: group.trouble.clone(),
-                is_unsupported: group.is_unsupported,
-                offsets,
-                staying: staying.into_iter().map(|offset| offset.topic).collect(),
-                left_out: group.left_out.iter().filter(|topic| !switched.contains(topic)).cloned().collect(),
-            });
+impl Topics {
+    /// The start of a rolling switch allows a low lag, but needs a worker even for a partition without lag.
+    fn judge_for_start(&mut self, route: &v1::Route, topic: &v1::Topic, is_copying: bool) {
+        let name = &topic.topic;
+        match TopicState::parse(&topic.state) {
+            Some(TopicState::Paused) => _ = self.paused.insert(name.clone()),
+            Some(TopicState::Replicating) if !is_copying => _ = self.waiting.insert(name.clone()),
+            _ => {}
         }
-        let unread = listing.groups.unread.get(&listing.route.name).cloned();
-        Self { all, age: listing.groups.age_ms.map(Duration::from_millis), unread }
+        if is_copying && lag_of(topic).current().is_some_and(|records| rolling::is_low_lag(route, records)) {
+            self.behind.remove(name);
+        }
     }
 }
 
-impl Group {
-    /// Whether some offsets are still to be translated. The state shows only the most severe finding.
-    pub fn is_behind(&self) -> bool {
-        self.has_own_state(GroupState::Copying) || self.offsets.iter().any(|offset| offset.target_offset.is_none())
+impl RollingTopics {
+    /// The topics that have not reached the end offsets that their sources had earlier.
+    pub fn behind_ends_of(&self, earlier: &Self) -> BTreeSet<&String> {
+        self.topics_where(earlier, |now, earlier| {
+            now.next_offset < earlier.next_offset.map(|next| next.saturating_add_unsigned(earlier.lag))
+        })
     }
 
-    /// Whether it has this state, and not just because of the topics that stay.
-    pub fn has_own_state(&self, state: GroupState) -> bool {
-        let is_synced =
-            |offset: &v1::GroupOffset| offset.target_offset.is_some() && offset.stored_offset == offset.target_offset;
-        self.state == state && (self.staying.is_empty() || !self.offsets.iter().all(is_synced))
+    fn copied_since(&self, earlier: &Self) -> BTreeSet<&String> {
+        self.topics_where(earlier, |now, earlier| now.sequence != earlier.sequence)
+    }
+
+    fn topics_where(
+        &self,
+        earlier: &Self,
+        applies: fn(RollingPartition, RollingPartition) -> bool,
+    ) -> BTreeSet<&String> {
+        let found = self
+            .partitions
+            .iter()
+            .filter(|(key, now)| earlier.partitions.get(*key).is_some_and(|earlier| applies(**now, *earlier)));
+        found.map(|((topic, _), _)| topic).collect()
     }
 }
 
@@ -263,13 +303,18 @@ impl Listing {
 }
 
 pub(super) fn moves(plan: &SwitchPlan, topic: &v1::Topic) -> bool {
-    !topic.switched && !is_leaving(topic) && covers(plan, &topic.topic)
+    let is_done = topic.switched || plan.rolling && topic.rolling;
+    !is_done && !is_leaving(topic) && covers(plan, &topic.topic)
+}
+
+fn lag_of(topic: &v1::Topic) -> Lag {
+    Lag::read(topic.lag_records, &topic.lag_state).unwrap_or(Lag::UNKNOWN)
 }
 
 pub(super) fn is_leaving(topic: &v1::Topic) -> bool {
     TopicState::parse(&topic.state) == Some(TopicState::Leaving)
 }
 
-fn covers(plan: &SwitchPlan, topic: &str) -> bool {
+pub(super) fn covers(plan: &SwitchPlan, topic: &str) -> bool {
     plan.is_whole() || topic.parse::<TopicName>().is_ok_and(|topic| plan.covers(&topic))
 }

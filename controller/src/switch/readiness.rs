@@ -1,29 +1,68 @@
 //! What a switch would leave behind, as one list of checks.
 
-use std::collections::BTreeMap;
-
 use common::failover::{UNCOUNTED, qualifier};
-use common::plural::{counted, counted_with, grouped, listed};
-use common::states::{GroupState, OffsetsState};
-use proto::v1::{CheckOutcome, GroupOffset, RouteCheck};
+use common::plural::{counted_with, grouped};
+use common::states::OffsetsState;
+use proto::v1::{CheckOutcome, RouteCheck};
 
 use super::check::Check;
-use super::observation::{Group, Observation};
-use crate::condition::{Code, Condition, Effect};
+use super::groups;
+use super::observation::Observation;
+use crate::condition::{Code, Condition};
 use crate::state::SwitchPlan;
 
 /// All checks. `clusters` is the response to `CheckRoute`.
 pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchPlan) -> Vec<Check> {
+    let conditions = if plan.rolling { of_rolling_start(observed) } else { of_switch(observed, clusters, plan) };
+    // What the clusters say about a subject is more recent than a good result from the lists.
+    let is_outdated = |listed: &RouteCheck| {
+        listed.outcome() == CheckOutcome::Passed && clusters.iter().any(|found| found.subject == listed.subject)
+    };
+    let of_lists = conditions.iter().filter_map(Condition::check).filter(|listed| !is_outdated(listed));
+    of_lists.chain(clusters.iter().cloned()).map(|found| Check::judge(found, plan)).collect()
+}
+
+/// No group moves at the start, and the applications keep running.
+fn of_rolling_start(observed: &Observation) -> Vec<Condition> {
+    let topics = &observed.topics;
+    let findings = [
+        (topics.paused.clone(), Code::RollingRefused, "paused", "resume copying, or choose other topics with --topic"),
+        (
+            &topics.waiting - &topics.paused,
+            Code::CopyingWaits,
+            "not all partitions are being copied",
+            "see `replisome status`",
+        ),
+        (&topics.behind - &topics.waiting, Code::RecordsBehind, "the lag is high or unknown", "let the route catch up"),
+    ];
+    let found = findings.into_iter().filter(|(names, ..)| !names.is_empty());
+    let mut conditions =
+        Vec::from_iter(found.map(|(names, code, detail, remedy)| Condition::failed(code, detail, remedy).about(names)));
+    conditions.extend(unread_topics(observed));
+    conditions.extend(lost_copies(observed));
+    if conditions.is_empty() {
+        conditions.push(Condition::ok(Code::RecordsBehind, "all partitions are being copied, with a low lag"));
+    }
+    if observed.groups.is_none() {
+        let detail = "the route has no --groups, so consumers cannot take their offsets along";
+        conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
+    }
+    conditions.push(writers(observed));
+    conditions.extend(filter(observed));
+    conditions
+}
+
+fn of_switch(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchPlan) -> Vec<Condition> {
     let lacks_source = clusters.iter().any(|found| {
         Code::parse(&found.code) == Some(Code::SourceReplaced) && found.outcome() == CheckOutcome::Unknown
     });
     // Unread copies that the target has deleted are counted by their offsets, with markers and other routes' records.
     let is_shared = clusters.iter().any(|found| Code::parse(&found.code) == Some(Code::SharedTarget));
     let unread_bound = if is_shared || !observed.topics.offsets.is_empty() { "at most " } else { "" };
-    let mut conditions = split(observed);
+    let mut conditions = groups::split(observed);
     conditions.extend(records(observed, plan));
     conditions.extend(offsets(observed, plan));
-    conditions.extend(groups(observed, lacks_source, unread_bound));
+    conditions.extend(groups::conditions(observed, lacks_source, unread_bound));
     conditions.push(writers(observed));
     conditions.extend(filter(observed));
     conditions.extend(streams(observed, plan));
@@ -35,12 +74,7 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
                       consumers can misread them; the leader checks only samples, and `replisome verify` reads all";
         conditions.push(Condition::failed(Code::SchemaIds, detail, ""));
     }
-    // What the clusters say about a subject is more recent than a good result from the lists.
-    let is_outdated = |listed: &RouteCheck| {
-        listed.outcome() == CheckOutcome::Passed && clusters.iter().any(|found| found.subject == listed.subject)
-    };
-    let of_lists = conditions.iter().filter_map(Condition::check).filter(|listed| !is_outdated(listed));
-    of_lists.chain(clusters.iter().cloned()).map(|found| Check::judge(found, plan)).collect()
+    conditions
 }
 
 /// A planned switch waits until records and group offsets have all arrived.
@@ -73,7 +107,7 @@ fn filter(observed: &Observation) -> Option<Condition> {
 fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
     let topics = &observed.topics;
     let mut conditions = Vec::new();
-    if !topics.behind.is_empty() || observed.lag.records() > 0 {
+    if !topics.behind.is_empty() || observed.lag.records() > 0 && observed.rolling.names.is_empty() {
         let detail = match observed.lag.records() {
             0 => "it is not known whether all records are at the target".to_owned(),
             missing => {
@@ -87,31 +121,33 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
         let code = if is_copying { Code::RecordsInFlight } else { Code::RecordsBehind };
         conditions.push(Condition::failed(code, detail, "").about(&topics.behind));
     }
-    if observed.may_lack_topics {
-        let unread = Condition::unknown(Code::InspectionFailed, "the topics of the source could not be read");
-        conditions.push(unread.with_remedy("see `replisome status`"));
-    }
+    conditions.extend(unread_topics(observed));
     // Without its source, each topic waits.
     if !topics.waiting.is_empty() && !plan.now {
         let waiting = Condition::failed(Code::CopyingWaits, "waiting or paused", "see `replisome topic list`");
         conditions.push(waiting.about(&topics.waiting));
     }
-    if !topics.damaged.is_empty() {
-        let detail = "the target has lost records, which are not copied again";
-        conditions.push(Condition::failed(Code::CopiesLost, detail, "see `replisome status`").about(&topics.damaged));
-    }
+    conditions.extend(lost_copies(observed));
     if conditions.is_empty() {
-        conditions.push(Condition::ok(Code::RecordsBehind, "all records are at the target"));
+        let detail = if observed.rolling.names.is_empty() || observed.rolling.are_confirmed {
+            "all records are at the target"
+        } else {
+            "no topic is stalled; the switch waits until no application writes to the source"
+        };
+        conditions.push(Condition::ok(Code::RecordsBehind, detail));
     }
     conditions
 }
 
-fn split(observed: &Observation) -> Vec<Condition> {
-    let check = |group: &Group| {
-        let detail = format!("also reads topics that stay: {}", listed(&group.staying));
-        Condition::failed(Code::SplitGroups, detail, "add them to --topic").about([&group.name])
-    };
-    observed.groups().filter(|group| !group.staying.is_empty()).map(check).collect()
+fn unread_topics(observed: &Observation) -> Option<Condition> {
+    let unread = Condition::unknown(Code::InspectionFailed, "the topics of the source could not be read");
+    observed.may_lack_topics.then(|| unread.with_remedy("see `replisome status`"))
+}
+
+fn lost_copies(observed: &Observation) -> Option<Condition> {
+    let damaged = &observed.topics.damaged;
+    let detail = "the target has lost records, which are not copied again";
+    (!damaged.is_empty()).then(|| Condition::failed(Code::CopiesLost, detail, "see `replisome status`").about(damaged))
 }
 
 /// A partition that is prepared counts as not copied.
@@ -140,92 +176,10 @@ fn offsets(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
     conditions
 }
 
-/// One line for the groups with the same finding, the most severe ones first.
-fn groups(observed: &Observation, lacks_source: bool, unread_bound: &str) -> Vec<Condition> {
-    let Some(groups) = &observed.groups else {
-        let detail = "the route has no --groups, so consumers do not continue at the target where they stopped";
-        return vec![Condition::failed(Code::GroupsLeftBehind, detail, "")];
-    };
-    // The check of the source has the details of its outage.
-    let outage = lacks_source.then_some("no response from the source");
-    let mut found: BTreeMap<(Effect, String), Condition> = BTreeMap::new();
-    for group in &groups.all {
-        for condition in findings(group, outage, unread_bound) {
-            let key = (condition.code.rule().effect(condition.state), condition.detail.clone());
-            found.entry(key).or_insert(condition).scope.names.push(group.name.clone());
-        }
-    }
-    // The last sync can have succeeded just before the outage, and groups can have committed since.
-    let unread = outage.or(groups.unread.as_deref()).map(|why| Condition::unknown(Code::GroupSyncFailed, why));
-    let mut conditions: Vec<Condition> = unread.into_iter().chain(found.into_values()).collect();
-    if conditions.is_empty() {
-        let detail = "no group matches --groups and reads a topic of the route";
-        conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
-    }
-    conditions
-}
-
-fn findings(group: &Group, outage: Option<&str>, unread_bound: &str) -> Vec<Condition> {
-    if group.is_unsupported {
-        let detail = format!("the offsets cannot move, so unread records can be skipped: {}", group.trouble);
-        return vec![Condition::failed(Code::UnreadRecords, detail, "")];
-    }
-    let mut conditions = Vec::new();
-    let is_in_use = group.state == GroupState::InUse;
-    let lead = |offset: &GroupOffset| {
-        u64::try_from(offset.stored_offset? - offset.target_offset?).ok().filter(|lead| *lead > 0)
-    };
-    let ahead: u64 = group.offsets.iter().filter_map(lead).sum();
-    if is_in_use {
-        conditions.push(Condition::failed(
-            Code::GroupsInUse,
-            "in use at the target, so the offsets there are left alone",
-            "",
-        ));
-    } else if ahead > 0 || group.has_own_state(GroupState::Ahead) {
-        let detail = format!("ahead at the target, and can skip {}", counted(grouped(ahead), "record"));
-        conditions.push(Condition::failed(Code::GroupsAhead, detail, ""));
-    }
-    // A group that has moved has read further than the source knows.
-    let unmoved = group.offsets.iter().filter(|offset| !is_in_use || lead(offset).is_none());
-    let missing: u64 = unmoved.map(|offset| offset.missing_records).sum();
-    if missing > 0 {
-        let unread = counted_with(grouped(missing), "unread record", ["is", "are"]);
-        let detail = format!("{unread_bound}{unread} not at the target");
-        conditions.push(Condition::failed(Code::UnreadRecords, detail, ""));
-    }
-    if group.state == GroupState::Failing {
-        conditions.push(Condition::failed(
-            Code::GroupSyncFailed,
-            format!("failing: {}", outage.unwrap_or(&group.trouble)),
-            "",
-        ));
-    } else if group.is_behind() {
-        conditions.push(Condition::failed(Code::GroupsBehind, "behind: the offsets are not at the target yet", ""));
-    }
-    let can_repeat = |offset: &&GroupOffset| {
-        !offset.repeats.is_empty() && (!is_in_use || offset.stored_offset < offset.target_offset)
-    };
-    if let Some(offset) = group.offsets.iter().find(can_repeat) {
-        conditions.push(Condition::failed(
-            Code::GroupsRepeat,
-            format!("can read records again: {}", offset.repeats),
-            "",
-        ));
-    }
-    if !group.left_out.is_empty() {
-        let detail = format!("offsets in topics that the route does not copy stay behind: {}", listed(&group.left_out));
-        conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
-    }
-    if conditions.is_empty() {
-        conditions.push(Condition::ok(Code::GroupsBehind, "synced"));
-    }
-    conditions
-}
-
 fn writers(observed: &Observation) -> Condition {
     if observed.topics.shared.is_empty() {
-        return Condition::ok(Code::OtherProducer, "no other producer was seen at the target");
+        let exception = if observed.has_rolling_topics { ", apart from the rolling topics" } else { "" };
+        return Condition::ok(Code::OtherProducer, format!("no other producer was seen at the target{exception}"));
     }
     let detail = "other producers have written to the target; the reverse route may not copy those records";
     Condition::failed(Code::OtherProducer, detail, "").about(&observed.topics.shared)

@@ -6,7 +6,7 @@ use crate::state::{Risk, SwitchPlan};
 
 pub(super) fn plan(now: bool, accepted: &[Risk]) -> SwitchPlan {
     let accepted = accepted.iter().copied().collect();
-    SwitchPlan { topics: [].into(), back: "r-back".parse().unwrap(), now, accepted, detached: false }
+    SwitchPlan { topics: [].into(), back: "r-back".parse().unwrap(), now, accepted, detached: false, rolling: false }
 }
 
 /// A running route with one partition of topic `a`.

@@ -2,10 +2,11 @@
 
 use common::command;
 use common::route_options::Provenance;
-use common::states::RouteState;
+use common::states::{RouteState, SwitchState};
 use proto::v1;
 
 use super::observation::{is_leaving, moves};
+use super::reverse;
 use crate::state::SwitchPlan;
 
 /// A route with its topics.
@@ -44,6 +45,13 @@ pub fn check(plan: &SwitchPlan, forward: &RouteRows, reverse: Option<&RouteRows>
         let list = command!("replisome topic list --route {}", name);
         return Err(Mismatch::NotFound(format!("route {name} does not copy topic {unknown}: see {list}")));
     }
+    let partner = &route.rolling_with;
+    if !partner.is_empty() && partner != back.as_str() {
+        return conflict(format!("route {name} is in a rolling switch with route {partner}: leave out --back"));
+    }
+    if plan.rolling && check_rolling(plan, forward)? == Validity::Done {
+        return Ok(Validity::Done);
+    }
     let is_done = route.switched || !plan.is_whole() && !forward.topics.iter().any(|topic| moves(plan, topic));
     let Some(reverse) = reverse else {
         if is_done {
@@ -59,13 +67,48 @@ pub fn check(plan: &SwitchPlan, forward: &RouteRows, reverse: Option<&RouteRows>
     }
     let is_reverse_paused = RouteState::parse(&reverse.route.state) == Some(RouteState::Paused);
     let has_switched_topics = forward.topics.iter().chain(&reverse.topics).any(|topic| topic.switched);
-    if !is_reverse_paused && !has_switched_topics {
+    if !is_reverse_paused && !has_switched_topics && partner.is_empty() {
         return conflict(format!("route {back} copies in the opposite direction already"));
     }
-    if is_reverse_paused && !reverse.route.switched && !plan.is_whole() {
-        return conflict(format!("route {back} is paused: resume it, or choose another reverse route with --back"));
+    if is_reverse_paused && !reverse.route.switched && (!plan.is_whole() || plan.rolling) {
+        let alternative = if partner.is_empty() { ", or choose another reverse route with --back" } else { " first" };
+        return conflict(format!("route {back} is paused: resume it{alternative}"));
     }
     Ok(Validity::Open)
+}
+
+fn check_rolling(plan: &SwitchPlan, RouteRows { route, topics }: &RouteRows) -> Result<Validity, Mismatch> {
+    let name = &route.name;
+    let is_named = |topic: &v1::Topic| plan.topics.iter().any(|named| named.as_str() == topic.topic);
+    let switched = Vec::from_iter(topics.iter().filter(|topic| topic.switched && is_named(topic)));
+    if route.switched || !switched.is_empty() {
+        let what = switched.first().map_or_else(|| format!("route {name}"), |topic| format!("topic {}", topic.topic));
+        let start = command!("replisome route switch {} --rolling", plan.back)
+            .with("--topic", switched.iter().map(|topic| &topic.target_topic))
+            .with("--back", (reverse::default_name(plan.back.as_str()) != *name).then_some(name));
+        return Err(Mismatch::Conflict(format!(
+            "{what} is switched; to move the applications back one by one: {start}"
+        )));
+    }
+    let partner = &route.rolling_with;
+    let is_done = match rolling_switch(route) {
+        Some(switch) if plan.is_whole() => switch.topics.is_empty(),
+        Some(_) => !topics.iter().any(|topic| moves(plan, topic)),
+        None if partner.is_empty() => false,
+        None => {
+            return Err(Mismatch::Conflict(format!(
+                "route {name} is the reverse route of a rolling switch, so applications can return at any time; when \
+                 all have: {}",
+                command!("replisome route switch {} --cancel", partner)
+            )));
+        }
+    };
+    Ok(if is_done { Validity::Done } else { Validity::Open })
+}
+
+/// The switch in the state `rolling`. Only the forward route has it.
+pub fn rolling_switch(route: &v1::Route) -> Option<&v1::SwitchInProgress> {
+    route.switches.iter().find(|switch| SwitchState::parse(&switch.state) == Some(SwitchState::Rolling))
 }
 
 /// Whether applications can use both clusters of a route at once.
