@@ -68,7 +68,7 @@ async fn check(served: &Served, route: &str, subject: &str) -> (CheckOutcome, Ve
     let reply = served
         .admin()
         .await
-        .check_route(v1::CheckRouteRequest { name: route.into(), topics: Vec::new() })
+        .check_route(v1::CheckRouteRequest { name: route.into(), ..Default::default() })
         .await
         .unwrap();
     let check = reply.into_inner().checks.into_iter().find(|check| check.subject == subject).unwrap();

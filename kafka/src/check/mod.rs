@@ -15,4 +15,4 @@ mod limits;
 mod probe;
 mod scratch;
 
-pub use probe::run;
+pub use probe::{run, run_for_producer_ids};

@@ -38,6 +38,40 @@ pub fn run(
     topic: &TopicName,
     is_interrupted: &AtomicBool,
 ) -> Result<Findings, Error> {
+    run_probes(admin, client, topic, is_interrupted, |check| {
+        check.brokers()?;
+        check.topic_limits();
+        let is_created = check.create_topic();
+        if is_created {
+            check.records();
+            check.administration();
+        }
+        Ok(())
+    })
+}
+
+/// Like `run`, with only the probes that lead to `Probe::IdsReturned`.
+pub fn run_for_producer_ids(
+    admin: &dyn ClusterAdmin,
+    client: &mut dyn BatchClient,
+    topic: &TopicName,
+) -> Result<Findings, Error> {
+    run_probes(admin, client, topic, &AtomicBool::new(false), |check| {
+        let is_created = check.create_topic();
+        if is_created && let Some((batch, _)) = check.codecs() {
+            check.producer_ids(&batch);
+        }
+        Ok(())
+    })
+}
+
+fn run_probes(
+    admin: &dyn ClusterAdmin,
+    client: &mut dyn BatchClient,
+    topic: &TopicName,
+    is_interrupted: &AtomicBool,
+    probes: fn(&mut Check<'_>) -> Result<(), Error>,
+) -> Result<Findings, Error> {
     if !topic.is_scratch() {
         return Err(Error::new(ErrorKind::Config, format_args!("{topic} is not the name of a scratch topic")));
     }
@@ -45,13 +79,7 @@ pub fn run(
     let scratch = Scratch::new(client, partition, is_interrupted);
     let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
     let mut check = Check { admin, scratch, partition, now_ms, findings: Findings::default() };
-    check.brokers()?;
-    check.topic_limits();
-    let is_created = check.create_topic();
-    if is_created {
-        check.records();
-        check.administration();
-    }
+    probes(&mut check)?;
     if check.findings.is_topic_left {
         check.delete_topic();
     }

@@ -100,6 +100,7 @@ fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_
         pause_reason: pauses.reason(&row.id.route, Some(&row.id.topic), Some(row.id.partition)),
         switched: row.topic.switched || state.routes().get(&row.id.route).is_some_and(|route| route.switched),
         bytes_per_second: rate,
+        sequence: observed.rolling_sequence(state, row.id, row.slot),
         noted_offset: row.slot.noted_offset.get().map(|noted| noted.0),
         pinned_to: row.slot.pin.as_ref().map(WorkerId::to_string).unwrap_or_default(),
         ..offsets

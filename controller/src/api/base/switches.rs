@@ -26,7 +26,10 @@ pub struct SwitchRuns(Arc<Mutex<BTreeMap<Revision, Arc<SwitchRun>>>>);
 pub struct SwitchRun {
     /// Locked for a whole step, so that neither a second step nor a cancellation overtakes it.
     pub work: tokio::sync::Mutex<SwitchWork>,
-    last_step: Mutex<Option<LastStep>>,
+    /// When the last request of a client has ended.
+    requested_at: Mutex<Option<Instant>>,
+    /// Why the last step was refused or has failed.
+    failure: Mutex<Option<String>>,
 }
 
 #[derive(Default)]
@@ -45,12 +48,6 @@ pub struct OpenSearches {
     pub reader: Option<(ClusterConfig, Mutex<Reader>)>,
 }
 
-#[derive(Clone)]
-struct LastStep {
-    ended: Instant,
-    failure: Option<String>,
-}
-
 impl SwitchRuns {
     /// Also forgets the switches that have left the table.
     pub fn of(&self, state: &State, id: Revision) -> Arc<SwitchRun> {
@@ -63,21 +60,20 @@ impl SwitchRuns {
 }
 
 impl SwitchRun {
-    /// `failure` tells why the step was refused or has failed.
-    pub fn end_step(&self, failure: Option<String>) {
-        *self.last_step.lock() = Some(LastStep { ended: Instant::now(), failure });
+    pub fn end_request(&self) {
+        *self.requested_at.lock() = Some(Instant::now());
+    }
+
+    pub fn set_failure(&self, failure: Option<String>) {
+        *self.failure.lock() = failure;
     }
 
     pub fn failure(&self) -> Option<String> {
-        self.last_step()?.failure
+        self.failure.lock().clone()
     }
 
     pub fn is_interrupted(&self) -> bool {
         let is_idle = self.work.try_lock().is_ok();
-        is_idle && self.last_step().is_none_or(|step| step.ended.elapsed() > INTERRUPTED_AFTER)
-    }
-
-    fn last_step(&self) -> Option<LastStep> {
-        self.last_step.lock().clone()
+        is_idle && self.requested_at.lock().is_none_or(|at| at.elapsed() > INTERRUPTED_AFTER)
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use common::command;
 use common::config::ClusterConfig;
-use common::ids::{RouteName, TopicName, TopicPartition};
+use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::plural::{counted, listed};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
@@ -15,15 +15,14 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::compare::transactions::{self, OpenTransaction, WATCH_TIME};
 use crate::condition::{Code, Condition};
-use crate::leader::now_ms;
+use crate::leader::{LeaderHandle, now_ms};
 use crate::state::State;
 
 /// `None` if there is no such transaction. `moving` is empty for the whole route.
 pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
     let route = route.clone();
     let moving = moving.clone();
-    let (target, partitions) =
-        api.look(move |leading| target_partitions(&leading.handle.state(), &route, &moving)).await??;
+    let (target, partitions) = api.look(move |leading| target_partitions(&leading.handle, &route, &moving)).await??;
     let cluster = &target.name;
     let handle = api.leading().await?.handle;
     let can_accept = handle.state().keeps_target_state();
@@ -67,17 +66,33 @@ fn with_upgrade_hint(blocked: Condition) -> Condition {
     blocked.with_remedy(remedy)
 }
 
+/// Applications run at the target of a rolling topic, and their transactions may be slow. So such a partition counts
+/// only if one has blocked the reverse route for long.
 fn target_partitions(
-    state: &State,
+    handle: &LeaderHandle,
     route: &RouteName,
     moving: &BTreeSet<TopicName>,
 ) -> Result<(ClusterConfig, Vec<TopicPartition>), ApiError> {
-    let target = lookup::cluster(state, &lookup::route(state, route)?.settings.target)?;
+    let state = handle.state();
+    let target = lookup::cluster(&state, &lookup::route(&state, route)?.settings.target)?;
     let topics = state.switchable_topics(route).filter(|(name, _)| moving.is_empty() || moving.contains(*name));
-    let partitions = topics.flat_map(|(name, topic)| {
-        state.slots_of(route, name).map(|(id, _)| TopicPartition::new(topic.target.clone(), id.partition))
-    });
-    Ok((target, partitions.collect()))
+    let mut partitions = Vec::new();
+    for (name, topic) in topics {
+        let reverse = state.rolling_role(route, name).and(state.rolling_partner(route));
+        for (id, _) in state.slots_of(route, name) {
+            let partition = TopicPartition::new(topic.target.clone(), id.partition);
+            if reverse.is_none_or(|reverse| has_long_transaction(handle, &state, reverse, &partition)) {
+                partitions.push(partition);
+            }
+        }
+    }
+    Ok((target, partitions))
+}
+
+fn has_long_transaction(handle: &LeaderHandle, state: &State, route: &RouteName, source: &TopicPartition) -> bool {
+    let id = RoutePartition { route: route.clone(), topic: source.topic.clone(), partition: source.partition };
+    let owner = state.slots().get(&id).and_then(|slot| slot.life.owner());
+    owner.and_then(|owner| handle.reported(owner, &id).1?.long_transaction(now_ms())).is_some()
 }
 
 async fn without_progress(

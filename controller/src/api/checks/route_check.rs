@@ -12,9 +12,10 @@ use proto::v1;
 
 use super::access::{Access, compare};
 use super::deleted_records::Depth;
+use super::producer_ids::{self, ScratchTopic};
 use super::{
-    deleted_records, filters, marker_check, open_transactions, own_topics, schema_ids, schemas, settings_check,
-    standing, stranded, tombstones,
+    deleted_records, filters, marker_check, open_transactions, own_topics, rolling_start, schema_ids, schemas,
+    settings_check, source_writes, standing, stranded, tombstones,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -22,8 +23,8 @@ use crate::api::base::{Api, lookup, parse};
 use crate::condition::{Code, Condition, ConditionState, merge_topics, refresh};
 use crate::leader::topics::selection::{Described, describe};
 use crate::leader::topics::view::originals;
-use crate::state::State;
-use crate::switch::Neighbours;
+use crate::state::{State, SwitchPlan};
+use crate::switch::{Neighbours, reverse};
 use crate::topology::Topology;
 
 /// What the table knows of a route.
@@ -36,24 +37,72 @@ pub(super) struct RouteView {
     target_ids: BTreeMap<TopicName, TopicId>,
 }
 
-pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, ApiError> {
-    let route: RouteName = parse::name(&asked.name)?;
-    let moving: BTreeSet<TopicName> = parse::names(&asked.topics)?;
-    let of_routes = neighbours(api, &route, &moving).await?.conditions();
-    let (mut fresh, of_records, of_topics, ()) = tokio::try_join!(
-        check_clusters(api, &route),
-        check_records(api, &route, &moving),
-        check_topics(api, &route, &moving),
-        filters::running::refresh(api, &route)
+/// `CheckRoute`, for dry runs. It adds what a switch finds out at its start, or after its pause.
+pub async fn check(api: &Api, request: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, ApiError> {
+    let route: RouteName = parse::name(&request.name)?;
+    let back = parse::filter(&request.back)?.or_else(|| reverse::default_name(&request.name).parse().ok());
+    let plan = SwitchPlan {
+        topics: parse::names(&request.topics)?,
+        back: back.unwrap_or_else(|| route.clone()),
+        now: false,
+        accepted: BTreeSet::new(),
+        detached: false,
+        rolling: request.rolling,
+    };
+    let of_dry_run = async {
+        if plan.rolling {
+            producer_ids::check(api, &route, ScratchTopic::Forbidden).await.map(Vec::from)
+        } else {
+            source_writes::check(api, &route, &plan.topics).await.map(Vec::from_iter)
+        }
+    };
+    let (mut fresh, of_dry_run) = tokio::try_join!(check_all(api, &route, &plan), of_dry_run)?;
+    fresh.extend(of_dry_run);
+    Ok(v1::CheckRouteReply { checks: with_earlier(api, route, &plan, fresh).await? })
+}
+
+/// The checks for a step of a switch.
+pub async fn for_step(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<v1::RouteCheck>, ApiError> {
+    let fresh = check_all(api, route, plan).await?;
+    with_earlier(api, route.clone(), plan, fresh).await
+}
+
+async fn check_all(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+    let (of_clusters, of_records, of_topics, of_plan, ()) = tokio::try_join!(
+        check_clusters(api, route),
+        check_records(api, route, &plan.topics),
+        check_topics(api, route, &plan.topics),
+        check_plan(api, route, plan),
+        filters::running::refresh(api, route)
     )?;
-    fresh.extend(of_topics);
-    fresh.extend(of_records);
-    fresh.extend(of_routes);
+    Ok([of_clusters, of_topics, of_records, of_plan].concat())
+}
+
+/// Adds what the leader's tasks have found.
+async fn with_earlier(
+    api: &Api,
+    route: RouteName,
+    plan: &SwitchPlan,
+    mut fresh: Vec<Condition>,
+) -> Result<Vec<v1::RouteCheck>, ApiError> {
     explain_outage_once(&mut fresh);
     let mut earlier = api.look(move |leading| standing::for_switch(leading, &leading.handle.state(), &route)).await?;
-    earlier.retain(|condition| condition.covers_any(&moving));
-    let conditions = merge_topics(refresh(earlier, fresh));
-    Ok(v1::CheckRouteReply { checks: conditions.iter().filter_map(Condition::check).collect() })
+    earlier.retain(|condition| condition.covers_any(&plan.topics));
+    let mut conditions = refresh(earlier, fresh);
+    if plan.rolling {
+        // Compacted topics do not move yet.
+        conditions.retain(|one| !matches!(one.code, Code::StaleKeys | Code::KeysNotCompared | Code::TombstonesAtRisk));
+    }
+    Ok(merge_topics(conditions).iter().filter_map(Condition::check).collect())
+}
+
+/// Whether the route and its neighbours allow this kind of switch.
+pub async fn check_plan(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+    Ok(if plan.rolling {
+        rolling_start::select(api, route, plan).await?.conditions
+    } else {
+        neighbours(api, route, &plan.topics).await?.conditions()
+    })
 }
 
 /// Whether they are still the same clusters, and let the same applications in.
@@ -107,6 +156,7 @@ fn explain_outage_once(conditions: &mut Vec<Condition>) {
     conditions.retain(|condition| match condition.code {
         _ if condition.state != ConditionState::Unknown => true,
         Code::TargetKeepsLess
+        | Code::RecordsBehind
         | Code::SettingsHidden
         | Code::StaleKeys
         | Code::TombstonesAtRisk

@@ -13,19 +13,28 @@ pub fn conditions(state: &State, runs: &SwitchRuns) -> Vec<Condition> {
     for (name, route) in state.routes() {
         for switch in &route.switches {
             let run = runs.of(state, switch.id);
-            let is_stuck = if switch.plan.detached { run.failure().is_some() } else { run.is_interrupted() };
+            let is_stuck = if is_advanced_by_leader(switch) { run.failure().is_some() } else { run.is_interrupted() };
             if is_stuck {
-                conditions.push(condition(name, switch, run.failure()));
+                conditions.push(condition(state, name, switch, run.failure()));
             }
         }
     }
     conditions
 }
 
-fn condition(route: &RouteName, switch: &Switch, failure: Option<String>) -> Condition {
-    let verb = if switch.plan.detached { "cannot continue" } else { "was interrupted" };
-    let effect =
-        if switch.pause.is_some() { "its topics are not copied in either direction" } else { "the route still copies" };
+/// Whether a switch goes on without requests. Nobody expects the start of a rolling switch to stop the copy, so the
+/// leader ends its pause.
+pub fn is_advanced_by_leader(switch: &Switch) -> bool {
+    switch.plan.detached || switch.plan.rolling && switch.pause.is_some()
+}
+
+fn condition(state: &State, route: &RouteName, switch: &Switch, failure: Option<String>) -> Condition {
+    let verb = if is_advanced_by_leader(switch) { "cannot continue" } else { "was interrupted" };
+    let effect = match switch.pause {
+        Some(_) if state.rolling_partner(route).is_some() => "new records of its topics do not reach its target",
+        Some(_) => "its topics are not copied in either direction",
+        None => "the route still copies",
+    };
     let code = if switch.pause.is_some() { Code::SwitchLeftPaused } else { Code::SwitchInterrupted };
     let cause = failure.map(|failure| format!(": {failure}")).unwrap_or_default();
     // Valid names need no quotes.
@@ -41,7 +50,8 @@ fn condition(route: &RouteName, switch: &Switch, failure: Option<String>) -> Con
 fn options(route: &RouteName, plan: &SwitchPlan) -> String {
     let back = Some(&plan.back).filter(|back| back.as_str() != reverse::default_name(route.as_str()));
     let now = if plan.now { " --now" } else { "" };
-    format!("{}{now}{}", list_flag("--back", back), list_flag("--accept", &plan.accepted))
+    let rolling = if plan.rolling { " --rolling" } else { "" };
+    format!("{}{now}{rolling}{}", list_flag("--back", back), list_flag("--accept", &plan.accepted))
 }
 
 /// Empty without values.

@@ -32,6 +32,8 @@ pub struct LastCopy {
     pub checkpoint: Checkpoint,
     /// The target offset behind the last copy. Later records were written by applications.
     pub end: NextOffset,
+    /// Whether it follows the newest offset sync of the checkpoint, possibly with another producer id.
+    pub is_behind_sync: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -201,7 +203,7 @@ impl Search {
             offset_syncs: Some(ShortOffsetSyncs { newest: sync, ..self.offset_syncs }),
             records_beyond: sequence.saturating_sub(sync.sequence),
         };
-        LastCopy { checkpoint, end: NextOffset(end) }
+        LastCopy { checkpoint, end: NextOffset(end), is_behind_sync: self.copies_end > Some(newest.target) }
     }
 
     /// Only identical offsets tell where later copies are at the source: it can have had offsets without records.

@@ -8,7 +8,8 @@
 //!                 └── CancelSwitch ───┴──────────────────────────────> cancelled
 //! ```
 //!
-//! A switch that is done or cancelled leaves the table. Its events stay.
+//! A switch that is done or cancelled leaves the table. Its events stay. The start of a rolling switch has the same
+//! states, and leaves a `Rolling` behind.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +18,7 @@ use common::ids::{Revision, RouteName, TopicName};
 use common::lag::Lag;
 use common::plural::counted_with;
 
+use super::switch::SwitchCommand;
 use crate::state::rows::{State, Switch, SwitchPause};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
@@ -37,7 +39,20 @@ impl State {
         if route.switched {
             return Err(Rejection::RouteChanged(name.clone()));
         }
-        let text = format!("switch of route {name} to cluster {} started", route.settings.target);
+        if plan.rolling {
+            self.check_targets_format()?;
+            self.check_forward_route(name)?;
+        }
+        self.check_rolling_pair(name, &plan.back)?;
+        // If both routes of a rolling switch were switched at once, none would copy. A failover comes first.
+        let opposed = self.rolling_partner(name).filter(|partner| !self.routes[*partner].switches.is_empty()).cloned();
+        if let Some(partner) = &opposed
+            && !plan.now
+        {
+            return Err(Rejection::SwitchInProgress(partner.clone()));
+        }
+        let kind = if plan.rolling { "rolling switch" } else { "switch" };
+        let text = format!("{kind} of route {name} to cluster {} started", route.settings.target);
         let switches = self.routes.switches_mut(name);
         if plan.now && plan.is_whole() {
             // A failover takes over from the switches of single topics. What they have paused stays paused.
@@ -45,13 +60,16 @@ impl State {
         }
         match switches.iter_mut().find(|switch| switch.plan.overlaps(&plan.topics)) {
             Some(known) if known.plan == plan => return Ok(Effect::Exists),
-            Some(known) if known.plan.topics == plan.topics => known.plan = plan,
+            Some(known) if plan.can_replace(&known.plan) => known.plan = plan,
             Some(_) => return Err(Rejection::SwitchInProgress(name.clone())),
             None => {
                 let started_by = stamp.actor.clone();
                 switches.push(Switch { id: stamp.revision, plan, started_ms: stamp.time_ms, started_by, pause: None });
                 self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
             }
+        }
+        if let Some(partner) = opposed {
+            self.cancel_switches(stamp, &partner, |_| true);
         }
         Ok(Effect::Done)
     }
@@ -66,6 +84,7 @@ impl State {
         let changed = || Rejection::RouteChanged(name.clone());
         let switches = &self.routes.get(name).ok_or_else(changed)?.switches;
         let index = switches.iter().position(|switch| switch.id == id).ok_or_else(changed)?;
+        let can_drain = self.can_drain(name, &switches[index]);
         let switch = &mut self.routes.switches_mut(name)[index];
         let pause = match (change, switch.pause.take()) {
             (SwitchChange::Pause, None) => {
@@ -76,7 +95,7 @@ impl State {
                 self.note_cutovers(&mut pause, cutovers);
                 Some(pause)
             }
-            (SwitchChange::Drain, Some(pause)) if pause.start_offsets.is_empty() => {
+            (SwitchChange::Drain, Some(pause)) if can_drain => {
                 self.undo_pause(stamp, name, &pause);
                 None
             }
@@ -87,6 +106,12 @@ impl State {
         };
         self.routes.switches_mut(name)[index].pause = pause;
         Ok(Effect::Done)
+    }
+
+    /// A cutover is final, because producers may have started behind it. That does not concern a rolling switch.
+    fn can_drain(&self, name: &RouteName, switch: &Switch) -> bool {
+        let mut cut_over = switch.pause.iter().flat_map(|pause| pause.start_offsets.keys());
+        switch.plan.rolling || cut_over.all(|id| self.rolling_role(name, &id.topic).is_some())
     }
 
     pub(super) fn cancel_switch(
@@ -140,6 +165,25 @@ impl State {
         let is_open = |topic: &TopicName| self.topic(name, topic).is_ok_and(|topic| !topic.switched);
         switches.retain(|switch| switch.plan.is_whole() || switch.plan.topics.iter().any(is_open));
         *self.routes.switches_mut(name) = switches;
+    }
+
+    /// Removes the switches that have made their topics rolling, and resumes these.
+    pub(super) fn finish_rolling_starts(&mut self, stamp: &Stamp, command: &SwitchCommand) {
+        let SwitchCommand { route, topics, is_whole, .. } = command;
+        let mut switches = std::mem::take(self.routes.switches_mut(route));
+        let is_finished = |plan: &SwitchPlan| {
+            if plan.is_whole() {
+                return *is_whole;
+            }
+            !plan.topics.is_disjoint(topics)
+                || plan.topics.iter().all(|topic| self.rolling_role(route, topic).is_some())
+        };
+        let mut pause = SwitchPause { route: *is_whole, topics: topics.clone(), ..SwitchPause::default() };
+        for switch in switches.extract_if(.., |switch| switch.plan.rolling && is_finished(&switch.plan)) {
+            pause.topics.extend(switch.pause.into_iter().flat_map(|pause| pause.topics));
+        }
+        *self.routes.switches_mut(route) = switches;
+        self.undo_pause(stamp, route, &pause);
     }
 
     fn cancel_switches(&mut self, stamp: &Stamp, name: &RouteName, is_meant: impl Fn(&Switch) -> bool) {

@@ -6,12 +6,15 @@
 //! - It starts at the end if copies cannot be recognised: the engine is `records`, or the route has not written the
 //!   partition or may not read it.
 //! - At a switch back, it starts behind the records that were counted as stranded.
+//!
+//! The reverse route of a rolling topic runs already. Its cutover only makes the checkpoint final.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::bug::{self, Bug};
 use common::config::{ClusterConfig, Engine};
+use common::identity::CommittedOffset;
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::plural::{counted, listed};
@@ -43,6 +46,15 @@ pub struct Found {
     pub waiting_for: Option<String>,
     /// The source topics whose last copies are followed by records of other producers.
     pub shared: BTreeSet<TopicName>,
+    /// The source topics that have copies behind their newest offset syncs.
+    pub unsynced: BTreeSet<TopicName>,
+}
+
+/// The topics of a switch that get a cutover.
+pub enum Scope {
+    All,
+    /// Those that begin to roll, with the route's commits. It continues with their producer ids, whatever was reported.
+    Committed(BTreeMap<TopicName, BTreeMap<Partition, CommittedOffset>>),
 }
 
 /// `searches` has those that an earlier call has not finished.
@@ -51,9 +63,11 @@ pub async fn find(
     handle: &LeaderHandle,
     route: &RouteName,
     switch: &Switch,
+    scope: Scope,
     searches: &mut OpenSearches,
 ) -> Result<Found, ApiError> {
-    let query = Query::of(handle, route, switch)?;
+    let mut query = Query::of(handle, route, switch)?;
+    query.restrict_to(scope);
     let target = query.target.clone();
     let access = api.probes.access();
     let mut open = std::mem::take(searches);
@@ -62,12 +76,28 @@ pub async fn find(
     let request = move |admin: &dyn ClusterAdmin| Ok((query.run(&*access, admin, &mut open, &cancellation)?, open));
     let failed = |error: &Error| format!("reading the last copies from cluster {}: {error}", target.name);
     match api.probes.ask(target.clone(), TIMEOUT + SEARCH_TIMEOUT, request).await {
-        Ok((found, open)) => {
+        Ok((mut found, open)) => {
             *searches = open;
+            if switch.plan.now {
+                leave_copies_out_of_loss(handle, found.entries.iter_mut().flatten());
+            }
             Ok(found)
         }
         Err(error) if error.is_retryable() => Ok(Found { waiting_for: Some(failed(&error)), ..Found::default() }),
         Err(error) => Err(ApiError::Conflict(failed(&error))),
+    }
+}
+
+/// The loss of a failover is the lag of its checkpoints. Copies at the source of a rolling topic are not lost.
+fn leave_copies_out_of_loss<'a>(handle: &LeaderHandle, cutovers: impl Iterator<Item = &'a mut Cutover>) {
+    let state = handle.state();
+    for Cutover { partition, checkpoint, .. } in cutovers {
+        let Some(checkpoint) = checkpoint else { continue };
+        let copied_until = checkpoint.copied_until();
+        let lost = handle.without_opposite_copies(&state, partition, copied_until, checkpoint.lag()).records();
+        if lost < checkpoint.lag().records() {
+            checkpoint.source_end = Some(NextOffset(copied_until.0.saturating_add_unsigned(lost))).into();
+        }
     }
 }
 
@@ -98,7 +128,8 @@ pub fn note_on_ends(state: &State, switch: &Switch) -> Option<String> {
     let has_offset_syncs = |id| state.slots().get(id).and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs).is_some();
     let start_offsets = switch.pause.as_ref()?.start_offsets.iter();
     let at_ends = start_offsets.filter(|&(id, offset)| *offset > NextOffset::ZERO && !has_offset_syncs(id));
-    let topics: BTreeSet<&TopicName> = at_ends.map(|(id, _)| &id.topic).collect();
+    let one_way = at_ends.filter(|(id, _)| state.rolling_role(&id.route, &id.topic).is_none());
+    let topics: BTreeSet<&TopicName> = one_way.map(|(id, _)| &id.topic).collect();
     (!topics.is_empty()).then(|| {
         format!(
             "if producers wrote to these topics at the target before this switch, their records may not be copied back, \
@@ -124,6 +155,8 @@ struct QueriedTopic {
     /// At a switch back: where the stranded records of each target partition end.
     stranded_until: Vec<i64>,
     checkpoints: BTreeMap<Partition, Checkpoint>,
+    /// Whether it is rolling, and the source has confirmed that only copies follow its checkpoints.
+    is_complete: bool,
 }
 
 impl Query {
@@ -132,12 +165,16 @@ impl Query {
         let row = lookup::route(&state, route)?;
         let mut topics = BTreeMap::new();
         for (name, topic) in state.switchable_topics(route).filter(|(name, _)| switch.plan.covers(name)) {
+            let is_complete = !switch.plan.now && state.rolling_role(route, name).is_some();
             let mut checkpoints = BTreeMap::new();
             for (id, slot) in state.slots_of(route, name) {
                 let Some(mut reached) = handle.reached(id, slot) else { continue };
                 if row.settings.engine != Engine::Batches {
                     // Offset syncs from before a change of the engine do not cover the later copies.
                     reached.offset_syncs = None;
+                }
+                if is_complete {
+                    reached.source_end = Some(reached.next_offset).into();
                 }
                 checkpoints.insert(id.partition, state.storable(reached.checkpoint()));
             }
@@ -147,11 +184,31 @@ impl Query {
                 target_id: topic.facts.map_or(TopicId::NONE, |facts| facts.target_topic_id),
                 stranded_until: stranded.iter().flat_map(|topic| &topic.cursors).map(|cursor| cursor.until).collect(),
                 checkpoints,
+                is_complete,
             };
             topics.insert(topic.target.clone(), queried);
         }
         let known = switch.pause.iter().flat_map(|pause| pause.start_offsets.keys().cloned()).collect();
         Ok(Self { route: route.clone(), target: lookup::cluster(&state, &row.settings.target)?, topics, known })
+    }
+
+    fn restrict_to(&mut self, scope: Scope) {
+        let Scope::Committed(committed) = scope else { return };
+        self.topics.retain(|_, topic| committed.contains_key(&topic.source_name));
+        for topic in self.topics.values_mut() {
+            for checkpoint in topic.checkpoints.values_mut() {
+                checkpoint.offset_syncs = None;
+            }
+            for (partition, commit) in &committed[&topic.source_name] {
+                let checkpoint = Checkpoint {
+                    next_offset: commit.position.next_offset,
+                    source_end: topic.checkpoints.get(partition).and_then(|reported| reported.source_end.get()).into(),
+                    offset_syncs: commit.offset_syncs.map(Into::into),
+                    records_beyond: 0,
+                };
+                topic.checkpoints.insert(*partition, checkpoint);
+            }
+        }
     }
 
     /// Blocks.
@@ -167,6 +224,7 @@ impl Query {
         let open = cutovers.len();
         let mut last_error = None;
         let mut shared = BTreeSet::new();
+        let mut unsynced = BTreeSet::new();
         if !searches.is_empty() {
             let reader = match unfinished.reader.take() {
                 Some((target, reader)) if target == self.target => reader.into_inner(),
@@ -180,7 +238,10 @@ impl Query {
                 let Some(cutover) = cutovers.get_mut(&partition) else { continue };
                 match result {
                     Ok(last_copy) => {
-                        if last_copy.end < cutover.start_offset {
+                        if last_copy.is_behind_sync {
+                            unsynced.insert(cutover.partition.topic.clone());
+                        }
+                        if last_copy.end < cutover.start_offset && !self.topics[&partition.topic].is_complete {
                             shared.insert(cutover.partition.topic.clone());
                         }
                         cutover.checkpoint = Some(last_copy.checkpoint);
@@ -205,7 +266,7 @@ impl Query {
                 counted(open - cutovers.len(), "partition")
             )
         });
-        Ok(Found { entries: entries(cutovers.into_values().collect(), |_| 1), waiting_for, shared })
+        Ok(Found { entries: entries(cutovers.into_values().collect(), |_| 1), waiting_for, shared, unsynced })
     }
 
     fn stranded_until(&self, partition: &TopicPartition) -> NextOffset {
@@ -240,11 +301,17 @@ impl Query {
         let offsets = |query| admin.partition_offsets(&partitions, query);
         let logs = offsets(OffsetQuery::Earliest)?.into_iter().zip(offsets(OffsetQuery::HighWatermark)?);
         for ((partition, cutover), (start, end)) in cutovers.iter_mut().zip(logs) {
-            let log = start?.0..end?.0;
+            let mut log = start?.0..end?.0;
             cutover.start_offset = NextOffset(log.end);
             let unexplained = cutover.checkpoint.filter(|checkpoint| {
                 checkpoint.offset_syncs.is_some_and(|offset_syncs| offset_syncs.newest.target != log.end)
             });
+            if self.topics[&partition.topic].is_complete
+                && let Some(offset_syncs) = unexplained.and_then(|checkpoint| checkpoint.offset_syncs)
+            {
+                // Applications have written the rest, so the search only confirms the last copy.
+                log.end = log.end.min(offset_syncs.newest.target.max(log.start));
+            }
             if let Some(search) = unexplained.and_then(|checkpoint| Search::new(checkpoint, log)) {
                 searches.entry(partition.clone()).or_insert(search);
             }

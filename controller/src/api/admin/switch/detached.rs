@@ -1,4 +1,4 @@
-//! Advances the switches that operators have left to the leader.
+//! Advances the switches that operators have left to the leader, and the interrupted starts of rolling switches.
 
 use std::time::Duration;
 
@@ -7,6 +7,8 @@ use tokio::time::sleep;
 
 use super::step::{self, StepRequest};
 use crate::api::base::Api;
+use crate::api::base::switches::SwitchRuns;
+use crate::api::checks::switches::is_advanced_by_leader;
 use crate::leader::Asked;
 use crate::state::{RequestId, State};
 
@@ -17,16 +19,19 @@ pub async fn advance_detached(api: Api) {
     loop {
         sleep(STEP_INTERVAL).await;
         let Some(leading) = api.current_leader.leading() else { continue };
-        let requests = requests(&leading.handle.state());
+        let requests = requests(&leading.handle.state(), &leading.switches);
         // A step that fails is a problem in `status`, and is repeated.
         join_all(requests.into_iter().map(|request| step::run(&api, request))).await;
     }
 }
 
-fn requests(state: &State) -> Vec<StepRequest> {
+fn requests(state: &State, runs: &SwitchRuns) -> Vec<StepRequest> {
     let mut requests = Vec::new();
     for (name, route) in state.routes() {
-        for switch in route.switches.iter().filter(|switch| switch.plan.detached) {
+        for switch in route.switches.iter().filter(|switch| is_advanced_by_leader(switch)) {
+            if !switch.plan.detached && !runs.of(state, switch.id).is_interrupted() {
+                continue;
+            }
             let context =
                 Asked { request: RequestId(ulid::Ulid::generate()), actor: switch.started_by.clone(), address: None };
             requests.push(StepRequest {
@@ -34,6 +39,8 @@ fn requests(state: &State) -> Vec<StepRequest> {
                 route: name.clone(),
                 topics: switch.plan.topics.clone(),
                 keep_draining: false,
+                starts_rolling: switch.plan.rolling,
+                is_from_leader: true,
             });
         }
     }

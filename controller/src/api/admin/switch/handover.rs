@@ -14,8 +14,8 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::{own_topics, schemas};
 use crate::leader::LeaderHandle;
-use crate::state::{Command, State};
-use crate::switch::{OwnTopics, reverse};
+use crate::state::{Command, State, SwitchPlan};
+use crate::switch::{Observation, OwnTopics, reverse};
 
 /// The reverse route's start offsets must be committed before `command` is proposed.
 pub struct Handover {
@@ -24,11 +24,32 @@ pub struct Handover {
     /// The source and the settings of the reverse route.
     pub source: ClusterConfig,
     pub settings: RouteSettings,
-    /// The topics with their target names.
+    /// The topics that the reverse route does not copy yet, with their target names.
     pub topics: BTreeMap<TopicName, TopicName>,
 }
 
 impl Handover {
+    /// Lets the route continue, and starts the reverse route for only these source topics.
+    pub fn start_rolling(&mut self, selected: &BTreeSet<TopicName>) {
+        let Command::Switch { rolling, topics, named, .. } = &mut self.command else { return };
+        *rolling = true;
+        topics.retain(|topic| selected.contains(topic));
+        named.retain(|topic| selected.contains(topic));
+        self.topics.retain(|topic, _| selected.contains(topic));
+    }
+
+    /// Makes the target the home of the switch's groups, except for those that stay.
+    pub fn move_groups(&mut self, state: &State, observed: &Observation, plan: &SwitchPlan) {
+        let Command::Switch { staying_groups, returning_groups, .. } = &mut self.command else { return };
+        if !plan.now && state.keeps_target_state() {
+            *staying_groups = observed.staying_groups();
+        }
+        if let Some(back) = state.routes().get(&plan.back) {
+            let returning = observed.group_names().filter(|group| back.groups_at_target.contains_key(*group));
+            *returning_groups = returning.cloned().collect();
+        }
+    }
+
     /// Keeps the reverse route from copying into these source topics, whose target topics have further writers.
     pub fn start_paused(&mut self, topics: BTreeSet<TopicName>) {
         let Command::Switch { back, paused, .. } = &mut self.command else { return };
@@ -56,6 +77,7 @@ pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1:
     let route: RouteName = parse::name(&request.name)?;
     let topics: BTreeSet<TopicName> = parse::names(&request.topics)?;
     let back: RouteName = parse::name(&proposed.name)?;
+    check_not_rolling(&api.confirmed().await?.handle.state(), &route, &topics)?;
     let own = own_topics::find(api, &route, Some(&back), topics.is_empty()).await?;
     let own = own.map_err(|error| ApiError::Conflict(error.to_string()))?;
     let handover = prepare(api, &route, &topics, proposed, own).await?;
@@ -117,7 +139,7 @@ pub async fn prepare(
             "route {back} does not copy in the opposite direction of route {route}"
         )));
     }
-    let topics = paused_topics(&state, route, named)?;
+    let mut topics = paused_topics(&state, route, named)?;
     // Patterns leave renamed copies alone, unless they have selected them before.
     let is_found = |topic: &TopicName, copy: &TopicName| {
         let was_selected = state.topics().get(&(back.clone(), copy.clone())).is_some_and(|row| !row.by_name);
@@ -132,7 +154,11 @@ pub async fn prepare(
         is_whole,
         paused: BTreeSet::new(),
         left_out,
+        rolling: false,
+        staying_groups: BTreeSet::new(),
+        returning_groups: BTreeSet::new(),
     };
+    topics.retain(|topic, _| state.rolling_role(route, topic).is_none());
     Ok(Handover { command, notes, source: lookup::cluster(&state, &settings.source)?, settings, topics })
 }
 
@@ -141,6 +167,19 @@ fn workers_that_assume_schemas(handle: &LeaderHandle, pool: &PoolName) -> Vec<Wo
     let state = handle.state();
     older.retain(|worker| state.sessions().values().any(|session| session.worker == *worker && session.pool == *pool));
     older
+}
+
+/// `topics` is empty for the whole route.
+fn check_not_rolling(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Result<(), ApiError> {
+    let mut covered =
+        state.topics_of(route).map(|(name, _)| name).filter(|name| topics.is_empty() || topics.contains(*name));
+    match covered.find(|name| state.rolling_role(route, name).is_some()) {
+        Some(topic) => Err(ApiError::Conflict(format!(
+            "topic {topic} of route {route} is in a rolling switch, which SwitchRoute cannot end: use StartSwitch, or \
+             upgrade the CLI"
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), ApiError> {

@@ -4,13 +4,16 @@
 //!   AdvanceSwitch, or `detached` ──> step ──> pause, drain ──────────────────> table
 //!                                      └────> cutover: reads the target ─────> table
 //!                                      └────> handover: commits the offsets ─> table
+//!                                      └────> rolling: both, for the start of a rolling switch
 //! ```
 //!
-//! Nothing switches behind a script's back: unless a switch is detached, each step needs a request.
+//! Nothing switches behind a script's back: unless a switch is detached, each step needs a request. The exception is
+//! the pause at the start of a rolling switch, which the leader ends by itself.
 
 mod cutover;
 mod detached;
 mod handover;
+mod rolling;
 mod step;
 
 use std::collections::BTreeSet;
@@ -19,14 +22,17 @@ use common::ids::{RouteName, TopicName};
 use common::plural::listed;
 use common::states::SwitchState;
 use proto::v1;
+use proto::v1::advance_switch_reply::Obstacle;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
+use crate::api::checks::producer_ids::{self, ScratchTopic};
 use crate::api::checks::route_check;
+use crate::condition::Condition;
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Rejection, Risk, SwitchPlan};
 use crate::switch::request::{self, Mismatch, Validity};
-use crate::switch::{refusal_by, reverse};
+use crate::switch::{obstacle_by, reverse};
 use step::StepRequest;
 
 pub use detached::advance_detached;
@@ -34,35 +40,55 @@ pub use handover::unchecked;
 
 pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::StartSwitchReply, ApiError> {
     let route: RouteName = parse::name(&request.name)?;
-    let plan = parse_plan(&request)?;
+    let mut plan = parse_plan(&request)?;
     let context = parse::asked(request.context)?;
-    let api = &api.confirmed_once().await?;
+    let api = &api.confirmed_once().await?.with_shared_admins();
     let leading = api.confirmed().await?;
-    if !leading.handle.state().keeps_failover_state() {
+    if request.back.is_empty()
+        && let Some(partner) = leading.handle.state().rolling_partner(&route)
+    {
+        plan.back = partner.clone();
+    }
+    // A client takes this error as the signal to switch by itself. A rolling switch is refused below.
+    if !leading.handle.state().keeps_failover_state() && !plan.rolling {
         return Err(ApiError::NotEnabled(Rejection::FormatNotEnabled(FAILOVER).to_string()));
     }
     super::route_recover::check_not_recovery(&leading.handle.state(), &route)?;
     let forward = step::route_rows(api, &route).await?;
     let has_reverse = leading.handle.state().routes().get(&plan.back).is_some_and(|back| !back.leaving);
     let reverse = if has_reverse { Some(step::route_rows(api, &plan.back).await?) } else { None };
+    let reply = |state: SwitchState| v1::StartSwitchReply { state: state.to_string(), rolling: request.rolling };
     match request::check(&plan, &forward, reverse.as_ref()) {
         Ok(Validity::Open) => {}
-        Ok(Validity::Done) => return Ok(v1::StartSwitchReply { state: SwitchState::Done.to_string() }),
+        Ok(Validity::Done) if plan.rolling => return Ok(reply(SwitchState::Rolling)),
+        Ok(Validity::Done) => return Ok(reply(SwitchState::Done)),
         Err(Mismatch::NotFound(text)) => return Err(ApiError::NotFound(text)),
         Err(Mismatch::Conflict(text)) => return Err(ApiError::Conflict(text)),
     }
     let topics = plan.topics.clone();
-    // Before the wait, because a source that another route feeds never gets quiet.
-    if let Some(why) = refusal_by(&route_check::neighbours(api, &route, &topics).await?.conditions(), &plan) {
-        return Err(ApiError::Conflict(format!("{why}; nothing was changed")));
-    }
+    check_before_wait(api, &route, &plan).await?;
     api.change(context, Command::StartSwitch { route: route.clone(), plan }, Vec::new()).await?;
     let state = leading.handle.state();
     let Some(switch) = lookup::route(&state, &route)?.switch_of(&topics) else {
         return Err(Rejection::RouteChanged(route).into());
     };
-    leading.switches.of(&state, switch.id).end_step(None);
-    Ok(v1::StartSwitchReply { state: switch.state().to_string() })
+    let run = leading.switches.of(&state, switch.id);
+    run.set_failure(None);
+    run.end_request();
+    Ok(reply(switch.state()))
+}
+
+/// Refuses what no wait can mend. For example, a source that another route feeds never gets quiet.
+async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<(), ApiError> {
+    let refuse = |conditions: &[Condition]| match obstacle_by(conditions, plan) {
+        Some(Obstacle::Refusal(why)) => Err(ApiError::Conflict(format!("{why}; nothing was changed"))),
+        _ => Ok(()),
+    };
+    refuse(&route_check::check_plan(api, route, plan).await?)?;
+    if plan.rolling {
+        refuse(&producer_ids::check(api, route, ScratchTopic::Allowed).await?)?;
+    }
+    Ok(())
 }
 
 pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
@@ -71,6 +97,8 @@ pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1:
         route: parse::name(&request.name)?,
         topics: parse::names(&request.topics)?,
         keep_draining: request.keep_draining,
+        starts_rolling: request.rolling,
+        is_from_leader: false,
     };
     step::run(api, request).await
 }
@@ -106,6 +134,9 @@ pub async fn cancel(api: &Api, request: v1::CancelSwitchRequest) -> Result<v1::C
 }
 
 fn parse_plan(request: &v1::StartSwitchRequest) -> Result<SwitchPlan, ApiError> {
+    if request.rolling && request.now {
+        return Err(ApiError::Invalid("rolling: it needs both clusters, so leave out either it or now".to_owned()));
+    }
     let back = if request.back.is_empty() { reverse::default_name(&request.name) } else { request.back.clone() };
     let risk = |name: &String| {
         let unknown = || ApiError::Invalid(format!("accept: {name:?} is unknown; use one of: {}", listed(Risk::ALL)));
@@ -117,5 +148,6 @@ fn parse_plan(request: &v1::StartSwitchRequest) -> Result<SwitchPlan, ApiError> 
         now: request.now,
         accepted: request.accept.iter().map(risk).collect::<Result<_, _>>()?,
         detached: request.detach,
+        rolling: request.rolling,
     })
 }

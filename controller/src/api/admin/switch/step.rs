@@ -11,14 +11,15 @@ use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::{Instant, timeout};
 
-use super::{cutover, handover};
+use super::cutover::{self, Scope};
+use super::{handover, rolling};
 use crate::api::admin::{assignments, groups, routes, topics};
 use crate::api::base::errors::ApiError;
 use crate::api::base::switches::{OpenSearches, SwitchWork};
 use crate::api::base::{Api, Leadership, lookup};
-use crate::api::checks::{own_topics, route_check, schemas};
+use crate::api::checks::{own_topics, route_check, schemas, source_writes};
 use crate::leader::{Asked, LeaderHandle};
-use crate::state::{Command, Rejection, Risk, State, Switch, SwitchChange};
+use crate::state::{Command, Cutover, Rejection, Risk, State, Switch, SwitchChange};
 use crate::switch::request::RouteRows;
 use crate::switch::{Listing, Observation, Refresh, Stage, Step, reverse};
 
@@ -32,26 +33,33 @@ pub struct StepRequest {
     /// Empty for the whole route.
     pub topics: BTreeSet<TopicName>,
     pub keep_draining: bool,
+    pub starts_rolling: bool,
+    pub is_from_leader: bool,
 }
 
 pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
     let mut api = api.confirmed_once().await?;
     let leading = api.confirmed().await?;
     let handle = &leading.handle;
-    let in_table =
-        || Ok::<_, ApiError>(lookup::route(&handle.state(), &request.route)?.switch_of(&request.topics).cloned());
-    let Some(Switch { id, .. }) = in_table()? else { return ended(handle, &request) };
+    let in_table = || {
+        let switch = lookup::route(&handle.state(), &request.route)?.switch_of(&request.topics).cloned();
+        Ok::<_, ApiError>(switch.filter(|switch| switch.plan.rolling || !request.starts_rolling))
+    };
+    let Some(Switch { id, .. }) = in_table()? else { return ended(&api, handle, &request).await };
     let run = leading.switches.of(&handle.state(), id);
     let mut work = run.work.lock().await;
     // Another request may have had the lock.
-    let Some(switch) = in_table()?.filter(|switch| switch.id == id) else { return ended(handle, &request) };
+    let Some(switch) = in_table()?.filter(|switch| switch.id == id) else { return ended(&api, handle, &request).await };
     api.probes = api.probes.with_shared_admins();
     if switch.plan.now {
         api.probes =
             api.probes.without_waiting_for(lookup::route(&handle.state(), &request.route)?.settings.source.clone());
     }
     let result = Execution { api: &api, leading: &leading, request: &request, switch, work: &mut work }.step().await;
-    run.end_step(match result.as_ref().map(|reply| &reply.obstacle) {
+    if !request.is_from_leader {
+        run.end_request();
+    }
+    run.set_failure(match result.as_ref().map(|reply| &reply.obstacle) {
         Ok(Some(Obstacle::Refusal(why))) => Some(why.clone()),
         Ok(Some(_)) => None,
         // An intermediate step tells nothing new.
@@ -61,12 +69,12 @@ pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchRep
     result
 }
 
-struct Execution<'a> {
-    api: &'a Api,
-    leading: &'a Leadership,
-    request: &'a StepRequest,
-    switch: Switch,
-    work: &'a mut SwitchWork,
+pub struct Execution<'a> {
+    pub api: &'a Api,
+    pub leading: &'a Leadership,
+    pub request: &'a StepRequest,
+    pub switch: Switch,
+    pub work: &'a mut SwitchWork,
 }
 
 impl Execution<'_> {
@@ -86,16 +94,17 @@ impl Execution<'_> {
             listing = read_listing(self.api, route).await?;
             observed = Observation::of(&listing, &self.switch.plan);
         }
+        if stage != Stage::Draining && observed.needs_source_writes() {
+            observed.on_source_writes(source_writes::find(self.api, route, &self.switch.plan.topics).await?);
+        }
         let mut state = self.switch.state();
         let mut obstacle = None;
         let step = self.decide(stage, &mut observed).await?;
         match step {
             Step::Stay(why) => obstacle = Some(why),
             Step::CheckClusters => {
-                let topics = self.switch.plan.topics.iter().map(ToString::to_string).collect();
-                let response =
-                    route_check::check(self.api, v1::CheckRouteRequest { name: route.to_string(), topics }).await?;
-                self.work.machine.on_cluster_checks(response.checks, Instant::now().into_std());
+                let checks = route_check::for_step(self.api, route, &self.switch.plan).await?;
+                self.work.machine.on_cluster_checks(checks, Instant::now().into_std());
             }
             Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),
             Step::Pause => {
@@ -108,6 +117,7 @@ impl Execution<'_> {
                 self.change(SwitchChange::Drain).await?;
                 state = SwitchState::Draining;
             }
+            Step::Complete if self.switch.plan.rolling => return self.start_rolling(&listing, observed).await,
             Step::Complete => return self.complete(&listing, observed).await,
         }
         Ok(self.work.machine.report(state, obstacle, &self.switch.plan, observed))
@@ -118,12 +128,19 @@ impl Execution<'_> {
     async fn decide(&mut self, stage: Stage, observed: &mut Observation) -> Result<Step, ApiError> {
         let now = Instant::now().into_std();
         let step = self.work.machine.next(stage, &self.switch.plan, observed, now);
-        if step != Step::Drain {
+        if step != Step::Drain || observed.is_only_rolling(&self.switch.plan) {
             return Ok(step);
         }
         let route = &self.request.route;
-        let found =
-            cutover::find(self.api, &self.leading.handle, route, &self.switch, &mut OpenSearches::default()).await?;
+        let found = cutover::find(
+            self.api,
+            &self.leading.handle,
+            route,
+            &self.switch,
+            Scope::All,
+            &mut OpenSearches::default(),
+        )
+        .await?;
         if let Some(why) = found.waiting_for.filter(|_| found.shared.is_empty()) {
             return Ok(Step::Stay(Obstacle::WaitingFor(why)));
         }
@@ -139,13 +156,9 @@ impl Execution<'_> {
         if plan.is_whole() {
             self.forget_deleted_topics().await?;
         }
-        let found = cutover::find(self.api, handle, route, &self.switch, &mut self.work.searches).await?;
+        let found = cutover::find(self.api, handle, route, &self.switch, Scope::All, &mut self.work.searches).await?;
         if !found.entries.is_empty() || found.waiting_for.is_some() {
-            let mut proposals = Vec::new();
-            for cutovers in found.entries {
-                proposals.push(self.change(SwitchChange::NoteCutovers(cutovers)));
-            }
-            try_join_all(proposals).await?;
+            self.note_cutovers(found.entries).await?;
             return Ok(self.work.machine.report(
                 SwitchState::Paused,
                 found.waiting_for.map(Obstacle::WaitingFor),
@@ -190,6 +203,7 @@ impl Execution<'_> {
             // A failover passes this check without the operator's consent.
             handover.start_paused(route_check::neighbours(self.api, route, &topics).await?.topics_with_shared_target());
         }
+        handover.move_groups(&handle.state(), &observed, plan);
         handover.notes.extend(handed_over.notes);
         handover.notes.extend(cutover::note_on_ends(&handle.state(), &self.switch));
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
@@ -203,14 +217,22 @@ impl Execution<'_> {
     }
 
     /// Their copies become the target's own topics. Otherwise the reverse route would create them again.
-    async fn forget_deleted_topics(&self) -> Result<(), ApiError> {
+    pub async fn forget_deleted_topics(&self) -> Result<(), ApiError> {
         let route = &self.request.route;
         let deleted = self.leading.handle.state().deleted_topics(route);
         let commands = deleted.into_iter().map(|topic| Command::ForgetTopic { route: route.clone(), topic });
         self.api.change_all(&self.request.context, commands.collect()).await
     }
 
-    async fn change(&self, change: SwitchChange) -> Result<(), ApiError> {
+    pub async fn note_cutovers(&self, entries: Vec<Vec<Cutover>>) -> Result<(), ApiError> {
+        let mut proposals = Vec::new();
+        for cutovers in entries {
+            proposals.push(self.change(SwitchChange::NoteCutovers(cutovers)));
+        }
+        try_join_all(proposals).await.map(drop)
+    }
+
+    pub async fn change(&self, change: SwitchChange) -> Result<(), ApiError> {
         let command = Command::ChangeSwitch { route: self.request.route.clone(), id: self.switch.id, change };
         self.leading.handle.propose(&self.switch.started_by, command).await?;
         Ok(())
@@ -236,9 +258,12 @@ impl Outcome {
             if !is_covered || topic.leaving {
                 continue;
             }
-            loss = loss + state.checkpoint_lag(route, name) + handle.lag_beyond(route, name, topic);
+            loss = loss + handle.lag_beyond(route, name, topic);
             for (id, slot) in state.slots_of(route, name) {
                 let checkpoint = slot.checkpoint.as_deref();
+                let lag =
+                    checkpoint.map(|last| handle.without_opposite_copies(state, id, last.copied_until(), last.lag()));
+                loss = loss + lag.unwrap_or(Lag::UNKNOWN);
                 let next_offset = checkpoint.map(|checkpoint| checkpoint.copied_until()).or(slot.noted_offset.get());
                 positions.push(v1::SourcePosition {
                     topic: name.to_string(),
@@ -253,7 +278,10 @@ impl Outcome {
 }
 
 /// The response for a switch that has left the table.
-fn ended(handle: &LeaderHandle, request: &StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+async fn ended(api: &Api, handle: &LeaderHandle, request: &StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    if request.starts_rolling {
+        return rolling::ended(api, handle, request).await;
+    }
     let state = handle.state();
     lookup::route(&state, &request.route)?;
     if !is_switched(&state, &request.route, &request.topics) {

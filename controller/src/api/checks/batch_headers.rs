@@ -1,0 +1,41 @@
+//! Reads the headers of single batches, from many partitions at once. Blocks.
+
+use std::time::Duration;
+
+use common::config::ClusterConfig;
+use common::ids::TopicPartition;
+use common::reason::Side;
+use kafka::batch::Header;
+use kafka::client::batch_cursor::BatchCursor;
+use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
+use kafka::error::Error;
+
+use crate::leader::clusters::ClusterAccess;
+
+/// For all reads. Earlier CLIs wait ten seconds for a response.
+pub const READ_TIMEOUT: Duration = Duration::from_secs(8);
+/// Two batches of a megabyte from each of a thousand partitions.
+const BYTES_MAX: u64 = 2 << 30;
+
+/// The header of the batch at each offset, which must be below the high watermark. Includes open transactions. `None`
+/// if the offset is deleted.
+pub fn read(
+    access: &dyn ClusterAccess,
+    cluster: &ClusterConfig,
+    offsets: &[(&TopicPartition, i64)],
+) -> Result<Vec<Option<Header>>, Error> {
+    if offsets.is_empty() {
+        return Ok(Vec::new());
+    }
+    // Only the target side of a reader has an isolation level.
+    let reader = access.reader("switch", ReadClusters::Target(cluster, IsolationLevel::ReadUncommitted))?;
+    let budget = Budget { bytes: BYTES_MAX, run_timeout: Some(READ_TIMEOUT), ..Budget::default() };
+    let reads = offsets.iter().map(|(partition, offset)| read_one(&reader, partition, *offset));
+    reader.run(&budget, reads).into_iter().collect()
+}
+
+async fn read_one(reader: &Reader, partition: &TopicPartition, offset: i64) -> Result<Option<Header>, Error> {
+    let mut cursor = BatchCursor::new(offset..offset + 1);
+    let found = cursor.next_batch(async |offsets| reader.read(Side::Target, partition, offsets).await).await?;
+    Ok(found.map(|found| found.batch.header))
+}
