@@ -3,6 +3,7 @@
 use std::fmt;
 
 use common::plural::counted;
+use common::states::SwitchState;
 use proto::v1::{Route, SwitchInProgress};
 use serde::Serialize;
 
@@ -43,6 +44,7 @@ pub struct SwitchRow {
     started_at: String,
     started_by: String,
     detached: bool,
+    starts_rolling: bool,
 }
 
 impl From<SwitchInProgress> for SwitchRow {
@@ -54,26 +56,37 @@ impl From<SwitchInProgress> for SwitchRow {
             started_at: units::time(switch.started_ms),
             started_by: switch.started_by,
             detached: switch.detached,
+            starts_rolling: switch.starts_rolling,
         }
     }
 }
 
 impl SwitchRow {
-    /// A few words for a list of routes.
-    pub fn summary(&self) -> String {
-        match &self.topics[..] {
-            [] => format!("switching: {}", self.state),
-            [topic] => format!("switching topic {topic}: {}", self.state),
-            topics => format!("switching {}: {}", counted(topics.len(), "topic"), self.state),
-        }
+    pub fn is_rolling(&self) -> bool {
+        SwitchState::parse(&self.state) == Some(SwitchState::Rolling)
+    }
+
+    /// A few words for a list of routes. `None` if the state of the route says it.
+    pub fn summary(&self) -> Option<String> {
+        let verb = if self.starts_rolling { "starting to roll" } else { "switching" };
+        (!self.is_rolling()).then(|| match &self.topics[..] {
+            [] => format!("{verb}: {}", self.state),
+            [topic] => format!("{verb} topic {topic}: {}", self.state),
+            topics => format!("{verb} {}: {}", counted(topics.len(), "topic"), self.state),
+        })
     }
 }
 
 impl fmt::Display for SwitchRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { state, topics, back, started_at, started_by, detached } = self;
-        let detached = if *detached { " with --detach" } else { "" };
-        write!(f, "{state}, started at {started_at} by {started_by}{detached}; reverse route {back}")?;
+        let Self { state, topics, back, started_at, started_by, detached, starts_rolling } = self;
+        let flags = match (starts_rolling, detached) {
+            (true, true) => " with --rolling --detach",
+            (true, false) => " with --rolling",
+            (false, true) => " with --detach",
+            (false, false) => "",
+        };
+        write!(f, "{state}, started at {started_at} by {started_by}{flags}; reverse route {back}")?;
         if topics.is_empty() { Ok(()) } else { write!(f, "; topics: {}", topics.join(", ")) }
     }
 }

@@ -1,8 +1,10 @@
 //! A switch leaves routes, topics and partitions paused for good. JSON says `paused`, and people read `switched`.
+//! Likewise, JSON says `running` for both routes of a rolling switch, and people read `rolling`.
 
 use std::collections::BTreeMap;
 
-use proto::v1::GetStatusReply;
+use common::states::{RouteState, SwitchState};
+use proto::v1::{GetStatusReply, Route};
 
 pub const SWITCHED: &str = "switched";
 const PAUSED: &str = "paused";
@@ -10,6 +12,14 @@ const PAUSED: &str = "paused";
 /// The state for a table or a page.
 pub fn shown_state(state: &str, is_switched: bool) -> &str {
     if is_switched && state == PAUSED { SWITCHED } else { state }
+}
+
+/// The same for a route.
+pub fn shown_route_state(route: &Route) -> &str {
+    if RouteState::parse(&route.state) == Some(RouteState::Running) && !route.rolling_with.is_empty() {
+        return SwitchState::Rolling.name();
+    }
+    shown_state(&route.state, route.switched)
 }
 
 /// The number of partitions in each shown state.

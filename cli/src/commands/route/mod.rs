@@ -3,6 +3,7 @@
 pub mod flags;
 #[cfg(test)]
 mod flags_test;
+pub mod migration;
 mod neighbours;
 mod plan;
 mod recover;
@@ -28,8 +29,9 @@ use crate::output::failover::{LossFields, SwitchRow};
 use crate::output::failure::Failure;
 use crate::output::filtered::dropped_text;
 use crate::output::lag::LagFields;
+use crate::output::migration::MigrationFields;
 use crate::output::print::{self, Column, Row};
-use crate::output::switched::shown_state;
+use crate::output::switched::shown_route_state;
 use crate::output::{reason, units};
 use flags::{AddFlags, UpdateFlags};
 use neighbours::NeighbourRow;
@@ -70,7 +72,7 @@ enum Verb {
     /// List all routes
     #[command(visible_alias = "ls")]
     List,
-    /// Show a route, its settings and its topics
+    /// Show a route, its settings, its topics, and which applications still use its source
     Describe {
         /// Name of the route
         name: RouteName,
@@ -192,6 +194,9 @@ pub struct RouteRow {
     state: String,
     switched: bool,
     switches: Vec<SwitchRow>,
+    rolling_with: Option<String>,
+    #[serde(skip)]
+    shown_state: String,
     topics: u32,
     partitions: u32,
     #[serde(flatten)]
@@ -218,6 +223,8 @@ impl From<Route> for RouteRow {
             failover_loss: LossFields::of(&route),
             source_seen_at: route.source_seen_ms.map(units::time),
             spec: route.spec(),
+            shown_state: shown_route_state(&route).to_owned(),
+            rolling_with: units::given(route.rolling_with),
             name: route.name,
             source: route.source,
             target: route.target,
@@ -258,7 +265,7 @@ impl RouteRow {
     }
 
     fn trouble_cell(&self) -> String {
-        let mut parts: Vec<String> = self.switches.iter().map(SwitchRow::summary).collect();
+        let mut parts: Vec<String> = self.switches.iter().filter_map(SwitchRow::summary).collect();
         parts.extend(self.operator_pause().map(reason::paused));
         parts.extend(self.trouble.clone());
         parts.join("; ")
@@ -285,7 +292,7 @@ impl Row for RouteRow {
             self.source.clone(),
             self.target.clone(),
             self.spec.pool.to_string(),
-            shown_state(&self.state, self.switched).to_owned(),
+            self.shown_state.clone(),
             self.topics.to_string(),
             self.partitions.to_string(),
             self.lag_cell(),
@@ -303,6 +310,7 @@ struct RouteDetails {
     engine_reason: String,
     topic_list: Vec<TopicRow>,
     neighbours: Option<Vec<NeighbourRow>>,
+    migration: Option<MigrationFields>,
 }
 
 async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
@@ -365,14 +373,15 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
         route: route.into(),
         topic_list: topics(&fleet, request).await?,
         neighbours: neighbours::list(&fleet, name).await?,
+        migration: migration::read(&fleet, name.as_str()).await?,
     };
     print::object(fleet.format, &details, || {
-        let RouteDetails { route, engine_reason, topic_list, neighbours } = &details;
+        let RouteDetails { route, engine_reason, topic_list, neighbours, migration } = &details;
         let overview = [
             ("Name", route.name.clone()),
             ("Source", route.source.clone()),
             ("Target", route.target.clone()),
-            ("State", shown_state(&route.state, route.switched).to_owned()),
+            ("State", route.shown_state.clone()),
             ("Pause reason", route.operator_pause().unwrap_or_default().to_owned()),
             ("Trouble", route.trouble.clone().unwrap_or_default()),
             ("Group", route.group.clone()),
@@ -390,7 +399,9 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
         ];
         let switches = Vec::from_iter(route.switches.iter().map(|switch| ("Switch", switch.to_string())));
         let others = Vec::from_iter(neighbours.iter().flatten().map(NeighbourRow::line));
-        print::page_above(print::page(&[&overview[..], &options, &progress, &switches, &others].concat()), topic_list)
+        let page = print::page(&[&overview[..], &options, &progress, &switches, &others].concat());
+        let left_to_move = migration.as_ref().map(MigrationFields::text).unwrap_or_default();
+        format!("{}\n\n{left_to_move}", print::page_above(page, topic_list).trim_end())
     })
 }
 

@@ -43,6 +43,15 @@ fn a_switch_in_progress_is_in_the_table_and_in_json() {
 }
 
 #[test]
+fn a_rolling_switch_is_a_state_and_no_trouble() {
+    let switches = vec![SwitchInProgress { state: "rolling".into(), ..Default::default() }];
+    let route = Route { state: "running".into(), rolling_with: "back".into(), switches, ..Route::default() };
+    let cells = RouteRow::from(route.clone()).cells();
+    assert_eq!([&cells[4], cells.last().unwrap()], ["rolling", ""]);
+    assert_eq!(json_of(route)["state"], "running");
+}
+
+#[test]
 fn options_keep_their_json_types() {
     let row = json_of(Route { include: vec!["orders".into()], leave_topics: true, ..Route::default() });
     let expected = json!({

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use common::ids::{ClusterName, RouteName, TopicName};
 use controller::state::{Risk, SwitchPlan};
+use proto::v1::Route;
 
 #[derive(clap::Args)]
 pub struct SwitchArgs {
@@ -29,6 +30,12 @@ pub struct SwitchArgs {
     /// Switch at once, although records may be missing: for a source that is lost
     #[arg(long, conflicts_with = "wait")]
     pub now: bool,
+    /// With --now on a terminal: do not ask if the source still responds
+    #[arg(long, requires = "now")]
+    pub yes: bool,
+    /// Copy in both directions, so that applications can move one by one; a switch without this flag ends that
+    #[arg(long, conflicts_with_all = ["now", "cancel"])]
+    pub rolling: bool,
     /// Switch although a check has found that records can be lost or skipped
     #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = risk_parser())]
     pub accept: Vec<Risk>,
@@ -38,12 +45,18 @@ pub struct SwitchArgs {
     /// Return at once, and let the leader switch as soon as the checks pass
     #[arg(long, conflicts_with_all = ["wait", "dry_run"])]
     pub detach: bool,
-    /// End a switch in progress, and resume what it has paused
-    #[arg(long, conflicts_with_all = ["back", "wait", "now", "accept", "dry_run", "detach"])]
+    /// End a switch in progress, and resume what it has paused; without one, end a rolling switch at the source
+    #[arg(long, conflicts_with = "back")]
     pub cancel: bool,
 }
 
 impl SwitchArgs {
+    pub fn selects(&self, route: &Route) -> bool {
+        let clusters = self.from.as_ref().zip(self.to.as_ref());
+        self.name.as_ref().is_some_and(|name| route.name == name.as_str())
+            || clusters.is_some_and(|(from, to)| route.source == from.as_str() && route.target == to.as_str())
+    }
+
     pub fn plan(&self, back: RouteName) -> SwitchPlan {
         SwitchPlan {
             topics: self.topic.iter().cloned().collect(),
@@ -51,6 +64,7 @@ impl SwitchArgs {
             now: self.now,
             accepted: self.accept.iter().copied().collect(),
             detached: self.detach,
+            rolling: self.rolling,
         }
     }
 }
@@ -72,6 +86,7 @@ fn help(risk: Risk) -> &'static str {
         Risk::SharedTarget => "Another route writes a target topic, and its records would be copied to the source",
         Risk::FedSource => "Another route writes a source topic, and its records would stay there",
         Risk::OpenTransactions => "An open transaction at the target blocks consumers with read_committed",
+        Risk::RepeatedRecords => "A group would read stranded records that were recovered or dismissed",
         Risk::StaleKeys => "The target has keys that the source has deleted",
         Risk::MissingSchemas => {
             "Schemas, their settings or keys are missing, different or unknown at the target, or copies have wrong ids"

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use common::command;
 use common::ids::TopicName;
 use common::lag::Lag;
 use common::plural::counted;
@@ -17,13 +18,14 @@ use proto::v1::{AdvanceSwitchReply, AdvanceSwitchRequest, CancelSwitchRequest, C
 use tokio::time::sleep;
 use tonic::{Code, Response};
 
+use super::confirm;
 use super::observe::POLL_INTERVAL;
 use super::older_fleet::{self, OlderFleet};
 use super::report::{Ending, Report, lag_of};
-use super::select::Selected;
+use super::select::{Selected, forward_route};
 use crate::client::{Admin, Fleet};
 use crate::output::estimate::Estimate;
-use crate::output::failure::Failure;
+use crate::output::failure::{Exit, Failure};
 use crate::output::fit::{Part, Rank};
 use crate::output::live::Progress;
 use crate::output::{self, grouped};
@@ -48,7 +50,7 @@ pub async fn run(fleet: &Fleet, selected: Vec<Selected>, wait: Duration) -> Vec<
             continue;
         }
         join_all(open.iter_mut().map(|switch| switch.advance(waits_for_all))).await;
-        if open.iter().all(|switch| switch.ending.is_none() && matches!(switch.obstacle(), Some(Obstacle::Ready(_)))) {
+        if waits_for_all && open.iter().all(|switch| switch.ending.is_none() && switch.is_ready()) {
             waits_for_all = false;
         } else if open.iter().all(|switch| switch.ending.is_none() && switch.obstacle().is_some()) {
             let lag: Lag = open.iter().filter_map(|switch| switch.reply.as_ref()).map(lag_of).sum();
@@ -116,6 +118,11 @@ impl<'a> Switch<'a> {
     async fn try_start(&mut self) -> Result<Option<Ending>, Failure> {
         let Selected { route, plan, validity, .. } = &self.selected;
         if validity.clone()? == Validity::Done {
+            if self.selected.starts_rolling() {
+                // The steps only wait until both routes copy.
+                self.cancels_on_failure = false;
+                return Ok(plan.detached.then_some(Ending::Detached));
+            }
             older_fleet::complete_earlier_switch(self.fleet, &self.selected).await?;
             return Ok(Some(Ending::SwitchedBefore));
         }
@@ -127,28 +134,35 @@ impl<'a> Switch<'a> {
             now: plan.now,
             accept: names(&plan.accepted),
             detach: plan.detached,
+            rolling: plan.rolling,
         };
         let call = async |mut admin: Admin, context| match admin
             .start_switch(StartSwitchRequest { context: Some(context), ..request.clone() })
             .await
         {
-            Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
+            Err(status) if status.code() == Code::Unimplemented && !request.rolling => Ok(Response::new(None)),
             response => Ok(response?.map(Some)),
         };
         let Some(reply) = self.fleet.client.change(FIND_OUT, call).await? else {
             self.older_fleet = Some(OlderFleet::start(self.fleet, &self.selected).await?);
             return Ok(None);
         };
+        if plan.rolling && !reply.rolling {
+            cancel(self.fleet, &route.name, &plan.topics).await?;
+            return Err(Failure::failed(
+                "--rolling: the leader runs an earlier release; upgrade all controllers first",
+            ));
+        }
         let state = SwitchState::parse(&reply.state);
         if state == Some(SwitchState::Done) {
             return Ok(Some(Ending::SwitchedBefore));
         }
-        self.cancels_on_failure = state == Some(SwitchState::Draining);
+        self.cancels_on_failure = state == Some(SwitchState::Draining) || plan.rolling;
         Ok(plan.detached.then_some(Ending::Detached))
     }
 
     async fn advance(&mut self, keep_draining: bool) {
-        let reply = match self.step(keep_draining).await {
+        let mut reply = match self.step(keep_draining).await {
             Ok(reply) => reply,
             Err(failure) => {
                 self.ending = Some(self.interrupted(failure));
@@ -156,11 +170,21 @@ impl<'a> Switch<'a> {
             }
         };
         let state = SwitchState::parse(&reply.state);
+        confirm::warn_if_source_responds(&mut self.selected, &reply);
+        let is_rolling = state == Some(SwitchState::Rolling);
+        if is_rolling
+            && reply.checks.is_empty()
+            && let Some(earlier) = self.reply.take()
+        {
+            // The leader has forgotten them with the start.
+            reply.checks = earlier.checks;
+            reply.notes.extend(earlier.notes);
+        }
         let is_paused = state == Some(SwitchState::Paused);
         if is_paused && self.selected.plan.now {
             self.cancels_on_failure = false;
         }
-        self.paused_since = is_paused.then(|| self.paused_since.unwrap_or_else(Instant::now));
+        self.paused_since = (is_paused || is_rolling).then(|| self.paused_since.unwrap_or_else(Instant::now));
         let deadline = self
             .paused_since
             .map_or(self.draining_deadline, |since| self.draining_deadline.max(since + PAUSED_TIMEOUT));
@@ -168,17 +192,14 @@ impl<'a> Switch<'a> {
         self.reply = Some(reply);
         match (state, obstacle) {
             (Some(SwitchState::Done), _) => self.ending = Some(Ending::Switched),
+            (Some(SwitchState::Rolling), None) => self.ending = Some(Ending::Rolling),
             (Some(SwitchState::Cancelled), _) => {
                 let text = "another command has cancelled the switch: see `replisome event list`";
                 self.ending = Some(Ending::Failed(Failure::conflict(text)));
             }
             (_, Some(Obstacle::Refusal(why))) => self.give_up(&why).await,
             (_, Some(Obstacle::WaitingFor(what))) if Instant::now() > deadline => {
-                let remedy = if is_paused || self.selected.plan.now {
-                    "repeat the command after a look at `replisome status`, if necessary with a longer --wait"
-                } else {
-                    "stop all producers and consumers, then repeat the command; if the source is lost, add --now"
-                };
+                let remedy = self.remedy_for_timeout(is_paused);
                 self.give_up(&format!("{what}; {remedy}")).await;
             }
             (_, Some(Obstacle::WaitingFor(what))) if what != self.told => {
@@ -200,13 +221,38 @@ impl<'a> Switch<'a> {
                 name: route.name.clone(),
                 topics: names(&plan.topics),
                 keep_draining,
+                rolling: plan.rolling,
             };
             admin.advance_switch(request).await
         };
         self.fleet.client.change(FIND_OUT, call).await
     }
 
+    fn remedy_for_timeout(&self, is_paused: bool) -> String {
+        let Selected { route, plan, .. } = &self.selected;
+        if is_paused || plan.now || plan.rolling {
+            return "repeat the command after a look at `replisome status`, if necessary with a longer --wait"
+                .to_owned();
+        }
+        let Some(forward) = forward_route(route) else {
+            return "stop all producers and consumers, then repeat the command; if the source is lost, add --now"
+                .to_owned();
+        };
+        format!(
+            "the rolling switch continues: move the producers to cluster {}, stop those of one-way topics, and repeat the \
+             command; if cluster {} is lost, add --now; to see what is left: {}",
+            route.target,
+            route.source,
+            command!("replisome route describe {}", forward)
+        )
+    }
+
     async fn give_up(&mut self, why: &str) {
+        if self.is_rolling() {
+            let text = format!("the rolling switch has started, but move no producer yet: {why}");
+            self.ending = Some(Ending::Failed(Failure::new(Exit::TimedOut, text)));
+            return;
+        }
         let Selected { route, plan, .. } = &self.selected;
         let cancelled = match &mut self.older_fleet {
             _ if !self.cancels_on_failure => Err(Failure::conflict(why)),
@@ -220,10 +266,30 @@ impl<'a> Switch<'a> {
     }
 
     fn interrupted(&self, failure: Failure) -> Ending {
-        let to_end = if self.older_fleet.is_some() { "resume it" } else { "end the switch with --cancel" };
+        let Selected { route, plan, .. } = &self.selected;
+        if plan.rolling {
+            let line = "the leader resumes what was paused; repeat the command before you move a producer";
+            return Ending::Failed(failure.with_lines([line.to_owned()]));
+        }
+        let to_end = match &self.older_fleet {
+            Some(_) => "resume it".to_owned(),
+            None if route.rolling_with.is_empty() => "end the switch with --cancel".to_owned(),
+            None => {
+                format!("copy in both directions again: {}", command!("replisome route switch {} --cancel", route.name))
+            }
+        };
         Ending::Failed(failure.with_lines([format!(
             "what was paused stays paused: correct the cause and repeat the command, or {to_end}"
         )]))
+    }
+
+    fn is_rolling(&self) -> bool {
+        self.reply.as_ref().and_then(|reply| SwitchState::parse(&reply.state)) == Some(SwitchState::Rolling)
+    }
+
+    /// Whether the other routes of a site need not wait for it.
+    fn is_ready(&self) -> bool {
+        self.is_rolling() || matches!(self.obstacle(), Some(Obstacle::Ready(_)))
     }
 
     fn obstacle(&self) -> Option<&Obstacle> {

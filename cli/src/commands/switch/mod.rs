@@ -5,23 +5,27 @@
 //!        └── --dry-run ──> observe        └── refused, or too late: CancelSwitch
 //! ```
 //!
+//! `--cancel` of a rolling switch is a switch of its reverse route.
+//!
 //! The leader judges and executes each step, and the table has the state. So the command can be repeated after an
 //! interruption. For a fleet without data format 12, `older_fleet` executes the same steps.
 
 mod args;
+mod cancel;
+mod confirm;
 mod drive;
 mod observe;
 mod older_fleet;
 mod report;
 mod select;
 
+use controller::state::stored::TARGETS;
 use controller::switch::request::Validity;
 use futures_util::future::try_join_all;
 use proto::v1::ListControllersRequest;
 
-use crate::client::{Admin, Fleet, check_leader};
+use crate::client::{Admin, Fleet, check_format, check_leader};
 use crate::output::failure::Failure;
-use crate::output::print;
 use report::{Ending, Report};
 use select::Selected;
 
@@ -30,8 +34,17 @@ pub use observe::{dry_run, observe_route};
 
 pub async fn switch(mut fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
     check_leader(&fleet).await?;
-    if args.cancel {
-        return cancel(&fleet, &args).await;
+    if args.rolling {
+        // An earlier release would ignore the flag, and switch.
+        check_format(&fleet, "rolling", TARGETS).await?;
+    }
+    let mut selected = if args.cancel {
+        cancel::reverse_switches(&fleet, &args).await?
+    } else {
+        select::switches(&fleet, &args).await?
+    };
+    if selected.is_empty() {
+        return cancel::switches_in_progress(&fleet, &args).await;
     }
     if !args.now && !args.dry_run {
         // The wait outlasts the controllers that were given. A failover does not wait for the list of a lost one.
@@ -39,10 +52,10 @@ pub async fn switch(mut fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
         let controllers = fleet.client.read(call).await?.controllers;
         fleet.client.learn(&controllers);
     }
-    let selected = select::switches(&fleet, &args).await?;
     let reports = if args.dry_run {
         try_join_all(selected.into_iter().map(|selected| rehearse(&fleet, selected))).await?
     } else {
+        confirm::failover(&fleet, &args, &mut selected).await?;
         drive::run(&fleet, selected, args.wait).await
     };
     report::print(fleet.format, &args, reports)
@@ -51,26 +64,13 @@ pub async fn switch(mut fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
 async fn rehearse(fleet: &Fleet, selected: Selected) -> Result<Report, Failure> {
     match selected.validity.clone() {
         Ok(Validity::Open) => {}
+        Ok(Validity::Done) if selected.starts_rolling() => {
+            return Ok(Report::without_checks(selected, Ending::Rolling));
+        }
         Ok(Validity::Done) => return Ok(Report::without_checks(selected, Ending::SwitchedBefore)),
         Err(failure) => return Ok(Report::without_checks(selected, Ending::Failed(failure))),
     }
     let (reply, refusal) = observe::judge(fleet, &selected.route.name, &selected.plan).await?;
     let refused = |why| Ending::Failed(Failure::conflict(format!("{why}; nothing was changed")));
     Ok(Report { selected, reply: Some(reply), ending: refusal.map_or(Ending::Ready, refused) })
-}
-
-async fn cancel(fleet: &Fleet, args: &SwitchArgs) -> Result<(), Failure> {
-    let (routes, _) = select::routes(fleet, args).await?;
-    let mut total = proto::v1::ChangeReply { existed: true, ..Default::default() };
-    let mut cancelled = Vec::new();
-    for route in routes.iter().filter(|route| args.name.is_some() || !route.switched) {
-        let reply = drive::cancel(fleet, &route.name, &args.topic).await?;
-        total.revision = reply.revision;
-        if !reply.existed {
-            total.existed = false;
-            cancelled.push(route.name.as_str());
-        }
-    }
-    let done = format!("switch of route {} cancelled", cancelled.join(", "));
-    print::change(fleet.format, &total, &done, "no switch is in progress")
 }

@@ -1,9 +1,8 @@
 //! Judges a switch by the leader's lists, and changes nothing.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use common::ids::TopicName;
 use common::states::SwitchState;
 use controller::state::SwitchPlan;
 use controller::switch::{Check, Listing, Machine, Observation, readiness, refusal};
@@ -26,11 +25,11 @@ pub async fn judge(
     plan: &SwitchPlan,
 ) -> Result<(AdvanceSwitchReply, Option<String>), Failure> {
     let observed = Observation::of(&listing(fleet, route).await?, plan);
-    let clusters = check_clusters(fleet, route, &plan.topics).await?;
-    let refusal = refusal(&readiness(&observed, &clusters, plan));
-    let mut machine = Machine::default();
-    machine.on_cluster_checks(clusters, Instant::now());
-    Ok((machine.report(SwitchState::Done, None, plan, observed), refusal))
+    let clusters = check_clusters(fleet, route, plan).await?;
+    let checks = readiness(&observed, &clusters, plan);
+    let refusal = refusal(&checks);
+    let reply = Machine::default().report(SwitchState::Done, None, plan, observed);
+    Ok((AdvanceSwitchReply { checks: checks.into_iter().map(Into::into).collect(), ..reply }, refusal))
 }
 
 /// The checks for the console. The clusters are checked only with `may_ask_clusters`, because that needs the role operator.
@@ -38,7 +37,7 @@ pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Re
     let name = &route.name;
     let observed = observe_route(fleet, route).await?;
     let clusters = if may_ask_clusters {
-        check_clusters(fleet, name, &BTreeSet::new()).await?
+        check_clusters(fleet, name, &whole_route(route)?).await?
     } else {
         unchecked("only for an operator who may switch")
     };
@@ -57,7 +56,14 @@ pub async fn observe_route(fleet: &Fleet, route: &Route) -> Result<Observation, 
 fn whole_route(route: &Route) -> Result<SwitchPlan, Failure> {
     // The checks do not depend on the name of the reverse route.
     let back = route.name.parse().map_err(Failure::failed)?;
-    Ok(SwitchPlan { topics: BTreeSet::new(), back, now: false, accepted: BTreeSet::new(), detached: false })
+    Ok(SwitchPlan {
+        topics: BTreeSet::new(),
+        back,
+        now: false,
+        accepted: BTreeSet::new(),
+        detached: false,
+        rolling: false,
+    })
 }
 
 pub async fn listing(fleet: &Fleet, name: &str) -> Result<Listing, Failure> {
@@ -79,13 +85,13 @@ async fn listing_with(fleet: &Fleet, route: Route, partitions: Vec<Assignment>) 
     Ok(Listing { route, topics, partitions, groups })
 }
 
-pub async fn check_clusters(
-    fleet: &Fleet,
-    route: &str,
-    topics: &BTreeSet<TopicName>,
-) -> Result<Vec<RouteCheck>, Failure> {
-    let request =
-        CheckRouteRequest { name: route.to_owned(), topics: topics.iter().map(ToString::to_string).collect() };
+pub async fn check_clusters(fleet: &Fleet, route: &str, plan: &SwitchPlan) -> Result<Vec<RouteCheck>, Failure> {
+    let request = CheckRouteRequest {
+        name: route.to_owned(),
+        topics: plan.topics.iter().map(ToString::to_string).collect(),
+        rolling: plan.rolling,
+        back: plan.back.to_string(),
+    };
     let call = async |mut admin: Admin| match admin.check_route(request.clone()).await {
         Err(status) if status.code() == Code::Unimplemented => {
             Ok(Response::new(CheckRouteReply { checks: unchecked("after all controllers are upgraded") }))

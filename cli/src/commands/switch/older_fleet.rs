@@ -61,7 +61,7 @@ impl OlderFleet {
         match step {
             Step::Stay(why) => obstacle = Some(why),
             Step::CheckClusters => {
-                self.machine.on_cluster_checks(check_clusters(fleet, &route.name, &plan.topics).await?, Instant::now())
+                self.machine.on_cluster_checks(check_clusters(fleet, &route.name, plan).await?, Instant::now())
             }
             Step::Pause if keep_draining => obstacle = Some(Obstacle::Ready(true)),
             Step::Pause => {

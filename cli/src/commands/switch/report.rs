@@ -4,13 +4,14 @@ use common::command;
 use common::failover::{UNCOUNTED, qualifier};
 use common::lag::Lag;
 use common::plural::{counted_with, listed};
+use controller::condition::Code;
 use controller::state::Risk;
 use controller::switch::Check;
 use proto::v1::{AdvanceSwitchReply, SourcePosition};
 use serde::Serialize;
 
 use super::args::SwitchArgs;
-use super::select::Selected;
+use super::select::{Selected, forward_route};
 use crate::output::failure::Failure;
 use crate::output::print::{self, Column, Format, Row};
 use crate::output::{self, grouped, prose, units};
@@ -25,6 +26,8 @@ pub struct Report {
 pub enum Ending {
     Switched,
     SwitchedBefore,
+    /// Both routes copy.
+    Rolling,
     /// The leader continues.
     Detached,
     /// A dry run has found no obstacle.
@@ -49,12 +52,15 @@ pub fn print(format: Format, args: &SwitchArgs, reports: Vec<Report>) -> Result<
         }
     }
     let Some(failure) = combined_failure(args, &reports) else { return Ok(()) };
-    if !args.dry_run || reports.iter().all(|report| report.reply.is_none()) {
+    if !args.dry_run || args.rolling || reports.iter().all(|report| report.reply.is_none()) {
         return Err(failure);
     }
     if reports.iter().filter(|report| report.failure().is_some()).all(Report::waits_only_for_traffic) {
-        let text = "only traffic is in the way, so the switch passes when the applications have stopped; nothing was \
-                    changed";
+        let is_rolling = reports.iter().all(|report| !report.selected.route.rolling_with.is_empty());
+        let verb = if is_rolling { "moved" } else { "stopped" };
+        let text = format!(
+            "only traffic is in the way, so the switch passes when the applications have {verb}; nothing was changed"
+        );
         return Err(Failure { label: "would wait", ..Failure::new(failure.exit, text) });
     }
     Err(failure.with_lines(["more than traffic is in the way".to_owned()]))
@@ -107,7 +113,11 @@ impl Report {
         for note in self.reply.iter().flat_map(|reply| &reply.notes) {
             output::note(format!("note: {note}"));
         }
-        for line in [self.ending_text(), self.loss_text()].into_iter().flatten().filter(|_| format == Format::Table) {
+        for line in [self.ending_text(), self.loss_text(), self.next_step()]
+            .into_iter()
+            .flatten()
+            .filter(|_| format == Format::Table)
+        {
             output::result(prose::wrap(&format!("{prefix}{line}"), "", prose::terminal_width()))?;
         }
         Ok(())
@@ -120,10 +130,21 @@ impl Report {
         let what = match self.ending {
             Ending::Switched => "switched",
             Ending::SwitchedBefore => "switched before",
+            Ending::Rolling => {
+                let mut checks = self.reply.iter().flat_map(|reply| &reply.checks);
+                let has_one_way = checks.any(|check| Code::parse(&check.code) == Some(Code::OneWayTopics));
+                let exception = if has_one_way { ", except those of the one-way topics above" } else { "" };
+                return Some(format!(
+                    "rolling: routes {} and {} copy in both directions{topics}; producers can move to cluster {cluster} one \
+                     by one{exception}",
+                    route.name, plan.back
+                ));
+            }
             Ending::Detached => {
                 let describe = command!("replisome route describe {}", route.name);
+                let state = if plan.rolling { "rolling" } else { "done" };
                 return Some(format!(
-                    "switch started: use cluster {cluster}{topics} only when it is done; see {describe}"
+                    "switch started: use cluster {cluster}{topics} only when it is {state}; see {describe}"
                 ));
             }
             Ending::Ready | Ending::Failed(_) => return None,
@@ -132,6 +153,33 @@ impl Report {
             "{what}: use cluster {cluster}{topics} now; route {} copies new records to the other cluster",
             plan.back
         ))
+    }
+
+    /// What follows the start or the planned end of a rolling switch.
+    fn next_step(&self) -> Option<String> {
+        let Selected { route, plan, .. } = &self.selected;
+        match self.ending {
+            Ending::Ready if plan.rolling => Some("ready: to start, repeat the command without --dry-run".to_owned()),
+            Ending::Rolling => {
+                let move_group = command!("replisome group move GROUP --route {} --to {}", route.name, route.target);
+                let groups = if route.groups.is_empty() {
+                    String::new()
+                } else {
+                    format!("move consumers first: {move_group}; ")
+                };
+                Some(format!(
+                    "{groups}to see what is left: {}; when no producer writes to cluster {}, finish: {}",
+                    command!("replisome route describe {}", route.name),
+                    route.source,
+                    command!("replisome route switch {}", route.name).with("--topic", &plan.topics)
+                ))
+            }
+            Ending::Switched if !plan.now => Some(format!(
+                "to compare the clusters: {}",
+                command!("replisome verify --route {}", forward_route(route)?)
+            )),
+            _ => None,
+        }
     }
 
     /// What a failover has left behind, or would.
@@ -187,6 +235,7 @@ impl Report {
             result: match self.ending {
                 Ending::Switched => "switched",
                 Ending::SwitchedBefore => "switched-before",
+                Ending::Rolling => "rolling",
                 Ending::Detached => "started",
                 Ending::Ready => "ready",
                 Ending::Failed(_) => "failed",

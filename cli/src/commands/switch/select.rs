@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use super::args::SwitchArgs;
 use super::observe::POLL_INTERVAL;
 use crate::client::{self, Fleet};
-use crate::output;
 use crate::output::failure::{Exit, Failure};
+use crate::output::{self, units};
 
 /// The switch of one route.
 pub struct Selected {
@@ -22,6 +22,21 @@ pub struct Selected {
     pub plan: SwitchPlan,
     pub has_reverse: bool,
     pub validity: Result<Validity, Failure>,
+    /// Whether the operator was told that the source of this failover responds.
+    pub has_warned: bool,
+}
+
+impl Selected {
+    /// Among the routes of a site, a switched one is left alone.
+    pub fn starts_rolling(&self) -> bool {
+        self.plan.rolling && !self.route.switched
+    }
+}
+
+/// The route that has started the rolling switch of which this is either route.
+pub fn forward_route(route: &Route) -> Option<&str> {
+    let forward = if request::rolling_switch(route).is_some() { &route.name } else { &route.rolling_with };
+    (!forward.is_empty()).then_some(forward.as_str())
 }
 
 pub async fn switches(fleet: &Fleet, args: &SwitchArgs) -> Result<Vec<Selected>, Failure> {
@@ -74,10 +89,20 @@ async fn check(fleet: &Fleet, args: &SwitchArgs, route: Route, all: &[Route]) ->
     let back = reverse_name(args, &route, all);
     let invalid = |error| Failure::usage(format!("the reverse route of {}: {error}; name it with --back", route.name));
     let plan = args.plan(back.parse().map_err(invalid)?);
+    with_plan(fleet, args, route, plan, all).await
+}
+
+pub async fn with_plan(
+    fleet: &Fleet,
+    args: &SwitchArgs,
+    route: Route,
+    plan: SwitchPlan,
+    all: &[Route],
+) -> Result<Selected, Failure> {
     let rows = async |route: &Route| {
         Ok::<_, Failure>(RouteRows { route: route.clone(), topics: client::topics(fleet, &route.name).await? })
     };
-    let reverse = match all.iter().find(|other| other.name == back) {
+    let reverse = match all.iter().find(|other| other.name == plan.back.as_str()) {
         Some(reverse) => Some(rows(reverse).await?),
         None => None,
     };
@@ -88,7 +113,7 @@ async fn check(fleet: &Fleet, args: &SwitchArgs, route: Route, all: &[Route]) ->
         Err(Mismatch::NotFound(text)) => Err(Failure::new(Exit::NotFound, text)),
         Err(Mismatch::Conflict(text)) => Err(Failure::conflict(text)),
     };
-    Ok(Selected { route, plan, has_reverse: reverse.is_some(), validity })
+    Ok(Selected { route, plan, has_reverse: reverse.is_some(), validity, has_warned: false })
 }
 
 /// `--from` takes no `--back`, so each route keeps the reverse route of its earlier switches.
@@ -97,5 +122,6 @@ fn reverse_name(args: &SwitchArgs, route: &Route, all: &[Route]) -> String {
     let partner = all.iter().find(is_partner).filter(|_| args.name.is_none()).map(|partner| partner.name.clone());
     let in_progress = route.switches.first().map(|switch| switch.back.clone());
     let given = args.back.as_ref().map(ToString::to_string);
-    given.or(in_progress).or(partner).unwrap_or_else(|| reverse::default_name(&route.name))
+    let rolling = units::given(route.rolling_with.clone());
+    given.or(rolling).or(in_progress).or(partner).unwrap_or_else(|| reverse::default_name(&route.name))
 }

@@ -8,7 +8,7 @@ use super::parts::{self, message, state, table};
 use super::{Page, View, route, topology};
 use crate::commands::console::request::query::{Part, Query, Window, link};
 use crate::output::failover::SwitchRow;
-use crate::output::switched::{SWITCHED, shown_partitions, shown_state};
+use crate::output::switched::{SWITCHED, shown_partitions, shown_route_state};
 use crate::output::{grouped, units};
 
 pub fn page(
@@ -84,8 +84,10 @@ fn routes(view: View<'_>, routes: &Part<&Route>, history: &[RouteHistory]) -> Ma
                 small { (route.source) " → " (route.target) }
             }
             td {
-                (state(shown_state(&route.state, route.switched)))
-                @for switch in &route.switches { small { (SwitchRow::from(switch.clone()).summary()) } }
+                (state(shown_route_state(route)))
+                @for summary in route.switches.iter().filter_map(|switch| SwitchRow::from(switch.clone()).summary()) {
+                    small { (summary) }
+                }
             }
             td .number { (grouped(route.topics.into())) }
             td .number { (grouped(route.partitions.into())) }

@@ -44,7 +44,7 @@ pub fn message(message: &str) -> Markup {
 /// A state in words. The colour only repeats it.
 pub fn state(word: &str) -> Markup {
     let tone = match word {
-        "running" | "replicating" | "assigned" | "live" | "leader" | "follower" | "synced" | "ok" => "good",
+        "running" | "rolling" | "replicating" | "assigned" | "live" | "leader" | "follower" | "synced" | "ok" => "good",
         "failing" | "failed" | "lost" | "unreachable" | "incomplete" | "stop" => "bad",
         "waiting" | "suspect" | "unassigned" | "candidate" | "no quorum" | "ahead" | "wait" | "warning" => "warn",
         _ => "plain",

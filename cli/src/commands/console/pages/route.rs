@@ -11,7 +11,7 @@ use crate::commands::console::request::action::Action;
 use crate::commands::console::request::query::{Part, link};
 use crate::output::failover::SwitchRow;
 use crate::output::filtered::dropped_text;
-use crate::output::switched::shown_state;
+use crate::output::switched::{shown_route_state, shown_state};
 use crate::output::{grouped, units};
 
 pub fn page(
@@ -26,12 +26,13 @@ pub fn page(
     let is_paused = RouteState::parse(&route.state) == Some(RouteState::Paused);
     let action = if is_paused { Action::Resume(name.clone()) } else { Action::Pause(name.clone()) };
     let beside = html! {
-        (state(shown_state(&route.state, route.switched)))
+        (state(shown_route_state(route)))
         span .aside { (route.source) " → " (route.target) " · pool " (route.pool) }
         nav .jumps aria-label="Sections" {
             a href="#topics" { "Topics" }
             a href="#groups" { "Groups" }
             a href="#switch" { "Switch" }
+            a href=(link("migration", &[("route", name)])) { "Left to move" }
             a href=(link("events", &[("route", name)])) { "Events" }
         }
         @if !route.switched && !route.is_leaving() { (parts::button(view, &action)) }
@@ -79,7 +80,8 @@ fn switches(route: &Route) -> Markup {
     html! {
         div #switches hidden[route.switches.is_empty()] {
             @for switch in route.switches.iter().cloned().map(SwitchRow::from) {
-                p .notice.warn { strong { "Switch in progress: " } (parts::text(&switch.to_string())) }
+                @let tone = if switch.is_rolling() { "plain" } else { "warn" };
+                p .notice.(tone) { strong { "Switch in progress: " } (parts::text(&switch.to_string())) }
             }
         }
     }

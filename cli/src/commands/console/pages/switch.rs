@@ -1,7 +1,8 @@
 //! Whether a switch would be safe, as `replisome route switch --dry-run` prints it.
 
+use controller::switch::request::rolling_switch;
 use controller::switch::{Check, Verdict};
-use maud::html;
+use maud::{Markup, html};
 use proto::v1::Route;
 
 use super::{Page, parts};
@@ -11,11 +12,13 @@ use crate::commands::console::request::query::link;
 const CHECKS_MAX: usize = 100;
 
 pub fn page(route: &Route, checks: &[Check]) -> Page {
+    let is_rolling = !route.rolling_with.is_empty();
     let (tone, verdict) = match checks.iter().map(|check| check.result).min() {
         None => ("plain", "This route was switched already."),
         Some(Verdict::Stop) => ("bad", "A switch would be refused: it could lose or skip records."),
         Some(Verdict::Wait) => ("warn", "A switch would wait until everything is at the target."),
         Some(Verdict::Accepted | Verdict::Warning) => ("warn", "Nothing below stops a switch, but read the warnings."),
+        Some(Verdict::Ok) if is_rolling => ("good", "A switch would be safe once the producers have moved."),
         Some(Verdict::Ok) => ("good", "A switch would be safe once the producers have stopped."),
     };
     let mut checks = Vec::from_iter(checks);
@@ -24,6 +27,7 @@ pub fn page(route: &Route, checks: &[Check]) -> Page {
         (parts::heading(&[(&route.name, link("route", &[("route", &route.name)]))], "Switch", html! {}))
         section #switch {
             h2 { "Switch to " (route.target) }
+            @if is_rolling { (rolling(route)) }
             p .notice.(tone) { (verdict) }
             @if !checks.is_empty() {
                 div .table tabindex="0" {
@@ -41,4 +45,16 @@ pub fn page(route: &Route, checks: &[Check]) -> Page {
         }
     };
     Page { title: format!("Switch {}", route.name), is_live: false, content }
+}
+
+fn rolling(route: &Route) -> Markup {
+    let forward = if rolling_switch(route).is_some() { &route.name } else { &route.rolling_with };
+    html! {
+        p #rolling {
+            (parts::state("rolling")) " This route and "
+            a href=(link("route", &[("route", &route.rolling_with)])) { (route.rolling_with) }
+            " copy in both directions. To finish: " code { "replisome route switch " (forward) }
+            ". To take it back: " code { "replisome route switch " (forward) " --cancel" } "."
+        }
+    }
 }

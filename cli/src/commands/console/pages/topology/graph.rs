@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::lag::Lag;
-use common::states::{RouteState, Severity};
+use common::states::{RouteState, Severity, SwitchState};
 use proto::v1::{Route, TopologyCluster};
 
 use super::layout::Edge;
@@ -107,7 +107,13 @@ impl Health {
     fn of(view: View<'_>, route: &Route) -> Self {
         let of_state = match RouteState::parse(&route.state) {
             Some(RouteState::Failing) => Self::Warning,
-            _ if !route.switches.is_empty() => Self::Switching,
+            _ if route
+                .switches
+                .iter()
+                .any(|switch| SwitchState::parse(&switch.state) != Some(SwitchState::Rolling)) =>
+            {
+                Self::Switching
+            }
             _ if route.switched => Self::Switched,
             Some(RouteState::Starting) => Self::Starting,
             Some(RouteState::Running) => Self::Running,

@@ -1,0 +1,123 @@
+//! `--cancel`: ends the switches in progress. If there is none, it ends a rolling switch at the source.
+
+use std::collections::BTreeSet;
+
+use common::command;
+use common::ids::TopicName;
+use common::states::SwitchState;
+use controller::state::SwitchPlan;
+use controller::switch::request::rolling_switch;
+use proto::v1::{ChangeReply, Route, Topic};
+
+use super::args::SwitchArgs;
+use super::drive;
+use super::select::{self, Selected};
+use crate::client::{self, Fleet};
+use crate::output::failure::Failure;
+use crate::output::{self, print};
+
+/// The switches of reverse routes that the command means. Empty if it means the switches in progress.
+pub async fn reverse_switches(fleet: &Fleet, args: &SwitchArgs) -> Result<Vec<Selected>, Failure> {
+    let all = client::routes(fleet).await?;
+    let meant = Vec::from_iter(all.iter().filter(|route| args.selects(route)));
+    // The leader cancels them for a failover.
+    if !args.now && meant.iter().any(|route| has_switch_in_progress(route, &args.topic)) {
+        return Ok(Vec::new());
+    }
+    let mut selected = Vec::new();
+    for route in meant.into_iter().filter(|route| rolling_switch(route).is_some()) {
+        let Some(reverse) = all.iter().find(|other| other.name == route.rolling_with) else { continue };
+        let Some(topics) = reverse_topics(&client::topics(fleet, &reverse.name).await?, &args.topic)? else { continue };
+        let plan = SwitchPlan { topics, ..args.plan(route.name.parse().map_err(Failure::failed)?) };
+        selected.push(select::with_plan(fleet, args, reverse.clone(), plan, &all).await?);
+    }
+    Ok(selected)
+}
+
+pub async fn switches_in_progress(fleet: &Fleet, args: &SwitchArgs) -> Result<(), Failure> {
+    let (routes, _) = select::routes(fleet, args).await?;
+    let flags = [
+        (args.now, "--now"),
+        (args.dry_run, "--dry-run"),
+        (args.detach, "--detach"),
+        (!args.accept.is_empty(), "--accept"),
+    ];
+    if let Some((_, flag)) = flags.into_iter().find(|(is_given, _)| *is_given) {
+        return Err(Failure::usage(format!(
+            "--cancel takes {flag} only for the route that has started a rolling switch, and has no other switch in \
+             progress: see `replisome route list`"
+        )));
+    }
+    let mut total = ChangeReply { existed: true, ..Default::default() };
+    let mut cancelled = Vec::new();
+    for route in routes.iter().filter(|route| args.name.is_some() || !route.switched) {
+        let reply = drive::cancel(fleet, &route.name, &args.topic).await?;
+        total.revision = reply.revision;
+        if !reply.existed {
+            total.existed = false;
+            cancelled.push(route.name.as_str());
+        }
+    }
+    let done = format!("switch of route {} cancelled", cancelled.join(", "));
+    print::change(fleet.format, &total, &done, "no switch is in progress")?;
+    for forward in routes.iter().filter_map(select::forward_route) {
+        let finish = command!("replisome route switch {}", forward);
+        let undo = finish.clone().and("--cancel");
+        output::note(format!("the rolling switch continues; to finish it: {finish}; to take it back: {undo}"));
+    }
+    Ok(())
+}
+
+fn has_switch_in_progress(route: &Route, topics: &[TopicName]) -> bool {
+    let is_named = |topic: &String| topics.iter().any(|named| named.as_str() == topic);
+    route.switches.iter().any(|switch| {
+        SwitchState::parse(&switch.state) != Some(SwitchState::Rolling)
+            && (topics.is_empty() || switch.topics.is_empty() || switch.topics.iter().any(is_named))
+    })
+}
+
+/// The topics for the plan of the reverse route, by its rows. `named` has names of the forward route's source. `None`
+/// if none of them is rolling.
+fn reverse_topics(rows: &[Topic], named: &[TopicName]) -> Result<Option<BTreeSet<TopicName>>, Failure> {
+    let is_copy_of = |row: &Topic, name: &TopicName| row.target_topic == name.as_str();
+    let is_meant = |row: &Topic| row.rolling && (named.is_empty() || named.iter().any(|name| is_copy_of(row, name)));
+    if !rows.iter().any(is_meant) {
+        return Ok(None);
+    }
+    if let Some(name) = named.iter().find(|name| !rows.iter().any(|row| row.rolling && is_copy_of(row, name))) {
+        return Err(Failure::conflict(format!("topic {name} is not in the rolling switch: leave it out of --topic")));
+    }
+    if rows.iter().all(|row| row.switched || is_meant(row)) {
+        return Ok(Some(BTreeSet::new()));
+    }
+    let topics = rows.iter().filter(|row| is_meant(row)).map(|row| row.topic.parse::<TopicName>());
+    Ok(Some(topics.collect::<Result<_, _>>().map_err(Failure::failed)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_rolling_topics_return_and_the_whole_reverse_route_if_it_has_no_others() {
+        let row = |name: &str, rolling| Topic {
+            topic: format!("w.{name}"),
+            target_topic: name.into(),
+            rolling,
+            ..Topic::default()
+        };
+        let rows = [row("a", true), row("b", true), row("moved", false)];
+        let names = |text: &str| Vec::from_iter(text.split_whitespace().map(|name| TopicName::new(name).unwrap()));
+        for (count, named, expected) in [
+            (2, "", Some("")),
+            (2, "a b", Some("")),
+            (2, "a", Some("w.a")),
+            (3, "", Some("w.a w.b")),
+            (3, "moved", None),
+        ] {
+            let expected = expected.map(|text| BTreeSet::from_iter(names(text)));
+            assert_eq!(reverse_topics(&rows[..count], &names(named)), Ok(expected), "{named}");
+        }
+        assert!(reverse_topics(&rows, &names("a moved")).is_err());
+    }
+}

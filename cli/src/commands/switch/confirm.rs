@@ -1,0 +1,62 @@
+//! Warns of a failover whose source responds. On a terminal, it asks first. A script is neither asked nor delayed, and
+//! gets the warning with the checks of the leader.
+
+use std::io::{self, BufRead, IsTerminal, Read};
+
+use controller::condition::Code;
+use controller::switch::request::Validity;
+use controller::switch::{Check, Verdict};
+use proto::v1::{AdvanceSwitchReply, ListClustersRequest};
+
+use super::args::SwitchArgs;
+use super::select::Selected;
+use crate::client::Fleet;
+use crate::output;
+use crate::output::failure::Failure;
+
+/// A terminal's longest line.
+const INPUT_BYTES_MAX: u64 = 4_096;
+
+pub async fn failover(fleet: &Fleet, args: &SwitchArgs, selected: &mut [Selected]) -> Result<(), Failure> {
+    if !args.now || args.yes || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return Ok(());
+    }
+    let open = Vec::from_iter(selected.iter_mut().filter(|selected| selected.validity == Ok(Validity::Open)));
+    // All have the same source.
+    let Some(first) = open.first() else { return Ok(()) };
+    let request = ListClustersRequest { name: first.route.source.clone() };
+    let clusters = fleet.client.read(async |mut admin| admin.list_clusters(request.clone()).await).await?.clusters;
+    if clusters.iter().all(|cluster| !cluster.reachable && cluster.kafka_id.is_empty()) {
+        return Ok(());
+    }
+    open.into_iter().for_each(warn);
+    output::note("fail over anyway? [y/N]");
+    let mut input = String::new();
+    let read = io::stdin().lock().take(INPUT_BYTES_MAX).read_line(&mut input);
+    if read.is_ok() && matches!(input.trim().to_lowercase().as_str(), "y" | "yes") {
+        return Ok(());
+    }
+    Err(Failure::conflict("nothing was changed; to switch without a loss, repeat the command without --now"))
+}
+
+pub fn warn_if_source_responds(selected: &mut Selected, reply: &AdvanceSwitchReply) {
+    let is_source_ok =
+        |check: Check| Code::parse(&check.code) == Some(Code::SourceReplaced) && check.result == Verdict::Ok;
+    if selected.plan.now && !selected.has_warned && reply.checks.iter().cloned().map(Check::from).any(is_source_ok) {
+        warn(selected);
+    }
+}
+
+fn warn(selected: &mut Selected) {
+    selected.has_warned = true;
+    let Selected { route, plan, .. } = selected;
+    output::note(format!(
+        "warning: cluster {source} responds, but --now treats it as lost: route {} stops at once, so further records at \
+         {source} are stranded, and route {} copies what is written at {} to the consumers at {source}; only another \
+         switch takes that back, so for a drill see docs/disaster-recovery.md",
+        route.name,
+        plan.back,
+        route.target,
+        source = route.source
+    ));
+}
