@@ -80,11 +80,36 @@ named_enums! {
         Info = "info",
     }
 
+    /// How far the applications of a route have moved to its target.
+    MigrationStage {
+        Standby = "standby",
+        /// Some groups are moved, or some topics are switched.
+        Moving = "moving",
+        Rolling = "rolling",
+        Switched = "switched",
+    }
+
+    /// Which way the records of a route's topic are copied.
+    CopyDirection {
+        Forward = "forward",
+        Both = "both",
+        Back = "back",
+    }
+
+    /// Whether applications write to a topic of one cluster. What needs attention sorts first.
+    WriteState {
+        Active = "active",
+        Unknown = "unknown",
+        Quiet = "quiet",
+    }
+
     SwitchState {
         /// The route copies until the target has everything, and the source is quiet.
         Draining = "draining",
         /// The route has stopped copying, and the reverse route has not started.
         Paused = "paused",
+        /// Both routes copy, until one of them is switched.
+        Rolling = "rolling",
         Done = "done",
         Cancelled = "cancelled",
     }

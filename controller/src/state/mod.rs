@@ -46,12 +46,13 @@ mod types;
 pub(crate) use commands::beyond;
 pub use queries::desired_state::DesiredState;
 pub use queries::direction::Direction;
+pub use queries::rolling::RollingRole;
 pub use queries::topic_state::TopicState;
 pub use queries::{invariants, provenance_paths};
 pub use rows::{
-    Accept, Accepting, AssignmentState, Balance, Destination, LeaderClaim, LeftImport, PartitionRow, Presence,
-    ReassignmentDelay, Retired, Route, Run, Session, State, Switch, SwitchPause, Token, Topic, UnassignedReason,
-    Worker,
+    Accept, Accepting, AssignmentState, Balance, Destination, GROUPS_AT_TARGET_MAX, HomeCause, LeaderClaim, LeftImport,
+    PartitionRow, Presence, ReassignmentDelay, Retired, Rolling, Route, Run, Session, State, Switch, SwitchPause,
+    Token, Topic, UnassignedReason, UntaggedCopies, Worker,
 };
 pub use types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource, ShortOffsetSyncs, SourceSeen};
 pub use types::command::{
@@ -66,3 +67,4 @@ pub use types::schema_ids::{CopiedIds, IdPair, Validity};
 pub use types::switch::{Cutover, Risk, SwitchChange, SwitchPlan};
 pub use types::synced::{AddedAcl, ConfigBaseline, SyncChange, Synced};
 pub use types::tombstones::TombstoneCheck;
+pub use types::two_way::{TwoWay, TwoWayLog};

@@ -6,6 +6,7 @@ use common::offsets::NextOffset;
 use common::reason::Reason;
 use proptest::prelude::*;
 
+use super::commands::rolling_test::{TestSwitch, rolling};
 use super::state_test::{cluster, done, ready, register_in, route, session, settings, topic, try_do};
 use super::types::command::{Finding, Release, TopicReport};
 use super::*;
@@ -138,6 +139,7 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
                 now: a > 2,
                 accepted: [Risk::LostRecords].into(),
                 detached: b > 2,
+                rolling: false,
             };
             Command::StartSwitch { route: r, plan }
         }
@@ -163,6 +165,29 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
     }
 }
 
+/// Like `any_command`, for routes 0 and 1 as the two directions of a switch.
+fn any_command_of_pair(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Command {
+    let from = a % 2;
+    let is_whole = c.is_multiple_of(2);
+    let name = route(from);
+    let is_switchable = |number: &u8| state.switchable_topics(&name).any(|(known, _)| *known == topic(*number));
+    let topics = if is_whole { (0..5).filter(is_switchable).collect() } else { vec![b % 3] };
+    let staying: &[&str] = if b > 3 { &["g"] } else { &[] };
+    let switch = TestSwitch { is_whole, is_rolling: c > 7, now: c < 2, staying, ..TestSwitch::of(from, &topics) };
+    match kind {
+        0 => switch.start(),
+        1 | 2 => Command::PauseRoute { route: name, reason: "test".into() },
+        3..=6 => switch.completion(state),
+        7 | 8 => ready(state, name, topic(b % 5), 7, 2, 0),
+        9 => Command::JoinRolling { route: name, topic: topic(3 + b % 2) },
+        10 => Command::ForgetTopic { route: name, topic: topic(b % 5) },
+        _ => {
+            let to = cluster(if b > 2 { "a" } else { "b" }).name;
+            Command::MoveGroups { routes: [name].into(), groups: ["g".to_owned()].into(), to }
+        }
+    }
+}
+
 /// Most use the default pool.
 fn pool(number: u32) -> PoolName {
     if number.is_multiple_of(4) { PoolName::new("near").unwrap() } else { PoolName::default() }
@@ -184,5 +209,21 @@ proptest! {
             let command = any_command(&state, kind, a, b, c);
             let _either = try_do(&mut state, command);
         }
+    }
+}
+
+proptest! {
+    #![proptest_config(crate::seeded_test::cases(500))]
+
+    #[test]
+    fn no_order_of_commands_breaks_a_rolling_switch(steps in any_steps(), others in any_steps()) {
+        let mut state = rolling();
+        for ((kind, a, b, c), other) in steps.into_iter().zip(others) {
+            let command = any_command_of_pair(&state, kind % 12, a, b, c);
+            let _either = try_do(&mut state, command);
+            let command = any_command(&state, other.0, other.1, other.2, other.3);
+            let _either = try_do(&mut state, command);
+        }
+        prop_assert_eq!(&State::from_bytes(&state.to_bytes()).unwrap(), &state);
     }
 }

@@ -131,6 +131,9 @@ fn a_way_back_gets_a_topic_of_the_opposite_route_by_a_switch_and_not_by_a_pause(
         is_whole: false,
         paused: [].into(),
         left_out: [].into(),
+        rolling: false,
+        staying_groups: [].into(),
+        returning_groups: [].into(),
     };
     inspect(&mut state, "ab", "moved", "moved", (3, 4));
     inspect(&mut state, "ab", "t", "t", (1, 2));

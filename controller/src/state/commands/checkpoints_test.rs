@@ -15,6 +15,7 @@ pub(super) fn checkpoint(next: i64) -> Checkpoint {
         newest,
         diverged: Some(DivergedRange::default()),
         hides_sequences: false,
+        foreign_until: 0,
     };
     Checkpoint {
         next_offset: NextOffset(next),

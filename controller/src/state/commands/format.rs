@@ -2,7 +2,7 @@
 
 use crate::state::rows::State;
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
-use crate::state::types::format::FAILOVER;
+use crate::state::types::format::{FAILOVER, TARGETS};
 use crate::state::types::outcome::{Effect, Rejection};
 
 impl State {
@@ -19,5 +19,9 @@ impl State {
 
     pub(super) fn check_failover_format(&self) -> Result<(), Rejection> {
         if self.keeps_failover_state() { Ok(()) } else { Err(Rejection::FormatNotEnabled(FAILOVER)) }
+    }
+
+    pub(super) fn check_targets_format(&self) -> Result<(), Rejection> {
+        if self.keeps_target_state() { Ok(()) } else { Err(Rejection::FormatNotEnabled(TARGETS)) }
     }
 }

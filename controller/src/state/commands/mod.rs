@@ -22,6 +22,9 @@ mod format;
 mod holds;
 #[cfg(test)]
 mod holds_test;
+mod homes;
+#[cfg(test)]
+mod homes_test;
 mod left_imports;
 mod left_out;
 mod moves;
@@ -35,6 +38,10 @@ mod restore;
 #[cfg(test)]
 mod restore_test;
 mod retired;
+mod rolling;
+mod rolling_guards;
+#[cfg(test)]
+pub(super) mod rolling_test;
 #[cfg(test)]
 mod route_options_test;
 mod routes;

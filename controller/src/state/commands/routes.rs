@@ -35,6 +35,9 @@ impl State {
         if let Some(retired) = self.retired.get(&name) {
             return Err(retired.pending(&name));
         }
+        if let Some(other) = &settings.way_back_of {
+            self.check_not_rolling(other)?;
+        }
         let RouteSettings { source, target, pool, .. } = &settings;
         let text = format!("route {name} added from {source} to {target}, for the workers of pool {pool}");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(&name));
@@ -69,6 +72,7 @@ impl State {
         if route.settings != *from || !has_same_clusters {
             return Err(Rejection::RouteChanged(name.clone()));
         }
+        self.check_rolling_update(name, &to, unmatched)?;
         let is_other_pool = from.pool != to.pool;
         let before = self.left_out_by_route();
         let incarnation = if from.restarts_for(&to) { stamp.revision } else { route.incarnation };
@@ -113,9 +117,11 @@ impl State {
         if route.leaving && route.keep_offsets == keep_offsets {
             return Ok(Effect::Exists);
         }
+        self.check_route_removal(name)?;
         if route.settings.rename.is_some() {
             self.leave_out_renamed_copies(name);
         }
+        self.end_rolling(stamp, name);
         self.keep_directions(name);
         self.cancel_recovery(stamp, name)?;
         let before = self.left_out_by_route();

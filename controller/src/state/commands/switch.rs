@@ -5,6 +5,8 @@
 //!   route   orders ──────────> west.orders     switched: paused for good
 //!   back    orders <────────── west.orders     added, or running again
 //! ```
+//!
+//! For a topic of a rolling switch (`rolling.rs`), the reverse route runs already, and keeps its offsets and facts.
 
 use std::collections::BTreeSet;
 
@@ -15,37 +17,44 @@ use crate::state::rows::State;
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
 
+/// The fields of `Command::Switch`.
+pub(super) struct SwitchCommand {
+    pub route: RouteName,
+    pub back: RouteName,
+    pub settings: RouteSettings,
+    pub topics: BTreeSet<TopicName>,
+    pub named: BTreeSet<TopicName>,
+    pub is_whole: bool,
+    pub paused: BTreeSet<TopicName>,
+    pub left_out: BTreeSet<TopicName>,
+    pub staying_groups: BTreeSet<String>,
+    pub returning_groups: BTreeSet<String>,
+}
+
 impl State {
-    pub(super) fn switch(
-        &mut self,
-        stamp: &Stamp,
-        (route, back): (&RouteName, &RouteName),
-        settings: RouteSettings,
-        (topics, named): (&BTreeSet<TopicName>, &BTreeSet<TopicName>),
-        is_whole: bool,
-    ) -> Result<Effect, Rejection> {
-        self.check_switch((route, back), &settings, topics, is_whole)?;
+    pub(super) fn switch(&mut self, stamp: &Stamp, command: &SwitchCommand) -> Result<Effect, Rejection> {
+        let SwitchCommand { route, back, settings, topics, is_whole, .. } = command;
+        self.check_switch(command)?;
+        let is_missed = |name: &TopicName| self.rolling_role(route, name).is_some() && !topics.contains(name);
+        if *is_whole && self.topics_of(route).any(|(name, _)| is_missed(name)) {
+            return Err(Rejection::RouteChanged(route.clone()));
+        }
+        let homes = self.homes_after(command)?;
         self.begin_handover(stamp, route, back, (!is_whole).then_some(topics));
         let reason = format!("switched to cluster {}", settings.source);
-        let was_switched = self.routes.get(back).is_some_and(|known| known.switched);
-        self.start_way_back(stamp, back, settings);
-        // The old source has copies in the other topics, which must not come back. A route that has not looked has made none.
-        if was_switched && self.routes[route].surveyed {
-            let all = Vec::from_iter(self.topics_of(back).map(|(name, _)| name.clone()));
-            all.iter().for_each(|name| self.topics.set_switched(back, name, true));
-            let copies = Vec::from_iter(self.topics_of(route).map(|(_, topic)| topic.target.clone()));
-            copies
-                .iter()
-                .filter(|copy| all.binary_search(copy).is_err())
-                .for_each(|copy| self.routes.exclude(back, copy));
-        }
+        self.start_reverse_route(stamp, command);
         for name in topics {
-            self.hand_over((route, back), name, named.contains(name), is_whole);
+            if self.rolling_role(route, name).is_some() {
+                self.end_rolling_topic(stamp, route, name);
+            } else {
+                self.hand_over(command, name);
+            }
             if !is_whole {
+                self.topics.set_switched(route, name, true);
                 self.events.record(stamp, NewEvent::paused(&format!("topic {name}"), &reason).on_topic(route, name));
             }
         }
-        if is_whole {
+        if *is_whole {
             self.routes.set_switched(route);
             self.pause_left_over(stamp, (route, back));
         }
@@ -53,17 +62,18 @@ impl State {
         self.drop_finished_switches(route);
         let text = format!("route {route} {reason}; route {back} copies new records back");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(route));
+        for topic in &command.left_out {
+            self.leave_out(back, topic);
+        }
+        for topic in command.paused.intersection(topics) {
+            self.pause_on_reverse_route(stamp, route, back, topic);
+        }
+        self.set_homes(stamp, command, homes);
         Ok(Effect::Done)
     }
 
     /// Pauses a topic that `route` has just handed over, before the patterns of `back` can find it.
-    pub(super) fn pause_on_reverse_route(
-        &mut self,
-        stamp: &Stamp,
-        route: &RouteName,
-        back: &RouteName,
-        name: &TopicName,
-    ) {
+    fn pause_on_reverse_route(&mut self, stamp: &Stamp, route: &RouteName, back: &RouteName, name: &TopicName) {
         let copy = self.topics[&(route.clone(), name.clone())].target.clone();
         self.ensure_topic(back, &copy, name.clone());
         self.topics.set_paused(back, &copy, None, true);
@@ -72,13 +82,9 @@ impl State {
         self.events.record(stamp, NewEvent::paused(&format!("topic {copy}"), &reason).on_topic(back, &copy));
     }
 
-    fn check_switch(
-        &self,
-        (route, back): (&RouteName, &RouteName),
-        settings: &RouteSettings,
-        topics: &BTreeSet<TopicName>,
-        is_whole: bool,
-    ) -> Result<(), Rejection> {
+    pub(super) fn check_switch(&self, command: &SwitchCommand) -> Result<(), Rejection> {
+        let SwitchCommand { route, back, settings, topics, is_whole, .. } = command;
+        self.check_rolling_pair(route, back)?;
         let ours = self.routes.get(route).ok_or_else(|| Rejection::UnknownRoute(route.clone()))?;
         let known = self.routes.get(back);
         let is_opposite =
@@ -113,15 +119,33 @@ impl State {
         Ok(())
     }
 
-    fn start_way_back(&mut self, stamp: &Stamp, back: &RouteName, settings: RouteSettings) {
+    /// Adds the reverse route, or lets it run again without its switched topics.
+    pub(super) fn start_reverse_route(&mut self, stamp: &Stamp, command: &SwitchCommand) {
+        let SwitchCommand { route, back, .. } = command;
+        let was_switched = self.routes.get(back).is_some_and(|known| known.switched);
+        let mut settings = command.settings.clone();
+        settings.tags_copies |= self.routes.get(back).is_some_and(|known| known.settings.tags_copies);
+        if self.routes[route].rolling.is_some() {
+            settings.way_back_of = Some(route.clone());
+        }
         match self.routes.get(back) {
             None => self.routes.add(back.clone(), settings, stamp.revision),
-            Some(known) if known.settings == settings && !known.paused => {}
+            Some(known) if known.settings == settings && !known.paused && !was_switched => {}
             Some(_) => {
                 self.leave_imports_for(back, &settings);
                 self.routes.update(back, settings, stamp.revision);
                 self.routes.run_again(back);
             }
+        }
+        // The old source has copies in the other topics, which must not come back. A route that has not looked has made none.
+        if was_switched && self.routes[route].surveyed {
+            let all = Vec::from_iter(self.topics_of(back).map(|(name, _)| name.clone()));
+            all.iter().for_each(|name| self.topics.set_switched(back, name, true));
+            let copies = Vec::from_iter(self.topics_of(route).map(|(_, topic)| topic.target.clone()));
+            copies
+                .iter()
+                .filter(|copy| all.binary_search(copy).is_err())
+                .for_each(|copy| self.routes.exclude(back, copy));
         }
     }
 
@@ -136,12 +160,12 @@ impl State {
         }
     }
 
-    fn hand_over(&mut self, (route, back): (&RouteName, &RouteName), name: &TopicName, is_named: bool, is_whole: bool) {
+    /// Lets the reverse route copy a topic from the offsets that the switch has committed.
+    pub(super) fn hand_over(&mut self, command: &SwitchCommand, name: &TopicName) {
+        let SwitchCommand { route, back, .. } = command;
+        let is_named = command.named.contains(name);
         let ours = &self.topics[&(route.clone(), name.clone())];
         let (copy, ids) = (ours.target.clone(), ours.facts.map(|facts| facts.ids()));
-        if !is_whole {
-            self.topics.set_switched(route, name, true);
-        }
         self.routes.include(back, &copy);
         let Some(theirs) = self.topics.get(&(back.clone(), copy.clone())) else {
             if is_named {
@@ -158,7 +182,7 @@ impl State {
             self.topics.clear_first_copies(back, &copy);
             self.topics.set_schema_ids(back, &copy, Vec::new());
         }
-        if is_whole || !is_same {
+        if command.is_whole || !is_same {
             self.topics.forget_facts(back, &copy);
             // Without its facts, a renamed topic would be taken for a copy.
             if is_named {

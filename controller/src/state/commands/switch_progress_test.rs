@@ -10,7 +10,8 @@ use crate::state::{Command, Cutover, Rejection, State, Switch, SwitchChange, Swi
 
 fn start(topics: &[u8]) -> Command {
     let topics = topics.iter().copied().map(topic).collect();
-    let plan = SwitchPlan { topics, back: route(1), now: true, accepted: BTreeSet::new(), detached: false };
+    let plan =
+        SwitchPlan { topics, back: route(1), now: true, accepted: BTreeSet::new(), detached: false, rolling: false };
     Command::StartSwitch { route: route(0), plan }
 }
 
@@ -88,6 +89,9 @@ fn the_first_cutover_is_final_and_tells_the_loss() {
             is_whole: true,
             paused: [].into(),
             left_out: [].into(),
+            rolling: false,
+            staying_groups: [].into(),
+            returning_groups: [].into(),
         },
     );
     assert_eq!(switches(&state), []);

@@ -23,6 +23,9 @@ fn switch(from: u8) -> Command {
         is_whole: false,
         paused: [].into(),
         left_out: [].into(),
+        rolling: false,
+        staying_groups: [].into(),
+        returning_groups: [].into(),
     }
 }
 

@@ -74,15 +74,22 @@ impl State {
         if self.topic(route, name)?.leaving {
             return Ok(Effect::Exists);
         }
+        self.check_topic_removal(route, name)?;
         let text = format!("topic {name} removed from route {route}");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_topic(route, name));
         self.routes.exclude(route, name);
-        self.forget_topic(route, name)
+        self.forget_topic(stamp, route, name)
     }
 
     /// The same, but the route's filter can add the topic again.
-    pub(super) fn forget_topic(&mut self, route: &RouteName, name: &TopicName) -> Result<Effect, Rejection> {
+    pub(super) fn forget_topic(
+        &mut self,
+        stamp: &Stamp,
+        route: &RouteName,
+        name: &TopicName,
+    ) -> Result<Effect, Rejection> {
         self.topic(route, name)?;
+        self.remove_rolling_topic(stamp, route, name);
         self.topics.leave(route, name);
         self.drop_unwanted(route, name);
         Ok(Effect::Done)
@@ -155,6 +162,9 @@ impl State {
                 }
                 if let Some(old) = before.facts {
                     self.restart_first_copies(&route, &name, old, facts);
+                } else {
+                    let stored_epoch = new_partitions.values().map(|partition| partition.stored_epoch).max();
+                    self.note_one_way_topic(&route, &name, stored_epoch.unwrap_or_default());
                 }
                 if before.facts.is_some_and(|before| before.ids() != facts.ids()) {
                     self.release_all(stamp, &route, &name, "its topic was created again");

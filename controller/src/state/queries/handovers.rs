@@ -106,12 +106,7 @@ impl State {
             return None;
         }
         let cursor = self.recovered_cursor(id)?;
-        let filter = BatchFilter {
-            producers: cursor.reverse_producers.clone(),
-            from_offset: 0,
-            end_offset: Some(cursor.until),
-            origin: None,
-        };
+        let filter = BatchFilter { end_offset: Some(cursor.until), ..cursor.reverse_filter() };
         let start = StartPosition::Offset(NextOffset(cursor.from));
         Some(Grant { start, filter: Some(Box::new(filter)), ..grant })
     }

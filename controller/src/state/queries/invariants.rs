@@ -7,7 +7,8 @@ use common::ids::{RoutePartition, TopicId};
 
 use crate::state::rows::requests::REQUESTS_MAX;
 use crate::state::rows::{
-    ABSENT_WORKERS_MAX, Accept, AssignmentState, ENDED_SESSIONS_MAX, EVENTS_PER_KIND_MAX, PartitionRow, Presence, State,
+    ABSENT_WORKERS_MAX, Accept, AssignmentState, ENDED_SESSIONS_MAX, EVENTS_PER_KIND_MAX, GROUPS_AT_TARGET_MAX,
+    PartitionRow, Presence, State,
 };
 
 /// An invariant that is violated.
@@ -48,6 +49,8 @@ const S9: (&str, &str) =
 const S10: (&str, &str) = ("S10", "a worker that restarts in its pool gets its own partitions back");
 const S11: (&str, &str) =
     ("S11", "offsets are noted only for granted partitions of topics with ids, and deleted only with the topic");
+const S12: (&str, &str) = ("S12", "both routes of a rolling switch have its topics, and tag their copies for good");
+const S13: (&str, &str) = ("S13", "the groups at a target are bounded, and a switched route has none");
 
 /// Checks the invariants of one table.
 pub fn check(state: &State) -> Result<(), Violation> {
@@ -55,6 +58,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
     sessions_and_workers(state)?;
     routes_and_clusters(state)?;
     slots_and_topics(state)?;
+    rolling_switches(state)?;
     let (requests, events) = (state.requests.len(), state.events.longest());
     let absent = state.forgettable_workers().count();
     let ended = state.ended_sessions.len();
@@ -99,6 +103,10 @@ pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
         let is_held = [before, after].iter().all(|state| state.holds.contains_key(&session.pool));
         let by_itself = session.draining || after.session_of(&session.worker).is_some();
         ensure(!is_held || by_itself, S5, || format!("session {id} of worker {} ended", session.worker))?;
+    }
+    for (name, _) in before.routes.iter().filter(|(_, route)| route.settings.tags_copies) {
+        let tags_copies = after.routes.get(name).is_none_or(|route| route.settings.tags_copies);
+        ensure(tags_copies, S12, || format!("route {name} no longer tags its copies"))?;
     }
     ends_disturb_nobody(before, after)?;
     takes_own_place(before, after)?;
@@ -209,11 +217,35 @@ fn routes_and_clusters(state: &State) -> Result<(), Violation> {
         for cluster in [&route.settings.source, &route.settings.target] {
             ensure(state.clusters().contains_key(cluster), S1, || format!("route {name} needs cluster {cluster}"))?;
         }
+        let groups = route.groups_at_target.len();
+        let groups_max = if route.switched { 0 } else { GROUPS_AT_TARGET_MAX };
+        ensure(groups <= groups_max, S13, || format!("route {name} has {groups} groups at its target"))?;
     }
     for (name, retired) in state.retired() {
         let cluster = &retired.source;
         ensure(state.clusters().contains_key(cluster), S1, || format!("offsets of {name} are on cluster {cluster}"))?;
         ensure(!state.routes().contains_key(name), S1, || format!("{name} is a route and a removed one"))?;
+    }
+    Ok(())
+}
+
+fn rolling_switches(state: &State) -> Result<(), Violation> {
+    for (forward, route) in state.routes() {
+        let Some(rolling) = &route.rolling else { continue };
+        let back = &rolling.back;
+        let is_paired = state.rolling_of(back).is_some_and(|(name, _)| name == forward);
+        ensure(is_paired && !rolling.topics.is_empty(), S12, || format!("route {forward} has {rolling:?}"))?;
+        for name in [forward, back] {
+            let route = &state.routes[name];
+            let can_copy = route.settings.tags_copies && !route.switched && !route.leaving;
+            ensure(can_copy, S12, || format!("route {name} is {route:?}"))?;
+        }
+        for name in &rolling.topics {
+            let ours = state.topics.get(&(forward.clone(), name.clone()));
+            let theirs = state.rolling_counterpart(forward, name).filter(|theirs| theirs.target == *name);
+            let is_in_both = [ours, theirs].iter().all(|row| row.is_some_and(|row| !row.switched && !row.leaving));
+            ensure(is_in_both, S12, || format!("topic {name} of route {forward} is {ours:?} and {theirs:?}"))?;
+        }
     }
     Ok(())
 }

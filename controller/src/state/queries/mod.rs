@@ -1,5 +1,6 @@
 //! What follows from the table. Nothing here changes it.
 
+mod batch_filters;
 pub mod desired_state;
 pub mod direction;
 mod handovers;
@@ -10,5 +11,7 @@ mod pools;
 mod pools_test;
 pub mod provenance_paths;
 mod ranges;
+pub mod rolling;
 mod route_config;
 pub mod topic_state;
+mod two_way;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use common::config::RouteSettings;
 use common::ids::{ClusterName, Epoch, Revision, RouteName, TopicName};
 
-use super::{Later, Retired, Rows, Switch};
+use super::{HomeCause, Later, Retired, Rolling, Rows, Switch};
 use crate::state::types::checkpoint::SourceSeen;
 use crate::state::types::handover::{Handover, Recovers, SettledRecords};
 use crate::state::types::synced::Synced;
@@ -52,6 +52,10 @@ pub struct Route {
     pub recovers: Option<Recovers>,
     /// Whether it was added as the reverse of a route that is removed now.
     pub has_outlived_original: bool,
+    /// Set only in the forward route. `State::rolling_of` finds it for both.
+    pub rolling: Option<Rolling>,
+    /// The consumer groups whose home is the target. An entry applies only to the topics whose groups this route syncs.
+    pub groups_at_target: BTreeMap<String, HomeCause>,
     pub later: Later,
 }
 
@@ -95,6 +99,8 @@ impl Rows<RouteName, Route> {
             settled: Vec::new(),
             recovers: None,
             has_outlived_original: false,
+            rolling: None,
+            groups_at_target: BTreeMap::new(),
             later: Later::default(),
         };
         self.0.insert(name, route);
@@ -124,6 +130,16 @@ impl Rows<RouteName, Route> {
     pub fn set_switched(&mut self, name: &RouteName) {
         let route = self.row(name);
         (route.paused, route.switched) = (true, true);
+        route.groups_at_target.clear();
+    }
+
+    /// For `commands/rolling.rs`, which has its rules.
+    pub fn rolling_mut(&mut self, name: &RouteName) -> &mut Option<Rolling> {
+        &mut self.row(name).rolling
+    }
+
+    pub fn set_groups_at_target(&mut self, name: &RouteName, groups: BTreeMap<String, HomeCause>) {
+        self.row(name).groups_at_target = groups;
     }
 
     pub fn set_outlived_original(&mut self, name: &RouteName) {

@@ -135,6 +135,9 @@ impl State {
     pub fn storable(&self, mut checkpoint: Checkpoint) -> Checkpoint {
         if let Some(offset_syncs) = &mut checkpoint.offset_syncs {
             offset_syncs.hides_sequences &= self.keeps_topology_state();
+            if !self.keeps_target_state() {
+                offset_syncs.foreign_until = 0;
+            }
         }
         checkpoint
     }

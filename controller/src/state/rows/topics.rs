@@ -12,14 +12,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::ids::{Partition, Revision, RouteName, TopicName};
+use common::ids::{Partition, Revision, RouteName, TopicId, TopicName};
 use common::offsets::StartPosition;
 use common::reason::{Reason, Side};
 
-use super::{Later, Rows};
+use super::{Later, Rows, UntaggedCopies};
 use crate::state::types::command::{Finding, TopicFacts};
 use crate::state::types::schema_ids::{CopiedIds, Validity};
 use crate::state::types::tombstones::TombstoneCheck;
+use crate::state::types::two_way::FirstRolling;
 
 /// One has the whole effect. Further names only appear in messages.
 const FORMER_WRITERS_MAX: usize = 8;
@@ -61,6 +62,12 @@ pub struct Topic {
     pub waiting_since: Option<Revision>,
     /// The schema ids that the leader has seen in its copies.
     pub schema_ids: Vec<CopiedIds>,
+    /// What the route leaves out besides the batches with an origin tag.
+    pub untagged_copies: Option<Box<UntaggedCopies>>,
+    /// Whether it was first copied during the current rolling switch of the whole route, and has not joined that yet.
+    pub may_join_rolling: bool,
+    /// Set for good by its first rolling switch.
+    pub first_rolling: Option<Box<FirstRolling>>,
     pub later: Later,
 }
 
@@ -131,6 +138,9 @@ impl Topic {
             found_at: Revision(0),
             waiting_since: None,
             schema_ids: Vec::new(),
+            untagged_copies: None,
+            may_join_rolling: false,
+            first_rolling: None,
             later: Later::default(),
         }
     }
@@ -213,6 +223,31 @@ impl Rows<(RouteName, TopicName), Topic> {
     pub fn forget_facts(&mut self, route: &RouteName, name: &TopicName) {
         let topic = self.topic(route, name);
         (topic.facts, topic.waiting, topic.beyond, topic.accepting) = (None, None, None, None);
+    }
+
+    pub fn set_first_rolling(&mut self, route: &RouteName, name: &TopicName, first: FirstRolling) {
+        self.topic(route, name).first_rolling = Some(Box::new(first));
+    }
+
+    pub fn set_may_join_rolling(&mut self, route: &RouteName, name: &TopicName, may_join: bool) {
+        self.topic(route, name).may_join_rolling = may_join;
+    }
+
+    /// Replaces the producer ids of another origin: that topic was deleted.
+    pub fn add_untagged_copies(
+        &mut self,
+        route: &RouteName,
+        name: &TopicName,
+        origin: TopicId,
+        producers: Vec<(Partition, i64)>,
+    ) {
+        let copies = &mut self.topic(route, name).untagged_copies;
+        copies.take_if(|copies| copies.origin != origin);
+        for (partition, producer) in producers {
+            copies
+                .get_or_insert_with(|| Box::new(UntaggedCopies { origin, producers: BTreeMap::new() }))
+                .add(partition, producer);
+        }
     }
 
     pub fn set_tombstones(&mut self, route: &RouteName, name: &TopicName, checks: Vec<TombstoneCheck>) {

@@ -29,6 +29,8 @@ pub struct ShortOffsetSyncs {
     pub diverged: Option<DivergedRange>,
     /// Needs data format 13.
     pub hides_sequences: bool,
+    /// `OffsetSyncs::next_copy_from` if that is behind the newest offset sync, and 0 otherwise. Needs data format 15.
+    pub foreign_until: i64,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -76,12 +78,14 @@ impl Checkpoint {
 
 impl From<OffsetSyncs> for ShortOffsetSyncs {
     fn from(offset_syncs: OffsetSyncs) -> Self {
+        let next_copy_from = offset_syncs.next_copy_from();
         Self {
             producer: offset_syncs.producer,
             first: offset_syncs.first(),
             newest: offset_syncs.newest(),
             diverged: offset_syncs.diverged,
             hides_sequences: offset_syncs.hides_sequences,
+            foreign_until: if next_copy_from > offset_syncs.newest().target { next_copy_from } else { 0 },
         }
     }
 }
@@ -90,6 +94,7 @@ impl From<ShortOffsetSyncs> for OffsetSyncs {
     fn from(short: ShortOffsetSyncs) -> Self {
         let mut offset_syncs = Self::between(short.producer, short.first, short.newest, short.diverged);
         offset_syncs.hides_sequences = short.hides_sequences;
+        offset_syncs.set_next_copy_from(short.foreign_until);
         offset_syncs
     }
 }

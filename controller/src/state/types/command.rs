@@ -272,6 +272,26 @@ pub enum Command {
         paused: BTreeSet<TopicName>,
         /// The target's own topics, which the patterns of `back` must not select.
         left_out: BTreeSet<TopicName>,
+        /// Starts a rolling switch of `topics` instead: `route` is resumed, and no home changes. With `is_whole`, new
+        /// topics can join it. The checkpoints of `route` must have the producer ids with which it continues.
+        rolling: bool,
+        /// The groups of `topics` whose home stays the source of `route`.
+        staying_groups: BTreeSet<String>,
+        /// The groups of `topics` that are in `groups_at_target` of `back`. They follow the switch unless they stay.
+        /// Without them, the table could not tell them from the groups of the other topics of `back`.
+        returning_groups: BTreeSet<String>,
+    },
+    /// Lets the other route of a whole rolling switch copy a new source topic of this route, from the earliest offset.
+    /// See `State::can_join_rolling`.
+    JoinRolling {
+        route: RouteName,
+        topic: TopicName,
+    },
+    /// Makes a cluster the home of consumer groups. The routes are those that sync them.
+    MoveGroups {
+        routes: BTreeSet<RouteName>,
+        groups: BTreeSet<String>,
+        to: ClusterName,
     },
     /// Allows the leader to write a data format by itself.
     EnableFormat {

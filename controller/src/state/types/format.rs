@@ -21,7 +21,8 @@ pub const FAILOVER: u8 = 12;
 pub const TOPOLOGIES: u8 = 13;
 /// Routes have record filters or options for schemas.
 pub const RECORD_RULES: u8 = 14;
-/// Routes have options for what their target topics keep, and switches accept further risks.
+/// Routes have options for what their target topics keep, switches can be rolling and accept further risks, and groups
+/// have homes.
 pub const TARGETS: u8 = 15;
 /// The newest format that this release reads and writes.
 pub const NEWEST: u8 = TARGETS;

@@ -11,3 +11,4 @@ pub mod schema_ids;
 pub mod switch;
 pub mod synced;
 pub mod tombstones;
+pub mod two_way;

@@ -203,4 +203,27 @@ pub enum Rejection {
          switch {0} --cancel`"
     )]
     SwitchInProgress(RouteName),
+    /// `route` is the forward route, here and in the next two.
+    #[error(
+        "route {route} is in a rolling switch with route {back}; end that first: `replisome route switch {route}`, or \
+         undo it: `replisome route switch {route} --cancel`"
+    )]
+    RouteRolling { route: RouteName, back: RouteName },
+    #[error(
+        "route {route} is in a rolling switch with route {back}, and applications need both; end that first: \
+         `replisome route switch {route}`, or undo it: `replisome route switch {route} --cancel`; add --now if a \
+         cluster is lost; if both are, pause both routes, and remove route {back} first"
+    )]
+    RollingRouteRemoved { route: RouteName, back: RouteName },
+    #[error(
+        "topic {topic} is in a rolling switch, and applications need both directions; end that first: `replisome route \
+         switch {route} --topic {topic}`; to stop copying it anyway, pause it on routes {route} and {back}, then: \
+         `replisome topic remove --route {route} {topic}`"
+    )]
+    TopicRolling { route: RouteName, back: RouteName, topic: TopicName },
+    #[error(
+        "at most {groups_max} groups can have their home at the target of route {route}; stop the consumers of the \
+         others, and let them move with the switch"
+    )]
+    TooManyMovedGroups { route: RouteName, groups_max: usize },
 }

@@ -19,10 +19,12 @@ pub struct SwitchPlan {
     pub accepted: BTreeSet<Risk>,
     /// Whether the leader advances the switch without further requests.
     pub detached: bool,
+    /// Whether the route continues beside the reverse route, until a later switch of one of them.
+    pub rolling: bool,
 }
 
 common::named_enums! {
-    /// What can lose or skip records, and does not pass with time. Add new ones at the end: the order tells which data
+    /// What can lose, skip or repeat records, and does not pass with time. Add new ones at the end: the order tells which data
     /// format has them.
     Risk {
         GroupsAhead = "groups-ahead",
@@ -37,6 +39,7 @@ common::named_enums! {
         StaleKeys = "stale-keys",
         MissingSchemas = "missing-schemas",
         OpenTransactions = "open-transactions",
+        RepeatedRecords = "repeated-records",
     }
 }
 
@@ -67,6 +70,12 @@ impl SwitchPlan {
 
     pub fn covers(&self, topic: &TopicName) -> bool {
         self.is_whole() || self.topics.contains(topic)
+    }
+
+    /// Whether a switch in progress can continue with this plan. The start of a rolling switch has other checks than a
+    /// switch, so only a failover takes over from it.
+    pub fn can_replace(&self, known: &Self) -> bool {
+        self.topics == known.topics && (self.rolling == known.rolling || self.now)
     }
 
     /// Whether it covers one of these topics. An empty set stands for the whole route.

@@ -75,7 +75,11 @@ choices! {
         ForgetStarts as ForgetStarts { route, topic },
         ForgetTopic as ForgetTopic { route, topic },
         Stranded as Stranded { route, action },
-        Switch as Switch { route, back, settings, topics, named, is_whole, paused, left_out },
+        Switch as Switch {
+            route, back, settings, topics, named, is_whole, paused, left_out, rolling, staying_groups, returning_groups,
+        },
+        JoinRolling as JoinRolling { route, topic },
+        MoveGroups as MoveGroups { routes, groups, to },
         EnableFormat as EnableFormat { format },
         NoteTombstones as NoteTombstones { route, topic, facts, checks },
         NoteSchemaIds as NoteSchemaIds { route, topic, facts, ids },

@@ -13,24 +13,31 @@ use super::message::{Stored, choices, damaged, enumerations, messages, required}
 use super::{read, read_known};
 use crate::state::rows::requests::Answer;
 use crate::state::rows::{
-    Accept, Accepting, AssignmentState, Balance, Destination, Later, LeaderClaim, LeftImport, PartitionRow, Presence,
-    ReassignmentDelay, Retired, Route, Run, Session, State, Switch, SwitchPause, Token, Topic, UnassignedReason,
-    UnknownRows, Worker,
+    Accept, Accepting, AssignmentState, Balance, Destination, HomeCause, Later, LeaderClaim, LeftImport, PartitionRow,
+    Presence, ReassignmentDelay, Retired, Rolling, Route, Run, Session, State, Switch, SwitchPause, Token, Topic,
+    UnassignedReason, UnknownRows, UntaggedCopies, Worker,
 };
 use crate::state::types::event::Event;
 use crate::state::types::format::Unreadable;
+use crate::state::types::two_way::{FirstRolling, TwoWayStart};
 
 messages! {
     Route as Route {
         settings, incarnation, offsets_since, paused, surveyed, removed_topics, sources, slots, epoch_floor, leaving,
         keep_offsets, switched, source_seen, switches, handovers, recovers, synced, has_outlived_original, settled,
+        rolling, groups_at_target,
     } + later;
+    Rolling as Rolling { back, topics, is_whole, started_ms, started_by };
     Switch as SwitchInProgress { id, plan, started_ms, started_by, pause };
     SwitchPause as SwitchPause { route, topics, start_offsets };
     Topic as Topic {
         target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting, switched,
         tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
+        untagged_copies, may_join_rolling, first_rolling,
     } + later;
+    FirstRolling as FirstRolling { source_topic_id, target_topic_id, starts };
+    TwoWayStart as TwoWayStart { source_offset, target_offset, producer };
+    UntaggedCopies as UntaggedCopies { origin, producers };
     Accepting as Accepting { asked, partitions };
     PartitionRow as Slot {
         epoch, life, start, noted_offset, destination, pin, accept, leader_claim, checkpoint, checkpoint_epoch_min,
@@ -52,6 +59,7 @@ enumerations! {
 }
 
 enumerations! {
+    HomeCause { Moved, Stayed }
     LeaderClaim { Begun, Ended }
     Presence { Registered, Left, Lost }
 }

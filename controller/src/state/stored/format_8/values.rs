@@ -28,7 +28,7 @@ messages! {
     NewEvent as NewEvent { kind, route, topic, partition, text, detail, change } + pause_reason => InText::unpacked;
     Change as Change { address, request, old, new };
     Checkpoint as Checkpoint { next_offset, source_end, offset_syncs as trail, records_beyond };
-    ShortOffsetSyncs as ShortTrail { producer, first, newest, diverged as differing, hides_sequences };
+    ShortOffsetSyncs as ShortTrail { producer, first, newest, diverged as differing, hides_sequences, foreign_until };
     OffsetSync as Mark { source, sequence, target };
     DivergedRange as Differing { from, until };
     SourceSeen as SourceSeen { at_ms, lag_time };
