@@ -201,6 +201,12 @@ pub trait ClusterAdmin: Send + Sync {
     /// The live members of a consumer group; empty when there are none or the group is unknown.
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error>;
 
+    /// Like `group_members`, for distinct groups. A group that is unauthorized, or whose coordinator does not respond,
+    /// fails only its own entry.
+    fn members_of_groups(&self, groups: &[String]) -> Result<Vec<Result<Vec<GroupMember>, Error>>, Error> {
+        Ok(groups.iter().map(|group| self.group_members(group)).collect())
+    }
+
     /// Returns the groups of all types that the client may describe.
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error>;
 
@@ -239,6 +245,15 @@ pub trait ClusterAdmin: Send + Sync {
             (partition.clone(), GroupOffset { next_offset: *next, leader_epoch: None, metadata: String::new() })
         };
         self.set_offsets_of_groups(&[(group.to_owned(), offsets.iter().map(offset).collect())])?.remove(0)
+    }
+
+    /// Deletes the offsets of distinct consumer groups in these partitions (KIP-496). Succeeds for offsets that do not
+    /// exist. A group fails with `GroupHasMembers` if a member subscribes to one of the topics. Needs Kafka 2.4.
+    fn delete_offsets_of_groups(
+        &self,
+        _deletions: &[(String, Vec<TopicPartition>)],
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        Err(Error::new(ErrorKind::Unsupported, "the cluster does not delete single offsets"))
     }
 
     /// Deletes a consumer group with its offsets (KIP-229). Succeeds if the group does not exist, and fails with

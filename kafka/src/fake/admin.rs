@@ -167,6 +167,11 @@ impl ClusterAdmin for FakeAdmin {
         }
     }
 
+    fn members_of_groups(&self, groups: &[String]) -> Result<Vec<Result<Vec<GroupMember>, Error>>, Error> {
+        check(&self.0.state(), "describe groups")?;
+        Ok(groups.iter().map(|group| self.group_members(group)).collect())
+    }
+
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         let state = self.0.state();
         check(&state, "list groups")?;
@@ -187,6 +192,26 @@ impl ClusterAdmin for FakeAdmin {
             GroupStore::new(Box::new(FakeOffsets::new(self.0.clone())), group).commit(offsets)?.into_iter().collect()
         };
         Ok(commits.iter().map(set).collect())
+    }
+
+    fn delete_offsets_of_groups(
+        &self,
+        deletions: &[(String, Vec<TopicPartition>)],
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        let mut state = self.0.state();
+        check(&state, "delete offsets")?;
+        let delete = |(group, partitions): &(String, Vec<TopicPartition>)| match state.groups.get_mut(group) {
+            Some(found) if found.is_denied => Err(error(ErrorKind::GroupDenied, "delete offsets of", group)),
+            Some(found) if !found.members.is_empty() => {
+                Err(error(ErrorKind::GroupHasMembers, "delete offsets of", group))
+            }
+            Some(found) => {
+                found.offsets.retain(|partition, _| !partitions.contains(partition));
+                Ok(())
+            }
+            None => Ok(()),
+        };
+        Ok(deletions.iter().map(delete).collect())
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {

@@ -1,7 +1,7 @@
 //! Lists, describes, deletes and joins groups.
 //!
-//! A `Query` is a request about one group, and `query_one` sends it to the group's coordinator. The queries in this
-//! file are not batched, so `queries` always has one element. A response that lacks the group gives `omitted_error`.
+//! A `Query` is a request about one group, and `query_one` sends it to the group's coordinator. Only descriptions
+//! are batched; elsewhere `queries` has one element. A response that lacks the group gives `omitted_error`.
 //! `READ_TIMEOUT` is the usual request timeout, and `CHANGE_TIMEOUT` a longer one for changes that make a broker wait.
 
 use std::ops::RangeInclusive;
@@ -19,10 +19,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
-use super::coordinators::{BACKOFF, Query, query_one};
+use super::coordinators::{BACKOFF, Query, query_all, query_one};
 use super::pool::{Pool, is_unreachable};
 use super::responses::{
-    CHANGE_TIMEOUT, READ_TIMEOUT, check_code, check_code_and_message, deadline_after, omitted_error, str_bytes,
+    CHANGE_TIMEOUT, READ_TIMEOUT, check_code, check_code_and_message, deadline_after, in_order, omitted_error,
+    str_bytes,
 };
 use super::topics;
 use crate::client::admin::{GroupMember, GroupType, ListedGroup};
@@ -93,16 +94,21 @@ fn group_type(name: &str, protocol: &str) -> GroupType {
     }
 }
 
-/// The members of a group of any kind, such as the workers of Kafka Connect.
-pub(super) fn members(pool: &Pool, group: &str) -> Result<Vec<GroupMember>, Error> {
+/// The members of groups of the classic and of the consumer protocol, also such as the workers of Kafka Connect.
+pub(super) fn members(pool: &Pool, groups: &[&str]) -> Vec<Result<Vec<GroupMember>, Error>> {
     let deadline = deadline_after(READ_TIMEOUT);
-    match query_one(pool, DescribeClassic(group), deadline)? {
+    let classic = query_all(pool, &Vec::from_iter(groups.iter().copied().map(DescribeClassic)), deadline);
+    let others = groups.iter().zip(&classic).filter(|(_, result)| matches!(result, Ok(None)));
+    let others = Vec::from_iter(others.map(|(&group, _)| DescribeConsumer(group)));
+    let mut of_others = if others.is_empty() { Vec::new() } else { query_all(pool, &others, deadline) }.into_iter();
+    let members = classic.into_iter().map(|result| match result? {
         Some(classic) => Ok(classic.members),
-        None => match query_one(pool, DescribeConsumer(group), deadline) {
+        None => match of_others.next().expect("each query has a result") {
             Err(error) if error.kind == ErrorKind::Unsupported => Ok(Vec::new()),
             members => members,
         },
-    }
+    });
+    members.collect()
 }
 
 pub(super) fn delete(pool: &Pool, group: &str) -> Result<(), Error> {
@@ -148,25 +154,27 @@ impl Query for DescribeClassic<'_> {
     type Output = Option<ClassicGroup>;
     const ACTION: &'static str = "describing the members of";
     const ACL_OPERATION: &'static str = "Describe";
+    const FIRST_BATCHED_VERSION: i16 = 0;
 
     fn group(&self) -> &str {
         self.0
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        Self::Request::default().with_groups(vec![str_bytes(queries[0].0).into()])
+        Self::Request::default().with_groups(queries.iter().map(|query| str_bytes(query.0).into()).collect())
     }
 
-    fn results(_: &[&Self], response: DescribeGroupsResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
-        vec![response.groups.first().ok_or_else(omitted_error).and_then(|group| {
-            let exists = exists(group.error_code, &None)? && group.group_state.as_str() != "Dead";
+    fn results(queries: &[&Self], response: DescribeGroupsResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
+        let groups = response.groups.iter().map(|group| {
             let members =
                 group.members.iter().map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host));
-            Ok(exists.then(|| ClassicGroup {
-                has_protocol_type: !group.protocol_type.is_empty(),
-                members: members.collect(),
-            }))
-        })]
+            let classic =
+                ClassicGroup { has_protocol_type: !group.protocol_type.is_empty(), members: members.collect() };
+            let is_dead = group.group_state.as_str() == "Dead";
+            let result = exists(group.error_code, &None).map(|exists| (exists && !is_dead).then_some(classic));
+            (group.group_id.as_str(), result)
+        });
+        in_order(queries.iter().map(|query| query.0), groups)
     }
 }
 
@@ -178,24 +186,23 @@ impl Query for DescribeConsumer<'_> {
     type Output = Vec<GroupMember>;
     const ACTION: &'static str = DescribeClassic::ACTION;
     const ACL_OPERATION: &'static str = DescribeClassic::ACL_OPERATION;
+    const FIRST_BATCHED_VERSION: i16 = 0;
 
     fn group(&self) -> &str {
         self.0
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        Self::Request::default().with_group_ids(vec![str_bytes(queries[0].0).into()])
+        Self::Request::default().with_group_ids(queries.iter().map(|query| str_bytes(query.0).into()).collect())
     }
 
-    fn results(_: &[&Self], response: ConsumerGroupDescribeResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
-        vec![response.groups.first().ok_or_else(omitted_error).and_then(|group| {
-            exists(group.error_code, &group.error_message)?;
-            Ok(group
-                .members
-                .iter()
-                .map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host))
-                .collect())
-        })]
+    fn results(queries: &[&Self], response: ConsumerGroupDescribeResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
+        let groups = response.groups.iter().map(|group| {
+            let members =
+                group.members.iter().map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host));
+            (group.group_id.as_str(), exists(group.error_code, &group.error_message).map(|_| Vec::from_iter(members)))
+        });
+        in_order(queries.iter().map(|query| query.0), groups)
     }
 }
 
@@ -315,7 +322,21 @@ fn member(id: &str, client_id: &str, host: &str) -> GroupMember {
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+
     use super::*;
+
+    #[test]
+    fn described_groups_are_matched_by_name_and_an_omitted_one_is_an_error() {
+        let group = |name: &str| DescribedGroup::default().with_group_id(str_bytes(name).into());
+        let response = DescribeGroupsResponse::default().with_groups(vec![
+            group("b").with_group_state(str_bytes("Dead")),
+            group("a").with_members(vec![DescribedGroupMember::default()]),
+        ]);
+        let queries = ["a", "b", "c"].map(DescribeClassic);
+        let results = DescribeClassic::results(&queries.each_ref(), response, 5);
+        assert!(matches!(&results[..], [Ok(Some(first)), Ok(None), Err(_)] if first.members.len() == 1));
+    }
 
     #[test]
     fn each_listed_group_has_a_type() {

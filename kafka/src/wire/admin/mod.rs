@@ -17,6 +17,7 @@ mod groups;
 mod leaders;
 mod list_offsets;
 mod markers;
+mod offset_delete;
 mod offsets;
 mod pool;
 mod producer_expiry;
@@ -199,7 +200,12 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error> {
-        groups::members(&self.0, group)
+        groups::members(&self.0, &[group]).remove(0)
+    }
+
+    fn members_of_groups(&self, groups: &[String]) -> Result<Vec<Result<Vec<GroupMember>, Error>>, Error> {
+        let groups: Vec<_> = groups.iter().map(String::as_str).collect();
+        unless_cluster_failed(&self.0, groups::members(&self.0, &groups))
     }
 
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
@@ -225,6 +231,13 @@ impl ClusterAdmin for WireAdmin {
 
     fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
         unless_cluster_failed(&self.0, offsets::commit_groups(&self.0, commits))
+    }
+
+    fn delete_offsets_of_groups(
+        &self,
+        deletions: &[(String, Vec<TopicPartition>)],
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        unless_cluster_failed(&self.0, offset_delete::delete(&self.0, deletions))
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {

@@ -81,6 +81,10 @@ impl ClusterAdmin for ViewedAdmin {
         self.reached()?.group_members(group)
     }
 
+    fn members_of_groups(&self, groups: &[String]) -> Result<Vec<Result<Vec<GroupMember>, Error>>, Error> {
+        self.reached()?.members_of_groups(groups)
+    }
+
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         self.reached()?.list_groups()
     }
@@ -91,6 +95,13 @@ impl ClusterAdmin for ViewedAdmin {
 
     fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
         self.reached()?.set_offsets_of_groups(commits)
+    }
+
+    fn delete_offsets_of_groups(
+        &self,
+        deletions: &[(String, Vec<TopicPartition>)],
+    ) -> Result<Vec<Result<(), Error>>, Error> {
+        self.reached()?.delete_offsets_of_groups(deletions)
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {
