@@ -11,6 +11,7 @@ pub mod filtered;
 pub mod fit;
 pub mod lag;
 pub mod live;
+pub mod migration;
 pub mod offsets;
 pub mod print;
 pub mod prose;

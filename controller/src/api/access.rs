@@ -39,6 +39,7 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "RemoveTopic",
             "PauseTopic",
             "ResumeTopic",
+            "MoveGroups",
             "MoveAssignment",
             "PinAssignment",
             "UnpinAssignment",
@@ -65,6 +66,7 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "ListClusters",
             "ListRoutes",
             "GetTopology",
+            "GetMigration",
             "ReadPositions",
             "TranslateOffsets",
             "ListStranded",
@@ -161,7 +163,7 @@ pub mod tests {
     #[test]
     fn each_role_may_call_only_what_it_needs() {
         let count = |role| all_calls().iter().filter(|path| is_allowed(role, path)).count();
-        assert_eq!(Role::ALL.map(count), [4 + 2, 1 + 2, 54 + 2, 15 + 2]);
+        assert_eq!(Role::ALL.map(count), [4 + 2, 1 + 2, 56 + 2, 16 + 2]);
         assert!(!is_allowed(Role::Operator, "/replisome.v1.Raft/Append"));
         assert!(!is_allowed(Role::Worker, "/replisome.v1.Admin/GetStatus"));
         assert!(!is_allowed(Role::Viewer, "/replisome.v1.Admin/Backup"), "a backup contains the whole table");

@@ -3,6 +3,7 @@
 mod failover;
 mod fleet;
 mod malformed;
+mod migration;
 mod problem;
 mod route_options;
 mod table;

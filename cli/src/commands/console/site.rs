@@ -8,6 +8,7 @@ use super::pages::{self, Page, View};
 use super::reads::Reads;
 use super::request::action::Action;
 use super::request::query::Query;
+use crate::commands::route::migration;
 use crate::commands::switch;
 use crate::output::failure::{Exit, Failure};
 
@@ -103,6 +104,11 @@ impl Site {
                     switch::dry_run(&reads.fleet, found, view.may_change).await?
                 };
                 pages::switch::page(found, &checks)
+            }
+            "/migration" => {
+                find_route()?;
+                let left = migration::read(&reads.fleet, route).await?;
+                pages::migration::page(view, route, left.as_ref(), rows, query.window("groups", ROWS))
             }
             "/topic" => {
                 find_route()?;

@@ -14,6 +14,7 @@ mod reports;
 mod search_hint;
 pub(crate) mod shares;
 pub mod throughput;
+pub mod writes;
 
 use std::collections::BTreeMap;
 

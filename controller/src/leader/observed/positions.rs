@@ -10,6 +10,7 @@ use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, OptionalOffset};
 use parking_lot::Mutex;
 
+use super::writes::Writes;
 use crate::state::{Checkpoint, PartitionRow, State};
 
 #[derive(Debug, Default)]
@@ -24,17 +25,24 @@ struct Known {
 }
 
 /// Boxed, because nearly half of a map's capacity is unused.
-type TopicPositions = BTreeMap<Partition, Box<Reached>>;
+type TopicPositions = BTreeMap<Partition, Box<Position>>;
+
+#[derive(Debug)]
+struct Position {
+    reached: Reached,
+    /// `None` until a worker reports the partition.
+    writes: Option<Writes>,
+}
 
 impl Known {
-    fn get(&self, id: &RoutePartition) -> Option<Reached> {
-        self.routes.get(&id.route)?.get(&id.topic)?.get(&id.partition).map(|reached| **reached)
+    fn get(&self, id: &RoutePartition) -> Option<&Position> {
+        self.routes.get(&id.route)?.get(&id.topic)?.get(&id.partition).map(Box::as_ref)
     }
 
-    fn get_or_insert(&mut self, id: &RoutePartition, reached: Reached) -> &mut Reached {
+    fn get_or_insert(&mut self, id: &RoutePartition, reached: Reached) -> &mut Position {
         let topics = self.routes.entry(id.route.clone()).or_default();
         let positions = topics.entry(id.topic.clone()).or_default();
-        positions.entry(id.partition).or_insert_with(|| Box::new(reached)).as_mut()
+        positions.entry(id.partition).or_insert_with(|| Box::new(Position { reached, writes: None })).as_mut()
     }
 }
 
@@ -66,7 +74,10 @@ impl Positions {
             let Some(next_offset) = progress.next_offset else { continue };
             let source_end = progress.source_high_watermark.or(progress.source_end);
             let reached = Reached { epoch, next_offset, source_end: source_end.into(), offset_syncs, offsets_to_fill };
-            let before = std::mem::replace(known.get_or_insert(partition, reached), reached);
+            let position = known.get_or_insert(partition, reached);
+            let before = std::mem::replace(&mut position.reached, reached);
+            let writes = position.writes.get_or_insert_with(|| Writes::new(now_ms));
+            writes.note(&before.checkpoint(), &reached.checkpoint(), now_ms);
             // An end that has not moved can be old: workers notice a lost source only after a timeout.
             if before.source_end.get().is_some_and(|before| source_end > Some(before)) {
                 known.sources_seen_ms.insert(partition.route.clone(), now_ms);
@@ -77,8 +88,12 @@ impl Positions {
     /// Takes in a committed offset and an end offset that the leader has read.
     pub fn note_read(&self, partition: RoutePartition, read: Reached) {
         let mut known = self.0.lock();
-        let reached = known.get_or_insert(&partition, read);
+        let Position { reached, writes } = known.get_or_insert(&partition, read);
         if reached.epoch <= read.epoch {
+            if read.next_offset > reached.next_offset {
+                // Records may have been copied at an unknown time.
+                *writes = None;
+            }
             *reached = Reached { offsets_to_fill: reached.offsets_to_fill, ..read };
         }
     }
@@ -96,7 +111,7 @@ impl Positions {
 
     /// What this leader has observed, or else the checkpoint of an earlier one.
     pub fn of(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Reached> {
-        let observed = self.0.lock().get(partition);
+        let observed = self.0.lock().get(partition).map(|position| position.reached);
         let observed = observed.filter(|observed| slot.is_checkpoint_epoch(observed.epoch));
         let Some(checkpoint) = slot.checkpoint.as_deref() else { return observed };
         Some(match observed {
@@ -112,12 +127,17 @@ impl Positions {
         })
     }
 
+    pub fn writes(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Writes> {
+        self.0.lock().get(partition).filter(|position| slot.is_checkpoint_epoch(position.reached.epoch))?.writes
+    }
+
     /// The routes whose workers have found that the target hides sequences.
     pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
         let mut routes = BTreeSet::new();
         for (route, topics) in &self.0.lock().routes {
             let hides_sequences = |(topic, positions): (&TopicName, &TopicPositions)| {
-                positions.iter().any(|(&partition, reached)| {
+                positions.iter().any(|(&partition, position)| {
+                    let reached = &position.reached;
                     let id = || RoutePartition { route: route.clone(), topic: topic.clone(), partition };
                     reached.offset_syncs.is_some_and(|offset_syncs| offset_syncs.hides_sequences)
                         && state.slots().get(&id()).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch))
@@ -137,10 +157,10 @@ impl Positions {
             topics.retain(|topic, positions| {
                 // Both are in the order of partitions.
                 let mut slots = state.slots_of(route, topic).peekable();
-                positions.retain(|partition, reached| {
+                positions.retain(|partition, position| {
                     while slots.next_if(|(id, _)| id.partition < *partition).is_some() {}
                     let found = slots.next_if(|(id, _)| id.partition == *partition);
-                    found.is_some_and(|(_, slot)| slot.is_checkpoint_epoch(reached.epoch))
+                    found.is_some_and(|(_, slot)| slot.is_checkpoint_epoch(position.reached.epoch))
                 });
                 !positions.is_empty()
             });

@@ -7,6 +7,7 @@ mod chart;
 pub mod events;
 pub mod fleet;
 pub mod map;
+pub mod migration;
 #[cfg(test)]
 mod pages_test;
 mod parts;

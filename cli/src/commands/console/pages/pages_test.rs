@@ -1,4 +1,7 @@
-use proto::v1::{Assignment, Event, Group, Problem, Reason, Route, RoutePartition, SwitchInProgress, Topic, Worker};
+use proto::v1::{
+    Assignment, Event, Group, GroupClient, Migration, Problem, Reason, RemainingGroup, Route, RoutePartition,
+    SwitchInProgress, Topic, Worker,
+};
 
 use super::*;
 use crate::commands::console::request::action::Action;
@@ -47,7 +50,11 @@ fn names_and_reasons_stay_text() {
         Assignment { reason: Some(Reason { text: HOSTILE.to_owned(), ..Reason::default() }), ..Assignment::default() };
     let group = Group { name: HOSTILE.to_owned(), trouble: HOSTILE.to_owned(), ..Group::default() };
     let event = Event { actor: HOSTILE.to_owned(), text: HOSTILE.to_owned(), ..Event::default() };
+    let clients = vec![GroupClient { client_id: HOSTILE.to_owned(), host: HOSTILE.to_owned() }];
+    let groups = vec![RemainingGroup { name: HOSTILE.to_owned(), clients, ..RemainingGroup::default() }];
+    let left = Migration { groups, next_step: HOSTILE.to_owned(), ..Migration::default() };
     for page in [
+        migration::page(view, "r", Some(&left.into()), window, window),
         fleet::page(view, window, window, &[], &[]),
         route_page(view, vec![cell.clone()], vec![group]),
         worker::page(view, &status.workers[0], &window.of(vec![cell])),
