@@ -18,7 +18,7 @@ use crate::api::checks::stranded;
 use crate::leader::now_ms;
 use crate::leader::stranded::Cleanup;
 use crate::state::stored::TARGETS;
-use crate::state::{Command, Rejection, State, StrandedAction};
+use crate::state::{Command, HandedTopic, Rejection, State, StrandedAction};
 use crate::topology::{ClusterTopic, Flow, Topology};
 
 /// How long an existing topic must keep recovered records. Some hosted services have no unlimited retention.
@@ -44,7 +44,12 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
         let settings = &lookup::route(&state, &route)?.settings;
         active != settings.source && state.recovery_holds_ambiguous_ids(settings)
     };
-    let is_able = move |worker: Abilities| worker.batch_filters && (worker.holds_ambiguous_ids || !holds_ids);
+    let needs_tags = lookup::route(&handle.state(), &route)?.handover(handover).is_some_and(|handover| {
+        sources.values().filter_map(|topic| handover.topics.get(topic)).any(HandedTopic::has_tagged_copies)
+    });
+    let is_able = move |worker: Abilities| {
+        worker.batch_filters && (worker.holds_ambiguous_ids || !holds_ids) && (worker.tags_copies || !needs_tags)
+    };
     if let Some(older) = engines::older_workers(api, is_able).await? {
         return Err(ApiError::Conflict(format!("--to: {older}")));
     }

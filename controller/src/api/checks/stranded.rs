@@ -22,7 +22,26 @@ use crate::state::{HandedTopic, Handover, Route, State};
 pub async fn list(api: &Api, request: v1::ListStrandedRequest) -> Result<ListStrandedReply, ApiError> {
     let now = Instant::now();
     let since = now.checked_sub(Duration::from_millis(request.age_max_ms)).unwrap_or(now);
-    counted_since(api, parse::name(&request.route)?, since).await
+    let route: RouteName = parse::name(&request.route)?;
+    let mut account = counted_since(api, route.clone(), since).await?;
+    let handle = api.leading().await?.handle;
+    account.notes.extend(note_on_cancelled_switch(&handle.state(), &route));
+    Ok(account)
+}
+
+/// `route switch NAME --cancel` switches the other route of a rolling switch, so that one has the account.
+fn note_on_cancelled_switch(state: &State, name: &RouteName) -> Option<String> {
+    if !state.routes().get(name)?.settings.tags_copies {
+        return None;
+    }
+    let needs_recovery = |handover: &Handover| {
+        let has_records = handover.topics.values().any(|topic| topic.records() > 0);
+        handover.reverse == *name && (has_records || handover.has_unconfirmed_failure())
+    };
+    let (other, row) =
+        state.routes().iter().find(|(_, row)| !row.leaving && row.handovers.iter().any(needs_recovery))?;
+    let list = command!("replisome route recover {}", other);
+    Some(format!("the stranded records on cluster {} belong to route {other}: {list}", row.settings.source))
 }
 
 async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<ListStrandedReply, ApiError> {

@@ -9,7 +9,11 @@
 //! ```
 //!
 //! A worker's search reads and hashes every record after the offset sync, to compare it with the source. This one has
-//! no source, starts from an offset sync that can be minutes old, and usually reads one batch.
+//! no source, starts from an offset sync that can be minutes old, and usually reads one batch. It skips the offsets
+//! that the route knows to be those of other producers.
+//!
+//! Invariant: the end that it finds is never before the first offset sync, unless the log ends there. So the copies of
+//! earlier producer ids are before it, and a reverse route that starts there only has to know the current id.
 
 use std::ops::Range;
 
@@ -23,6 +27,9 @@ use crate::state::{Checkpoint, ShortOffsetSyncs};
 
 /// After so many bytes of other producers in a row, the applications are taken to have moved to the target.
 const FOREIGN_BYTES_MAX: usize = 4 << 20;
+/// What all searches in rolling topics read of other producers together, and the least part of one.
+const ROLLING_BYTES_MAX: usize = 128 << 20;
+const ROLLING_PART_BYTES_MIN: usize = 64 << 10;
 /// The number of offsets in the first window before an offset sync.
 const WINDOW_MIN: i64 = 1_024;
 
@@ -54,6 +61,8 @@ pub struct Search {
     /// The first offset behind the offset sync that this producer id has not written.
     first_foreign: Option<i64>,
     foreign_bytes: usize,
+    /// In a rolling topic: how much of other producers may still be read behind the offset sync.
+    rolling_bytes_left: Option<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,12 +101,27 @@ impl Search {
             copies_end: None,
             first_foreign: None,
             foreign_bytes: 0,
+            rolling_bytes_left: None,
         })
+    }
+
+    /// Makes it one of so many searches in rolling topics. Applications write to all of them, and no route starts at
+    /// the result, so they share one limit. Copies behind it are found when the stranded records are counted.
+    #[must_use]
+    pub fn in_rolling_topic(self, searches: usize) -> Self {
+        let bytes = (ROLLING_BYTES_MAX / searches.max(1)).clamp(ROLLING_PART_BYTES_MIN, FOREIGN_BYTES_MAX);
+        Self { rolling_bytes_left: Some(bytes), ..self }
     }
 
     /// The offsets to fetch. `None` when the result is known.
     pub fn next_read(&self) -> Option<Range<i64>> {
-        (self.stage != Stage::Done).then_some(self.next..self.window.end)
+        let end = match self.stage {
+            Stage::Done => return None,
+            Stage::FromSync if self.next < self.offset_syncs.newest.target && self.has_foreign_range() => self.next + 1,
+            Stage::FromSync if self.rolling_bytes_left.is_some() => self.window.end.min(self.next + WINDOW_MIN),
+            _ => self.window.end,
+        };
+        Some(self.next..end)
     }
 
     /// Takes a result of `Reader::read_or_end`.
@@ -119,10 +143,28 @@ impl Search {
                 format_args!("the target has no batch at offset {requested}"),
             ));
         }
-        if self.next >= self.window.end || self.foreign_bytes > FOREIGN_BYTES_MAX {
+        let is_over_limit = self.foreign_bytes > FOREIGN_BYTES_MAX
+            || self.stage == Stage::FromSync && self.rolling_bytes_left == Some(0);
+        if self.next >= self.window.end || is_over_limit {
             self.next_stage();
         }
+        self.skip_foreign_range();
         Ok(())
+    }
+
+    /// Whether only other producers have written the offsets directly behind the offset sync. After a truncation,
+    /// copies can be among them.
+    fn has_foreign_range(&self) -> bool {
+        (self.offset_syncs.newest.target + 1..=self.log.end).contains(&self.offset_syncs.foreign_until)
+    }
+
+    fn skip_foreign_range(&mut self) {
+        if self.stage == Stage::FromSync && self.is_confirmed && self.has_foreign_range() {
+            self.next = self.next.max(self.offset_syncs.foreign_until);
+            if self.next >= self.window.end {
+                self.stage = Stage::Done;
+            }
+        }
     }
 
     fn on_batch(&mut self, batch: &Batch) {
@@ -146,6 +188,9 @@ impl Search {
         } else if self.stage != Stage::LastBatch {
             self.foreign_bytes += batch.size();
             self.first_foreign.get_or_insert(header.base_offset);
+            if header.base_offset >= self.offset_syncs.foreign_until {
+                self.rolling_bytes_left = self.rolling_bytes_left.map(|left| left.saturating_sub(batch.size()));
+            }
         }
         if fits_sync && self.stage == Stage::LastBatch {
             self.stage = Stage::Done;
@@ -197,10 +242,11 @@ impl Search {
         let sequence = self.last_own.map_or(least_sequence, |own| own.sequence.max(least_sequence));
         let sync = if self.is_confirmed { self.advanced_sync(end, sequence) } else { self.rewound_sync() };
         let acknowledged = if self.is_confirmed { self.checkpoint.next_offset.0 } else { 0 };
+        let foreign_until = if self.is_confirmed { self.offset_syncs.foreign_until } else { 0 };
         let checkpoint = Checkpoint {
             next_offset: NextOffset(acknowledged.max(sync.source)),
             source_end: self.checkpoint.source_end,
-            offset_syncs: Some(ShortOffsetSyncs { newest: sync, ..self.offset_syncs }),
+            offset_syncs: Some(ShortOffsetSyncs { newest: sync, foreign_until, ..self.offset_syncs }),
             records_beyond: sequence.saturating_sub(sync.sequence),
         };
         LastCopy { checkpoint, end: NextOffset(end), is_behind_sync: self.copies_end > Some(newest.target) }

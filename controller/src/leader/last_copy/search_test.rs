@@ -27,12 +27,23 @@ fn sync(source: i64, sequence: u64, target: i64) -> OffsetSync {
 }
 
 fn offset_syncs(first_source: i64, newest: OffsetSync) -> ShortOffsetSyncs {
-    ShortOffsetSyncs { producer: OURS, first: sync(first_source, 0, 0), newest, diverged: None, hides_sequences: false }
+    ShortOffsetSyncs {
+        producer: OURS,
+        first: sync(first_source, 0, 0),
+        newest,
+        diverged: None,
+        hides_sequences: false,
+        foreign_until: 0,
+    }
 }
 
 /// Searches a log with batches of these producers and sizes, one batch for each read. Also returns the number
 /// of reads.
 fn search(offset_syncs: ShortOffsetSyncs, batches: &[(i64, i64)]) -> (Found, usize) {
+    search_with(offset_syncs, batches, |search| search)
+}
+
+fn search_with(offset_syncs: ShortOffsetSyncs, batches: &[(i64, i64)], adapt: fn(Search) -> Search) -> (Found, usize) {
     let mut log = Vec::new();
     let mut end = 0_i64;
     let mut sequence = 0;
@@ -52,7 +63,7 @@ fn search(offset_syncs: ShortOffsetSyncs, batches: &[(i64, i64)]) -> (Found, usi
         offset_syncs: Some(offset_syncs),
         records_beyond: 0,
     };
-    let mut search = Search::new(checkpoint, 0..end).unwrap();
+    let mut search = adapt(Search::new(checkpoint, 0..end).unwrap());
     let mut reads = 0;
     while let Some(offsets) = search.next_read() {
         let (_, bytes) = log.iter().find(|(end, _)| *end > offsets.start).unwrap();
@@ -143,4 +154,34 @@ fn a_cancelled_search_has_no_result_and_can_continue() {
     assert!(find(&reader, &mut searches, timeout, &cancellation).is_empty());
     assert_eq!(reader.fetched_bytes(), 0);
     assert!(find(&reader, &mut searches, timeout, &Cancellation::default())[&partition].is_ok());
+}
+
+#[test]
+fn records_that_the_route_has_passed_are_not_read() {
+    let newest = sync(900, 10, 10);
+    let log = [vec![(OURS, 10)], vec![(APPLICATION, 10); 100], vec![(OURS, 5), (APPLICATION, 3)]].concat();
+    let offset_syncs = ShortOffsetSyncs { foreign_until: 1_010, ..offset_syncs(100, newest) };
+    assert_eq!(search(offset_syncs, &log), (Found { sync: newest, beyond: 5, end: 1_015 }, 4));
+    assert_eq!(search(offset_syncs, &log[..101]), (Found { sync: newest, beyond: 0, end: 10 }, 2));
+    let truncated = [(OURS, 10), (APPLICATION, 10), (OURS, 5), (APPLICATION, 3)];
+    assert_eq!(search(offset_syncs, &truncated).0.beyond, 5);
+}
+
+#[test]
+fn a_failover_of_many_rolling_partitions_reads_little_of_each() {
+    let newest = sync(110, 10, 10);
+    let log = [vec![(OURS, 10), (APPLICATION, 3), (OURS, 5)], vec![(APPLICATION, 2_000); 50]].concat();
+    let (found, reads) = search_with(offset_syncs(100, newest), &log, |search| search.in_rolling_topic(10_000));
+    assert_eq!(found, Found { sync: newest, beyond: 5, end: 18 });
+    assert!(reads < 12, "{reads}");
+}
+
+#[test]
+fn copies_of_an_earlier_producer_id_are_before_the_end() {
+    let log = [(OURS + 99, 10), (APPLICATION, 5), (OURS + 99, 5), (APPLICATION, 40)];
+    let first = sync(115, 0, 20);
+    // The current id has written nothing, or the target has lost all its copies.
+    for newest in [first, sync(125, 10, 30)] {
+        assert_eq!(search(ShortOffsetSyncs { first, ..offset_syncs(0, newest) }, &log).0.end, 20);
+    }
 }

@@ -6,6 +6,7 @@
 use std::ops::{ControlFlow, Range};
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
+use common::origin_tag::OriginTag;
 use kafka::batch::{Batch, Damaged};
 use kafka::error::Error;
 use kafka::transform::Transform;
@@ -21,8 +22,16 @@ const PRODUCERS_MAX: usize = 64;
 /// Stores the producer id of the reverse route, and passes the offsets that contain only its copies.
 pub(super) fn follow(cursor: &mut Cursor, reverse: &OffsetSyncs) {
     if !cursor.reverse_producers.contains(&reverse.producer) {
+        if !cursor.is_reverse_producer(reverse.producer) {
+            // Its first batches may have been counted.
+            cursor.restart_at(cursor.from);
+        }
         add_producer(cursor, reverse.producer);
-        // Its first batches may have been counted.
+    }
+    if cursor.reverse_tag.is_none()
+        && let Some(tag) = OriginTag::of_producer(reverse.producer)
+    {
+        cursor.reverse_tag = Some(tag);
         cursor.restart_at(cursor.from);
     }
     if cursor.reverse_producers.last() != Some(&reverse.producer) {
@@ -104,7 +113,7 @@ fn count_batch(cursor: &mut Cursor, batch: &Batch, is_visible: bool, transform: 
     if is_visible && cursor.reverse_producers.last() == Some(&header.producer) {
         let next = i64::from(header.base_sequence) + i64::from(header.last_offset_delta) + 1;
         cursor.reverse_sequence = u64::try_from(next).ok();
-    } else if is_visible && header.records > 0 && !cursor.reverse_producers.contains(&header.producer) {
+    } else if is_visible && header.records > 0 && !cursor.is_reverse_producer(header.producer) {
         cursor.records += records_from(batch, cursor.scanned, transform)?;
         cursor.until = header.next_offset();
         cursor.oldest_ms = Some(cursor.oldest_ms.unwrap_or(i64::MAX).min(header.max_timestamp));
@@ -127,6 +136,10 @@ fn records_from(batch: &Batch, offset: i64, transform: &Transform) -> Result<u64
 }
 
 fn add_producer(cursor: &mut Cursor, producer: i64) {
+    // The tag covers these, so they must not displace an id without one.
+    if let Some(tag) = cursor.reverse_tag {
+        cursor.reverse_producers.retain(|known| !tag.is_on(*known));
+    }
     if cursor.reverse_producers.len() >= PRODUCERS_MAX {
         cursor.reverse_producers.remove(0);
     }

@@ -8,10 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use common::batch_filter::BatchFilter;
 use common::config::Engine;
 use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{Revision, RouteName, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
+use common::origin_tag::OriginTag;
 use common::plural::counted;
 use common::reason::Side;
 use kafka::batch::ProducerSequence;
@@ -302,12 +304,16 @@ impl<'a> PartitionScan<'a> {
                 return Ok(Counted::Stable(log.offsets.end));
             }
             // Where the log ended when the source came back, or later.
-            let returned_at =
-                reverse.map_or(high_watermark, |offset_syncs| offset_syncs.first().target.min(high_watermark));
+            let returned_at = match (reverse, known.rolling_until) {
+                (Some(offset_syncs), None) => offset_syncs.first().target.min(high_watermark),
+                // The reverse route of a rolling topic has begun before the switch.
+                _ => high_watermark,
+            };
             if !self.topic.is_returned && scan.view.unfenced.contains(&partition) {
                 return Err(Obstacle::Pending(format!("the last worker of {partition} is not fenced yet")));
             }
-            let located = self.locate(&known, &log, returned_at).await?;
+            let left_out = if cursor.reverse_tag.is_some() { cursor.reverse_filter() } else { BatchFilter::default() };
+            let located = self.locate(&known, &log, left_out, returned_at).await?;
             // The same for copies that are newer than the last report.
             if located.is_cut_short && log.offsets.end < high_watermark {
                 return Ok(Counted::Stable(log.offsets.end));
@@ -351,7 +357,13 @@ impl<'a> PartitionScan<'a> {
         cursor.restart_at(located.offset.min(log.offsets.end));
     }
 
-    async fn locate(&self, known: &LastKnown, source: &Log<'_>, returned_at: i64) -> Result<Located, Error> {
+    async fn locate(
+        &self,
+        known: &LastKnown,
+        source: &Log<'_>,
+        left_out: BatchFilter,
+        returned_at: i64,
+    ) -> Result<Located, Error> {
         // A switch back overwrites the committed offset, shortly before the table changes.
         let committed = self
             .committed()?
@@ -363,7 +375,11 @@ impl<'a> PartitionScan<'a> {
             .into_iter()
             .chain(committed.and_then(|offset| offset.offset_syncs));
         let is_all_copied = known.is_clean && committed_offset == Some(returned_at);
-        let newest = if is_all_copied { None } else { candidates.max_by_key(|syncs| syncs.newest().target) };
+        let newest = if is_all_copied {
+            None
+        } else {
+            candidates.max_by_key(|syncs| (syncs.newest().target, syncs.next_copy_from()))
+        };
         let Some(offset_syncs) = newest else {
             let offset = committed_offset.max(known.acked_offset);
             let is_exact = offset.is_none() || known.is_clean && committed.is_some();
@@ -379,8 +395,16 @@ impl<'a> PartitionScan<'a> {
             .offset_syncs
             .zip(known.sequence)
             .map(|(offset_syncs, sequence)| ProducerSequence { producer: offset_syncs.producer, sequence });
-        let mut located =
-            Locator { source, target: &target, transform: &transform }.locate(offset_syncs, at_switch).await?;
+        let tag = scan.view.config.tags_copies.then(|| OriginTag::of(self.topic.source_topic_id));
+        let locator = Locator {
+            source,
+            target: &target,
+            transform: &transform,
+            left_out,
+            tag,
+            rolling_until: known.rolling_until,
+        };
+        let mut located = locator.locate(offset_syncs, at_switch).await?;
         // Nothing was written after a clean release.
         located.is_exact |= known.is_clean && committed.is_some() && located.offset >= offset_syncs.newest().source;
         Ok(located)

@@ -32,7 +32,14 @@ async fn scan_topics(topics: u64, budget: Budget) -> (Scanned, u64) {
     view.route.handovers[0].topics.clear();
 
     let first = OffsetSync { source: 0, sequence: 0, target: 0 };
-    let syncs = ShortOffsetSyncs { producer: 1 << 62, first, newest: first, diverged: None, hides_sequences: false };
+    let syncs = ShortOffsetSyncs {
+        producer: 1 << 62,
+        first,
+        newest: first,
+        diverged: None,
+        hides_sequences: false,
+        foreign_until: 0,
+    };
     let fakes = ["a", "b"].map(FakeCluster::new);
     for index in 0..topics {
         let name = TopicName::new(format!("topic-{index}")).unwrap();

@@ -49,21 +49,20 @@ impl State {
                 let opposite =
                     RoutePartition { route: reverse.clone(), topic: topic.target.clone(), partition: id.partition };
                 handed.cursors.resize_with(id.partition.0 as usize, Cursor::unknown);
-                let is_searched = self.routes[route].switches.iter().any(|switch| switch.start_offset(id).is_some());
-                handed.cursors.push(first_cursor(slot, self.slots.get(&opposite), is_searched));
+                let cutover = self.routes[route].switches.iter().find_map(|switch| switch.start_offset(id));
+                let rolling_until = self.rolling_role(route, name).map(|_| cutover.map_or(i64::MAX, |end| end.0));
+                let mut cursor = first_cursor(slot, self.slots.get(&opposite), cutover.is_some(), rolling_until);
+                if self.first_rolling(route, topic).is_some()
+                    && let Some(filter) = self.batch_filter(id, topic)
+                {
+                    add_reverse_copies(&mut cursor, filter);
+                }
+                handed.cursors.push(cursor);
             }
             topics.insert(name.clone(), handed);
         }
-        if self.routes.contains_key(reverse) {
-            let returned: BTreeSet<&TopicName> = topics.values().map(|topic| &topic.target).collect();
-            for handover in self.routes.handovers_mut(reverse) {
-                handover.changed = stamp.revision;
-                handover.finds_topics = false;
-                for (name, topic) in &mut handover.topics {
-                    topic.is_returned |= only.is_none() || returned.contains(name);
-                }
-            }
-        }
+        let returned = only.map(|_| BTreeSet::from_iter(topics.values().map(|topic| topic.target.clone())));
+        self.return_topics(stamp, reverse, returned.as_ref());
         let handover = Handover {
             id: stamp.revision,
             changed: stamp.revision,
@@ -73,6 +72,20 @@ impl State {
             topics,
         };
         self.routes.add_handover(route, handover);
+    }
+
+    /// Notes that a route copies these source topics again, or all. Their accounts end where it continues.
+    pub(super) fn return_topics(&mut self, stamp: &Stamp, route: &RouteName, only: Option<&BTreeSet<TopicName>>) {
+        if !self.routes.contains_key(route) {
+            return;
+        }
+        for handover in self.routes.handovers_mut(route) {
+            handover.changed = stamp.revision;
+            handover.finds_topics = false;
+            for (name, topic) in &mut handover.topics {
+                topic.is_returned |= only.is_none_or(|only| only.contains(name));
+            }
+        }
     }
 
     pub(super) fn apply_stranded(
@@ -170,7 +183,9 @@ impl State {
         settings.holds_ambiguous_ids = settings.assumes_schemas() && self.recovery_holds_ambiguous_ids(&route.settings);
         for topic in sources.values() {
             let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
-            if stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
+            // That keeps it from workers that would ignore the tags.
+            settings.tags_copies |= stranded.has_tagged_copies();
+            if settings.tags_copies || stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
                 settings.engine = Engine::Batches;
             }
         }
@@ -251,7 +266,12 @@ fn recovery_options(route: &RouteOptions, changes_cluster: bool) -> RouteOptions
 
 /// The cursor of a partition at its switch. `opposite` is its row in the reverse route. `is_searched` tells whether the
 /// switch has confirmed the checkpoint at the target.
-fn first_cursor(slot: &PartitionRow, opposite: Option<&PartitionRow>, is_searched: bool) -> Cursor {
+fn first_cursor(
+    slot: &PartitionRow,
+    opposite: Option<&PartitionRow>,
+    is_searched: bool,
+    rolling_until: Option<i64>,
+) -> Cursor {
     let checkpoint = slot.checkpoint.as_deref();
     let offset_syncs = checkpoint.and_then(|checkpoint| checkpoint.offset_syncs);
     let beyond = checkpoint.map_or(0, |checkpoint| checkpoint.records_beyond);
@@ -264,6 +284,7 @@ fn first_cursor(slot: &PartitionRow, opposite: Option<&PartitionRow>, is_searche
         offset_syncs,
         sequence: offset_syncs.filter(|_| is_searched).map(|offset_syncs| offset_syncs.newest.sequence + beyond),
         is_clean,
+        rolling_until,
     };
     let late_copies = offset_syncs.filter(|_| !is_clean).map(|offset_syncs| BatchFilter {
         producers: vec![offset_syncs.producer],
@@ -277,5 +298,15 @@ fn first_cursor(slot: &PartitionRow, opposite: Option<&PartitionRow>, is_searche
         reverse_producers: Vec::from_iter(reverse.map(|offset_syncs| offset_syncs.producer)),
         late_copies: late_copies.map(Box::new),
         ..Cursor::default()
+    }
+}
+
+/// Lets a cursor recognise what the reverse route has copied into a two-way log before the switch.
+fn add_reverse_copies(cursor: &mut Cursor, left_out: BatchFilter) {
+    cursor.reverse_tag = left_out.origin;
+    for producer in left_out.producers {
+        if !cursor.is_reverse_producer(producer) {
+            cursor.reverse_producers.insert(0, producer);
+        }
     }
 }

@@ -2,7 +2,9 @@ use common::assignment::Grant;
 use common::config::RouteSettings;
 use common::ids::{Epoch, RoutePartition, TopicId, TopicName};
 use common::offsets::{NextOffset, StartPosition};
+use common::origin_tag::OriginTag;
 
+use super::rolling_test::{FORWARD, REVERSE, TestSwitch, rolling};
 use crate::state::state_test::{cluster, done, fleet, id, ready, route, topic, try_do};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Cursor, EventKind, State, StrandedAction};
@@ -111,4 +113,37 @@ fn a_recovery_has_only_its_stranded_records_left() {
     assert_eq!(Vec::from_iter(listed), [true, false]);
     let cursor = state.recovered_cursor(&RoutePartition { route: recovery, ..id(0) }).unwrap();
     assert_eq!([0, 5, 12, 15, 400].map(|offset| cursor.records_from(offset)), [10, 10, 3, 0, 0]);
+}
+
+#[test]
+fn either_end_of_a_rolling_switch_tells_the_opposite_copies_from_stranded_records() {
+    for (lost, running) in [(FORWARD, REVERSE), (REVERSE, FORWARD)] {
+        let mut state = rolling();
+        TestSwitch { now: true, ..TestSwitch::of(lost, &[0]) }.run(&mut state);
+        let handover = state.routes()[&route(lost)].handovers[0].id;
+        let mut topics = state.routes()[&route(lost)].handovers[0].topics.clone();
+        let cursor = &mut topics.get_mut(&topic(0)).unwrap().cursors[0];
+        let row = state.topics()[&(route(running), topic(0))].clone();
+        let tag = OriginTag::of(row.facts.unwrap().source_topic_id);
+        let slot = &state.slots()[&RoutePartition { route: route(running), ..id(0) }];
+        let current = slot.checkpoint.as_ref().unwrap().offset_syncs.unwrap().producer;
+        assert_eq!(
+            [current, tag.apply(9), 7].map(|producer| cursor.is_reverse_producer(producer)),
+            [true, true, false]
+        );
+
+        *cursor = Cursor { unconfirmed: None, from: 5, until: 15, scanned: 20, records: 4, ..cursor.clone() };
+        let stranded = |action| Command::Stranded { route: route(lost), action };
+        done(&mut state, stranded(StrandedAction::Note { handover, seen: handover, topics }));
+        let starts = state.reverse_starts_min(&route(running), &row, &route(lost));
+        assert_eq!(starts[..2], [15, i64::MAX], "the second partition is not located");
+
+        let sources = [(TopicName::new("recovered").unwrap(), topic(0))].into();
+        done(&mut state, stranded(StrandedAction::Recover { handover, sources }));
+        let recovery = state.recovery_of(&route(lost)).unwrap().0.clone();
+        assert!(state.routes()[&recovery].settings.tags_copies);
+        done(&mut state, stranded(StrandedAction::Finish { recovery }));
+        assert_eq!(state.routes()[&route(lost)].settled[0].ranges[0].reverse_tag, Some(tag));
+        assert_eq!(State::from_bytes(&state.to_bytes()).unwrap(), state);
+    }
 }

@@ -11,6 +11,7 @@ use std::fmt;
 
 use common::batch_filter::BatchFilter;
 use common::ids::{Partition, Revision, RouteName, TopicId, TopicName};
+use common::origin_tag::OriginTag;
 
 use super::checkpoint::ShortOffsetSyncs;
 
@@ -71,6 +72,8 @@ pub struct Cursor {
     pub oldest_ms: Option<i64>,
     /// The producer ids of the reverse route, the current one last.
     pub reverse_producers: Vec<i64>,
+    /// All ids with this tag are those of the reverse route too. Needs data format 15.
+    pub reverse_tag: Option<OriginTag>,
     /// The next sequence number of the current one at `scanned`.
     pub reverse_sequence: Option<u64>,
     /// What the reverse route leaves out, because the last owner could still write at the switch.
@@ -87,6 +90,8 @@ pub struct LastKnown {
     pub sequence: Option<u64>,
     /// Whether the last owner had released it cleanly, so that its committed offset is exact.
     pub is_clean: bool,
+    /// Set if the topic was rolling: the end offset of the target at the switch, or `i64::MAX` if that is unknown.
+    pub rolling_until: Option<i64>,
 }
 
 /// The stranded records of a topic that one command has recovered or dismissed. They stay in the topic, so a comparison
@@ -107,6 +112,7 @@ pub struct SettledRange {
     pub from: i64,
     pub until: i64,
     pub reverse_producers: Vec<i64>,
+    pub reverse_tag: Option<OriginTag>,
 }
 
 /// Marks an internal route that copies stranded records.
@@ -156,8 +162,13 @@ impl HandedTopic {
         let mut ranges = Vec::new();
         for (partition, cursor) in (0..).map(Partition).zip(&mut self.cursors) {
             if cursor.records > 0 {
-                let reverse_producers = cursor.reverse_producers.clone();
-                ranges.push(SettledRange { partition, from: cursor.from, until: cursor.until, reverse_producers });
+                ranges.push(SettledRange {
+                    partition,
+                    from: cursor.from,
+                    until: cursor.until,
+                    reverse_producers: cursor.reverse_producers.clone(),
+                    reverse_tag: cursor.reverse_tag,
+                });
             }
             cursor.settle();
         }
@@ -165,6 +176,11 @@ impl HandedTopic {
             return None;
         }
         Some(SettledRecords { topic: name.clone(), topic_id: self.source_topic_id, recovered_into, ranges })
+    }
+
+    /// Whether a recovery must know origin tags to leave out the copies between the stranded records.
+    pub fn has_tagged_copies(&self) -> bool {
+        self.cursors.iter().any(|cursor| cursor.reverse_tag.is_some())
     }
 
     /// Whether the copied position of each partition is known.
@@ -191,6 +207,15 @@ impl Cursor {
     /// A cursor for a partition that the table did not know at the switch.
     pub fn unknown() -> Self {
         Self { unconfirmed: Some(Box::default()), ..Self::default() }
+    }
+
+    pub fn is_reverse_producer(&self, producer: i64) -> bool {
+        self.reverse_tag.is_some_and(|tag| tag.is_on(producer)) || self.reverse_producers.contains(&producer)
+    }
+
+    /// Leaves out the copies of the reverse route.
+    pub fn reverse_filter(&self) -> BatchFilter {
+        BatchFilter { producers: self.reverse_producers.clone(), origin: self.reverse_tag, ..BatchFilter::default() }
     }
 
     /// At most so many of the counted records are at this offset or later.

@@ -5,9 +5,10 @@
 //!
 //! - It starts at the end if copies cannot be recognised: the engine is `records`, or the route has not written the
 //!   partition or may not read it.
-//! - At a switch back, it starts behind the records that were counted as stranded.
+//! - At a switch back, it starts behind the records that were counted as stranded. A topic that has rolled before
+//!   starts at the end if they were not counted.
 //!
-//! The reverse route of a rolling topic runs already. Its cutover only makes the checkpoint final.
+//! The reverse route of a rolling topic runs already. Its cutover makes the checkpoint final, and notes the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -157,6 +158,9 @@ struct QueriedTopic {
     checkpoints: BTreeMap<Partition, Checkpoint>,
     /// Whether it is rolling, and the source has confirmed that only copies follow its checkpoints.
     is_complete: bool,
+    is_rolling: bool,
+    /// Whether it has rolled before, and the account of that switch covers the records before `stranded_until`.
+    has_two_way_account: bool,
 }
 
 impl Query {
@@ -178,13 +182,18 @@ impl Query {
                 }
                 checkpoints.insert(id.partition, state.storable(reached.checkpoint()));
             }
-            let stranded = state.routes().get(&switch.plan.back).and_then(|back| back.handed_over(&topic.target));
             let queried = QueriedTopic {
                 source_name: name.clone(),
                 target_id: topic.facts.map_or(TopicId::NONE, |facts| facts.target_topic_id),
-                stranded_until: stranded.iter().flat_map(|topic| &topic.cursors).map(|cursor| cursor.until).collect(),
+                stranded_until: state.reverse_starts_min(route, topic, &switch.plan.back),
                 checkpoints,
                 is_complete,
+                is_rolling: state.rolling_role(route, name).is_some(),
+                has_two_way_account: state.first_rolling(route, topic).is_some()
+                    && state
+                        .routes()
+                        .get(&switch.plan.back)
+                        .is_some_and(|back| back.handed_over(&topic.target).is_some()),
             };
             topics.insert(topic.target.clone(), queried);
         }
@@ -241,12 +250,14 @@ impl Query {
                         if last_copy.is_behind_sync {
                             unsynced.insert(cutover.partition.topic.clone());
                         }
-                        if last_copy.end < cutover.start_offset && !self.topics[&partition.topic].is_complete {
+                        let topic = &self.topics[&partition.topic];
+                        let start_offset = last_copy.end.max(self.stranded_until(&partition)).min(cutover.start_offset);
+                        let explained_until = if topic.has_two_way_account { start_offset } else { last_copy.end };
+                        if explained_until < cutover.start_offset && !topic.is_rolling {
                             shared.insert(cutover.partition.topic.clone());
                         }
                         cutover.checkpoint = Some(last_copy.checkpoint);
-                        cutover.start_offset =
-                            last_copy.end.max(self.stranded_until(&partition)).min(cutover.start_offset);
+                        cutover.start_offset = start_offset;
                     }
                     Err(error) if error.is_retryable() => {
                         cutovers.remove(&partition);
@@ -313,6 +324,8 @@ impl Query {
                 log.end = log.end.min(offset_syncs.newest.target.max(log.start));
             }
             if let Some(search) = unexplained.and_then(|checkpoint| Search::new(checkpoint, log)) {
+                let is_rolling = self.topics[&partition.topic].is_rolling;
+                let search = if is_rolling { search.in_rolling_topic(partitions.len()) } else { search };
                 searches.entry(partition.clone()).or_insert(search);
             }
         }

@@ -17,12 +17,12 @@ messages! {
     HandedTopic as HandedTopic { target, source_topic_id, is_missing, is_returned, loss, cursors };
     Cursor as Cursor {
         unconfirmed, from, until, scanned, end, records, is_upper_bound, oldest_ms, reverse_producers, reverse_sequence,
-        late_copies,
+        late_copies, reverse_tag,
     };
-    LastKnown as LastKnown { acked_offset, source_end, offset_syncs as trail, sequence, is_clean };
+    LastKnown as LastKnown { acked_offset, source_end, offset_syncs as trail, sequence, is_clean, rolling_until };
     BatchFilter as BatchFilter { producers, from_offset, end_offset, origin };
     SettledRecords as SettledRecords { topic, topic_id, recovered_into, ranges };
-    SettledRange as SettledRange { partition, from, until, reverse_producers };
+    SettledRange as SettledRange { partition, from, until, reverse_producers, reverse_tag };
     Recovers as Recovers { route, handover };
 }
 
