@@ -4,6 +4,7 @@ use std::ops::Range;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, StartPosition};
+use common::origin_tag::OriginTag;
 use common::record_rules::{RecordFilter, RecordRules, RuleHistory};
 use futures_util::FutureExt;
 use kafka::batch::{Builder, Codec, RawRecord, body};
@@ -17,6 +18,7 @@ use super::filtered::{FilterCounts, Sample};
 use super::key_table::{KeyTable, ROW_BYTES};
 use super::keys::{ComparedKeys, KeyComparison, add_other_source};
 use super::{CopiedPartition, Log};
+use crate::state::{TwoWay, TwoWayLog};
 
 /// Offset, key and value.
 type Row = (i64, u8, Option<u8>);
@@ -58,6 +60,7 @@ fn partition(copied_until: i64) -> CopiedPartition {
         originals: None,
         transform: Default::default(),
         is_shared: false,
+        two_way: None,
     }
 }
 
@@ -239,4 +242,54 @@ fn offsets_before_the_start_of_a_route_do_not_count_as_dropped() {
     let mut syncs = OffsetSyncs::begin("t", 500, 70);
     syncs.advance_to(OffsetSync { source: 600, sequence: 30, target: 140 });
     assert_eq!(FilterCounts::of_syncs(&syncs), FilterCounts { kept: 30, dropped: 70 });
+}
+
+/// A record for each letter, which is also its time. A lowercase one is a copy, and `.` a deleted offset.
+fn two_way_log(text: &str) -> Log<'_> {
+    let end = text.len() as i64;
+    Log::from_fn(text.matches('.').count() as i64..end, move |offset| {
+        let letter = text.as_bytes()[offset as usize];
+        let value = letter.to_ascii_lowercase();
+        let mut builder = Builder::new(Codec::None);
+        builder.push(&RawRecord { offset: 0, timestamp_ms: value.into(), body: &[1, 2, value, 0] });
+        let producer = if letter == value { OriginTag::from(1).apply(0) } else { 7 };
+        let batch = builder.finish_with_header(offset, 0, |header| header.producer = producer).unwrap();
+        Ok(Fetched { batches: batch.bytes().clone(), last_stable_offset: end, ..Fetched::default() })
+    })
+}
+
+#[test]
+fn of_a_two_way_partition_only_the_deleted_copies_count() {
+    let log = |begins_with_copies| TwoWayLog {
+        start_offset: 0,
+        begins_with_copies,
+        copy_tag: OriginTag::from(1),
+        copy_producers: Vec::new(),
+    };
+    let newest = OffsetSync { source: 8, sequence: 3, target: 6 };
+    let partition = CopiedPartition {
+        offset_syncs: Some(OffsetSyncs::between(1, OffsetSync::default(), newest, None)),
+        two_way: Some(TwoWay { source: log(false), target: log(true) }),
+        ..partition(8)
+    };
+    for (case, source, target, bytes_max, records, is_estimate) in [
+        ("only records of applications", "aBcDeFgh", ".bCdEfGH", usize::MAX, 0, false),
+        ("two copies", "aBcDeFgh", "....EfGH", usize::MAX, 2, false),
+        ("all copies", "aBcDeFgh", ".......H", usize::MAX, 3, false),
+        ("the source has deleted them too", "......gh", ".......H", usize::MAX, 0, false),
+        ("the same, and too much to read", "......gh", "......GH", 1, 0, false),
+        ("the first copy is out of reach", "....eFgh", "....EfGH", 1, 0, false),
+        ("an estimate by time", "aBcDeFgh", "....EfGH", 1, 3, true),
+    ] {
+        let offset_at = async |time_ms: i64| -> Result<i64, Error> { Ok(time_ms - i64::from(b'a')) };
+        let counter = Counter {
+            partition: &partition,
+            source: &two_way_log(source),
+            target: &two_way_log(target),
+            is_compacted: false,
+            bytes_max,
+        };
+        let deleted = counter.count(offset_at).now_or_never().unwrap().unwrap();
+        assert_eq!((deleted.records, deleted.is_estimate), (records, is_estimate), "{case}");
+    }
 }

@@ -6,12 +6,12 @@
 //! ```
 //!
 //! The offset syncs give `until` if offsets are identical or have no gaps. Otherwise the first records of the target
-//! are searched at the source.
+//! are searched at the source. In a two-way partition, only the records of the route's direction count.
 
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
 
-use common::offset_syncs::DivergedRange;
+use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::offsets::StartPosition;
 use common::reason::Side;
 use kafka::batch::{Damaged, RawRecord};
@@ -66,6 +66,9 @@ pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64)
     let from = copied_from.max(source_start);
     let range = |until: i64| Some(from..until.min(copied_until)).filter(|range| !range.is_empty());
     range(copied_until)?;
+    if let (Some(_), Some(offset_syncs)) = (&partition.two_way, offset_syncs) {
+        range(deleted_until_max(&offset_syncs, target_start))?;
+    }
     if offset_syncs.is_some_and(|offset_syncs| {
         from < offset_syncs.first().source && offset_syncs.diverged.is_some_and(DivergedRange::is_empty)
     }) {
@@ -81,11 +84,22 @@ pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64)
         range(sync.source).map(Location::Gapless)
     } else if offset_syncs.diverged.is_some_and(|diverged| diverged.is_empty() || target_start <= diverged.from) {
         range(target_start).map(Location::Within)
-    } else if target_start >= offset_syncs.newest().target && offset_syncs.newest().source >= copied_until {
+    } else if partition.two_way.is_none()
+        && target_start >= offset_syncs.newest().target
+        && offset_syncs.newest().source >= copied_until
+    {
         range(copied_until).map(Location::Within)
     } else {
         Some(Location::From(from))
     }
+}
+
+/// A source offset behind the originals of all synced copies before `target_start`. The newest offset sync of a two-way
+/// partition can be far behind the last original, but an older one with its sequence is not.
+fn deleted_until_max(offset_syncs: &OffsetSyncs, target_start: i64) -> i64 {
+    let newest = offset_syncs.newest();
+    let later = offset_syncs.entries().iter().filter(|sync| sync.target >= target_start.min(newest.target));
+    later.map(|sync| sync.source).min().unwrap_or(newest.source)
 }
 
 pub struct Counter<'a> {
@@ -106,7 +120,7 @@ struct Head {
     keys: HashSet<u64>,
     first_timestamp_ms: i64,
     max_timestamp_ms: i64,
-    /// Whether the target has no further records.
+    /// Whether the target has no further copies.
     is_complete: bool,
     memory: MemoryGuard,
 }
@@ -127,6 +141,9 @@ impl Counter<'_> {
                 Ok(Deleted { records: offsets.end.abs_diff(offsets.start), until: offsets.end, ..Deleted::default() })
             }
             Some(Location::Gapless(offsets) | Location::Within(offsets)) => self.count_within(offsets).await,
+            Some(Location::From(offset)) if self.partition.two_way.is_some() && !self.is_compacted => {
+                self.search_two_way(offset, source_offset_at).await
+            }
             Some(Location::From(offset)) => self.search(offset, source_offset_at).await,
         }
     }
@@ -152,7 +169,7 @@ impl Counter<'_> {
         from: i64,
         source_offset_at: impl AsyncFn(i64) -> Result<i64, Error>,
     ) -> Result<Deleted, Error> {
-        let head = self.head().await?;
+        let head = self.head(self.target.offsets.end).await?;
         let copied_until = self.partition.copied_until;
         let mut deleted = Deleted::default();
         let mut is_found = false;
@@ -165,9 +182,7 @@ impl Counter<'_> {
                     return ControlFlow::Break(());
                 }
                 if !self.is_compacted || !head.may_have_compacted(record) {
-                    deleted.records += 1;
-                    deleted.until = record.offset + 1;
-                    deleted.max_timestamp_ms = deleted.max_timestamp_ms.max(Some(record.timestamp_ms));
+                    deleted.add(record);
                 }
                 ControlFlow::Continue(())
             })
@@ -186,11 +201,72 @@ impl Counter<'_> {
         Ok(Deleted { records: until.abs_diff(from), until, is_estimate: true, max_timestamp_ms: None })
     }
 
-    async fn head(&self) -> Result<Head, Error> {
+    /// The route's records can be so rare among the others that the limit is reached before the first one. But both
+    /// logs have all records in nearly the same order, so the time at which the target begins gives an estimate.
+    async fn search_two_way(
+        &self,
+        from: i64,
+        source_offset_at: impl AsyncFn(i64) -> Result<i64, Error>,
+    ) -> Result<Deleted, Error> {
+        let offset_syncs = self.partition.offset_syncs;
+        let until_max = offset_syncs.map_or(i64::MAX, |syncs| deleted_until_max(&syncs, self.target.offsets.start));
+        let until_max = until_max.min(self.partition.copied_until).min(self.source.offsets.end);
+        let head = self.head(offset_syncs.map_or(self.target.offsets.end, |syncs| syncs.newest().target)).await?;
+        let has_copies = !head.fingerprints.is_empty();
+        let mut begins_ms = self.first_target_timestamp().await?;
+        if has_copies {
+            begins_ms = begins_ms.map(|time_ms| time_ms.min(head.first_timestamp_ms));
+        }
+        // The copy of such a record can be in the part of the target that was not read.
+        let unread_from_ms = match begins_ms {
+            _ if head.is_complete => i64::MAX,
+            _ if has_copies => head.max_timestamp_ms,
+            Some(time_ms) => time_ms,
+            None => return Err(Error::new(ErrorKind::Unsupported, "an open transaction hides the copies")),
+        };
+        let mut deleted = Deleted::default();
+        let unread_from = self
+            .each_copy(Side::Source, from..until_max, self.bytes_max, |record, _| {
+                if record.timestamp_ms >= unread_from_ms || head.contains(record) {
+                    return ControlFlow::Break(());
+                }
+                deleted.add(record);
+                ControlFlow::Continue(())
+            })
+            .await?;
+        deleted.is_estimate = deleted.records > 0 && !head.is_complete && !has_copies;
+        let Some(unread_from) = unread_from else { return Ok(deleted) };
+        let until = match begins_ms {
+            Some(time_ms) => source_offset_at(time_ms.max(0)).await?.min(until_max),
+            None => until_max,
+        };
+        if until <= unread_from {
+            return Ok(deleted);
+        }
+        let records = deleted.records + until.abs_diff(unread_from);
+        Ok(Deleted { records, until, is_estimate: true, max_timestamp_ms: None })
+    }
+
+    /// That of its first batch, from whichever producer.
+    async fn first_target_timestamp(&self) -> Result<Option<i64>, Error> {
+        let start = self.target.offsets.start;
+        let mut first = None;
+        let _ = self
+            .target
+            .each_batch(start..start + 1, |batch, _| {
+                first = Some(batch.header.base_timestamp);
+                Ok(ControlFlow::Break(()))
+            })
+            .await?;
+        Ok(first)
+    }
+
+    /// Reads the target up to the offset at which its copies end.
+    async fn head(&self, end: i64) -> Result<Head, Error> {
         let is_plain = !self.is_compacted && self.partition.has_only_copies();
         let bytes_max = if is_plain { PLAIN_HEAD_BYTES.min(self.bytes_max) } else { self.bytes_max };
         let mut head = Head { memory: self.target.memory_guard(), ..Head::default() };
-        let offsets = self.target.offsets.clone();
+        let offsets = self.target.offsets.start..end;
         let unread_from = self
             .each_copy(Side::Target, offsets, bytes_max, |record, has_append_time| {
                 if head.fingerprints.is_empty() {
@@ -205,7 +281,7 @@ impl Counter<'_> {
                 ControlFlow::Continue(())
             })
             .await?;
-        head.is_complete = unread_from.is_none();
+        head.is_complete = unread_from.is_none() && end <= self.target.offsets.end;
         Ok(head)
     }
 
@@ -231,6 +307,7 @@ impl Counter<'_> {
                 let mut flow = ControlFlow::Continue(());
                 if is_visible
                     && batch.header.records > 0
+                    && !self.partition.is_from_target(side, batch)
                     && let Some(copies) = self.partition.transform.copies_in(side, batch, IdComparison::Ignore)?
                 {
                     copies.each_record::<Damaged>(|record| {
@@ -244,6 +321,14 @@ impl Counter<'_> {
             })
             .await?;
         Ok(unread_from)
+    }
+}
+
+impl Deleted {
+    fn add(&mut self, record: &RawRecord<'_>) {
+        self.records += 1;
+        self.until = record.offset + 1;
+        self.max_timestamp_ms = self.max_timestamp_ms.max(Some(record.timestamp_ms));
     }
 }
 

@@ -6,11 +6,13 @@ use common::config::RouteConfig;
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
+use common::reason::Side;
+use kafka::batch::Batch;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use kafka::transform::Transform;
 
-use crate::state::State;
+use crate::state::{State, TwoWay};
 use crate::topology::{OtherWriters, Topology, Writer};
 
 #[derive(Clone, Debug)]
@@ -28,12 +30,20 @@ pub struct CopiedPartition {
     pub transform: Transform,
     /// Whether other routes write to the target.
     pub is_shared: bool,
+    /// Set if it is or was in a rolling switch.
+    pub two_way: Option<TwoWay>,
 }
 
 impl CopiedPartition {
-    /// Whether the target is meant to have no other records than those of this route.
+    /// Whether the target is meant to have no other records than those that the source has.
     pub fn has_only_copies(&self) -> bool {
         !self.is_shared && !self.transform.has_provenance()
+    }
+
+    /// Whether a batch of a two-way partition was written to the target first, so that the route does not copy it.
+    pub fn is_from_target(&self, side: Side, batch: &Batch) -> bool {
+        let header = &batch.header;
+        self.two_way.as_ref().is_some_and(|two_way| !two_way.is_from_source(side, header.producer, header.base_offset))
     }
 
     /// A target offset from which on no record is the copy of one before `source_start`.
@@ -43,7 +53,9 @@ impl CopiedPartition {
         }
         match self.offset_syncs.map(|offset_syncs| offset_syncs.first()) {
             Some(first) if source_start <= first.source => first.target,
-            Some(first) if self.has_only_copies() => first.target + (source_start - first.source),
+            Some(first) if self.has_only_copies() && self.two_way.is_none() => {
+                first.target + (source_start - first.source)
+            }
             _ => i64::MAX,
         }
     }
@@ -89,6 +101,7 @@ impl<'a> RouteCopies<'a> {
             originals: switched.and_then(|route| self.copied_by(route, &target)),
             transform: Transform::of(self.config.as_ref()?, &id.topic, &target.topic, None).ok()?,
             is_shared: self.other_writers.contains_key(&target.topic) || !topic.former_writers.is_empty(),
+            two_way: self.state.two_way(id, topic),
             target,
         })
     }

@@ -72,6 +72,8 @@ struct Sum {
     records: u64,
     is_estimate: bool,
     topics: BTreeSet<TopicName>,
+    /// Whether one of the target topics has records of applications since a rolling switch.
+    has_two_way_topic: bool,
 }
 
 #[derive(Clone, Default)]
@@ -425,6 +427,7 @@ impl Findings {
                 let sum = self.sums.entry(cause).or_default();
                 sum.records += deleted.records;
                 sum.is_estimate |= deleted.is_estimate;
+                sum.has_two_way_topic |= partition.two_way.is_some();
                 sum.topics.insert(topic);
             }
             Err(_) if described.points_to_retention() => {
@@ -455,7 +458,7 @@ impl Findings {
         let mut conditions = Vec::new();
         let is_partial =
             self.error.is_some() || !self.uncounted.is_empty() || !self.uncounted_with_retention.is_empty();
-        for (cause, Sum { records, is_estimate, topics }) in self.sums {
+        for (cause, Sum { records, is_estimate, topics, has_two_way_topic }) in self.sums {
             let bound = match (is_estimate, is_partial) {
                 (true, _) => "about ",
                 (false, true) => "at least ",
@@ -466,10 +469,16 @@ impl Findings {
             conditions.push(match cause {
                 Cause::Unexplained => {
                     let detail = format!("{deleted}, and its retention does not explain that");
-                    let remedy = format!(
-                        "if a target topic has only this route's copies, delete it, and when the topic waits: {}",
-                        command!("replisome topic resume --route {} TOPIC --from-start", route)
-                    );
+                    let remedy = if has_two_way_topic {
+                        "let the groups that need these records read them at the source before they move; do not \
+                         delete a target topic to which applications write"
+                            .to_owned()
+                    } else {
+                        format!(
+                            "if a target topic has only this route's copies, delete it, and when the topic waits: {}",
+                            command!("replisome topic resume --route {} TOPIC --from-start", route)
+                        )
+                    };
                     Condition::failed(Code::CopiesDeleted, detail, remedy).about_topics(&topics)
                 }
                 Cause::ShorterRetention => {
