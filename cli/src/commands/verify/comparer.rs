@@ -75,6 +75,7 @@ impl<'a> Comparer<'a> {
         {
             outcome.lost = deleted.records;
         }
+        skip_to_rolling_start(partition, &mut extent);
         if let Some(time) = self.since_ms {
             let start = self.target_times.get((partition.target.clone(), time)).await?;
             // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
@@ -156,6 +157,10 @@ impl<'a> Comparer<'a> {
 
     /// `None` if the number is unknown.
     async fn count_deleted(&self, job: &Job) -> Result<Option<Deleted>, Error> {
+        // For the route that is verified, its source has deleted them.
+        if self.plan.is_opposite {
+            return Ok(None);
+        }
         let partition = &job.partition;
         let source = Log::new(self.reader, Side::Source, &partition.source, job.extent.source.clone());
         let target = Log::new(self.reader, Side::Target, &partition.target, job.extent.target.clone());
@@ -183,7 +188,12 @@ impl<'a> Comparer<'a> {
         }
         let source = self.log(Side::Source, job, extent);
         let target = self.log(Side::Target, job, extent);
-        let times = try_join(Span::new(&source).first_timestamp(), Span::new(&target).first_timestamp()).await?;
+        let partition = &job.partition;
+        let times = try_join(
+            Span::new(&source, Side::Source, partition).first_timestamp(),
+            Span::new(&target, Side::Target, partition).first_timestamp(),
+        )
+        .await?;
         let before = extent.source.start;
         match times {
             (Some(source), Some(target)) if source < target && extent.may_lack.target => {
@@ -191,6 +201,16 @@ impl<'a> Comparer<'a> {
             }
             (Some(source), Some(target)) if source > target && extent.may_lack.source => {
                 extent.target.start = self.target_times.get((job.partition.target.clone(), source)).await?;
+            }
+            // One origin can have ended long ago.
+            (None, _) if partition.two_way.is_some() && extent.may_lack.source => {
+                extent.source.start = extent.source.end;
+                extent.target.start = extent.target.end;
+                return Ok(0);
+            }
+            (Some(_), None) if partition.two_way.is_some() && extent.may_lack.target => {
+                extent.source.start = before.max(partition.copied_until.min(extent.source.end));
+                extent.target.start = extent.target.end;
             }
             _ => {}
         }
@@ -216,8 +236,8 @@ impl<'a> Comparer<'a> {
         let target = self.log(Side::Target, job, extent);
         let comparable_id = self.schemas.of(self.plan, partition);
         let mut sides = Sides {
-            source: Span::new(&source),
-            target: Span::new(&target),
+            source: Span::new(&source, Side::Source, partition),
+            target: Span::new(&target, Side::Target, partition),
             transform: &partition.transform,
             schema_ids: IdComparison::of(comparable_id.as_deref()),
             stranded: self.plan.stranded(&partition.source),
@@ -231,7 +251,11 @@ impl<'a> Comparer<'a> {
         } else if job.is_interleaved {
             compare_shared(&mut sides, bounds).await
         } else {
-            compare(&mut sides, bounds).await
+            let mut compared = compare(&mut sides, bounds).await?;
+            if partition.two_way.is_some() && compared.uncopied_from.is_some() {
+                compared.uncopied_records += sides.source.count_remaining().await?;
+            }
+            Ok(compared)
         }
     }
 
@@ -278,6 +302,18 @@ impl<'a> Comparer<'a> {
             log.fetch(offsets).await
         })
     }
+}
+
+/// One direction of a two-way partition has all records from before the first rolling switch. The other one begins
+/// there, and lacks none unless retention has passed that point.
+fn skip_to_rolling_start(partition: &CopiedPartition, extent: &mut Extent) {
+    let Some(two_way) = partition.two_way.as_ref().filter(|two_way| two_way.source.begins_with_copies) else { return };
+    extent.may_lack = MayLack {
+        source: extent.source.start > two_way.source.start_offset,
+        target: extent.target.start > two_way.target.start_offset,
+    };
+    extent.source.start = extent.source.start.max(two_way.source.start_offset);
+    extent.target.start = extent.target.start.max(two_way.target.start_offset);
 }
 
 /// The first record of a shared target can be another route's, so its time tells nothing. Returns how many offsets of

@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use common::reason::Side;
-use controller::compare::Log;
 use controller::compare::filtered::FilterCounts;
 use controller::compare::key_table::KeyTable;
 use controller::compare::keys::KeyComparison;
+use controller::compare::{CopiedPartition, Log};
 use futures_util::future::try_join;
 use kafka::batch::Batch;
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
@@ -69,7 +69,10 @@ impl Feed for Sides<'_> {
         offsets: Range<i64>,
         mut visit: impl FnMut(&Batch) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let mut span = Span { cursor: BatchCursor::new(offsets), ..Span::new(self.target.log) };
+        let mut span = Span {
+            cursor: BatchCursor::new(offsets),
+            ..Span::new(self.target.log, Side::Target, self.target.partition)
+        };
         while let Some(batch) = span.next_batch().await? {
             if let Some(copies) = self.copies_in(Side::Target, &batch)? {
                 visit(&copies)?;
@@ -91,9 +94,11 @@ impl Feed for Sides<'_> {
     }
 }
 
-/// The batches of a log that consumers see.
+/// The batches of a log that consumers see. Of a two-way partition, only those of the route's direction.
 pub struct Span<'a> {
     log: &'a Log<'a>,
+    side: Side,
+    partition: &'a CopiedPartition,
     cursor: BatchCursor,
     /// The size of the next request. It doubles each time.
     offsets_max: i64,
@@ -104,14 +109,22 @@ pub struct Span<'a> {
 }
 
 impl<'a> Span<'a> {
-    pub fn new(log: &'a Log<'a>) -> Self {
+    pub fn new(log: &'a Log<'a>, side: Side, partition: &'a CopiedPartition) -> Self {
         let cursor = BatchCursor::new(log.offsets.clone());
-        Self { log, cursor, offsets_max: i64::MAX, ahead: None, has_gap_ahead: false, has_gap: false }
+        Self { log, side, partition, cursor, offsets_max: i64::MAX, ahead: None, has_gap_ahead: false, has_gap: false }
     }
 
     pub async fn first_timestamp(mut self) -> Result<Option<i64>, Error> {
         self.offsets_max = PROBE_OFFSETS;
         Ok(self.next_batch().await?.map(|batch| batch.header.base_timestamp))
+    }
+
+    pub async fn count_remaining(&mut self) -> Result<u64, Error> {
+        let mut records = 0;
+        while let Some(batch) = self.next_batch().await? {
+            records += u64::from(batch.header.records.unsigned_abs());
+        }
+        Ok(records)
     }
 
     async fn next_batch(&mut self) -> Result<Option<Batch>, Error> {
@@ -123,6 +136,7 @@ impl<'a> Span<'a> {
     async fn read_ahead(&mut self) -> Result<(), Error> {
         while self.ahead.is_none() {
             match self.cursor.next_loaded()? {
+                Some(LogBatch { batch, .. }) if self.partition.is_from_target(self.side, &batch) => {}
                 Some(LogBatch { batch, is_visible }) if is_visible && batch.header.records > 0 => {
                     self.ahead = Some(batch)
                 }
@@ -140,3 +154,7 @@ impl<'a> Span<'a> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+#[path = "feed_test.rs"]
+mod tests;

@@ -13,6 +13,7 @@ use super::compare::{Compared, MayLack};
 use super::plan::Plan;
 use super::progress::size;
 use super::report::Report;
+use super::two_way::TwoWayTopic;
 use crate::output::failure::Failure;
 
 pub struct Job {
@@ -65,6 +66,19 @@ pub struct Outcome {
 }
 
 impl Job {
+    /// Compares only the records that were written to the source, unless the comparison does not depend on the order
+    /// of the two origins.
+    pub fn limit_to_one_origin(&mut self, topic: &TwoWayTopic) {
+        if self.settings.is_compacted || self.partition.is_shared {
+            return;
+        }
+        self.partition.two_way = topic.partitions.get(&self.partition.source.partition).cloned();
+        if topic.is_switched {
+            self.partition.copied_until = i64::MAX;
+            self.is_position_known = true;
+        }
+    }
+
     /// The number of offsets on both sides together.
     pub fn offsets(&self) -> u64 {
         size(&self.extent.source) + size(&self.extent.target)
@@ -81,6 +95,7 @@ impl Job {
         if lost > 0 {
             report.add_lost(partition, extent.source.start, lost);
         }
+        let uncopied_records = records.as_ref().map_or(0, |records| records.uncopied_records);
         let mut uncopied_from = None;
         if let Some(records) = records {
             uncopied_from = records.uncopied_from;
@@ -98,7 +113,12 @@ impl Job {
             // The rest may be copied, and counts as unreadable.
             return Ok(());
         }
-        let lag = uncopied_from.map_or(0, |from| size(&(from..extent.source.end)));
+        let lag = match uncopied_from {
+            None => 0,
+            // Its offsets would include the copies from the target.
+            Some(_) if partition.two_way.is_some() => uncopied_records,
+            Some(from) => size(&(from..extent.source.end)),
+        };
         if !self.is_position_known && lag > 0 {
             let why =
                 "the fleet does not know how far it is copied; wait until a worker has it, then repeat the command";

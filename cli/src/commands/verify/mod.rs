@@ -7,6 +7,8 @@
 //!                  └─ compacted: the last record of each key ┘
 //! ```
 //!
+//! After a rolling switch, that runs once for each direction, with the records of one origin.
+//!
 //! It reads the clusters itself, with the client properties that the fleet has for them.
 
 mod blocked;
@@ -20,6 +22,7 @@ mod progress;
 mod report;
 mod schemas;
 mod stranded;
+mod two_way;
 mod verifier;
 mod waves;
 
@@ -38,7 +41,8 @@ use verifier::Verifier;
 #[command(after_help = "\
 It runs while records are copied. This machine must reach both clusters, and have the files and variables that their \
 properties refer to. Compacted topics are compared by the last record of each key. With --offsets identical, \
-offsets are compared too. Records that a filter has dropped, that other routes write to the same topic, \
+offsets are compared too. During and after a rolling switch, both directions are compared. \
+Records that a filter has dropped, that other routes write to the same topic, \
 or that `route recover` has recovered or dismissed, are no difference.\n\n\
 The exit code is 1 if there are differences, if records cannot be read, or if none can be compared.")]
 pub struct VerifyCommand {
@@ -64,12 +68,22 @@ pub struct VerifyCommand {
 impl VerifyCommand {
     pub fn run(self) -> Result<(), Failure> {
         let mut plan = None;
+        let mut opposites = Vec::new();
         self.fleet.run(async |fleet| {
-            plan = Some(Plan::of(&fleet, &self.route, self.topic.as_ref()).await?);
+            let own = Plan::of(&fleet, &self.route, self.topic.as_ref()).await?;
+            opposites = own.opposites(&fleet).await?;
+            plan = Some(own);
             Ok(())
         })?;
         let plan = plan.expect("made above");
-        let report = Verifier::connect(&plan, self.since.map(Timestamp::as_millisecond), self.rate)?.run()?;
+        let since_ms = self.since.map(Timestamp::as_millisecond);
+        let mut report = Verifier::connect(&plan, since_ms, self.rate)?.run()?;
+        for mut opposite in opposites {
+            opposite.partitions.retain(|row| !report.left_out.contains_key(&row.target_topic));
+            if !opposite.partitions.is_empty() {
+                report.add_opposite(Verifier::connect(&opposite, since_ms, self.rate)?.run()?);
+            }
+        }
         let is_left_out =
             |row: &Assignment| row.partition.as_ref().is_some_and(|at| report.left_out.contains_key(&at.topic));
         let is_nothing = !self.allow_empty

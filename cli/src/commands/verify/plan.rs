@@ -10,11 +10,12 @@ use controller::topology::Relation;
 use kafka::transform::Provenance;
 use proto::v1::{
     Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
-    ListTopicsRequest, Route, SettledRange, Topic,
+    ListTopicsRequest, Route, RoutePartition, SettledRange, Topic,
 };
 use tonic::{Code, Response};
 
 use super::stranded::Stranded;
+use super::two_way::TwoWayTopic;
 use crate::client::{self, Admin, Fleet};
 use crate::input::start;
 use crate::output::failure::{Exit, Failure};
@@ -24,8 +25,8 @@ pub struct Plan {
     pub format: Format,
     pub source: ClusterConfig,
     pub target: ClusterConfig,
-    /// The group with the route's committed offsets.
-    pub group: String,
+    /// The group with the route's committed offsets. `None` if the route was removed.
+    pub group: Option<String>,
     pub partitions: Vec<Assignment>,
     /// Topics that are copied from their first record on.
     pub complete: BTreeSet<String>,
@@ -35,7 +36,8 @@ pub struct Plan {
     pub left_out: BTreeMap<String, String>,
     /// By source topic: what other routes copy into its target topic.
     pub other_sources: BTreeMap<String, Vec<OtherSource>>,
-    /// Source topics whose target topics also have the copies of a removed route.
+    /// Source topics whose target topics also have the copies of a removed route, or whose two origins cannot be told
+    /// apart.
     pub formerly_shared: BTreeSet<String>,
     pub provenance: Option<Provenance>,
     pub options: RouteOptions,
@@ -45,6 +47,10 @@ pub struct Plan {
     pub starts_at_switch: bool,
     pub is_switched: bool,
     pub is_reverse: bool,
+    /// By source topic.
+    pub two_way: BTreeMap<String, TwoWayTopic>,
+    /// Whether it only completes another plan, with the other direction of its two-way topics.
+    pub is_opposite: bool,
     /// By source topic and partition.
     settled: BTreeMap<(String, u32), Vec<SettledRange>>,
 }
@@ -83,6 +89,9 @@ impl Plan {
         let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), ..Default::default() };
         let partitions =
             fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
+        let switched_topics = BTreeSet::from_iter(
+            topics.iter().filter(|row| route.switched || row.switched).map(|row| row.topic.clone()),
+        );
         let chosen = topics.into_iter().filter(|row| topic.is_empty() || row.topic == topic);
         let left_out = chosen.filter_map(|row| match row.switched {
             true => Some((row.topic, "it was switched; verify its reverse route".to_owned())),
@@ -107,7 +116,7 @@ impl Plan {
         let ids_ignored_before_switch = switched.map(|other| other.spec().options.ignore_schema_id).unwrap_or_default();
         let starts_at_switch = all_routes.iter().any(|other| is_filtered_pair(&route, other));
         let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
-        let GetTopologyReply { mut neighbours, formerly_shared_topics, settled_ranges, .. } =
+        let GetTopologyReply { mut neighbours, formerly_shared_topics, settled_ranges, two_way_topics, .. } =
             topology(fleet, &name).await?;
         neighbours.retain(|neighbour| Relation::parse(&neighbour.relation) == Some(Relation::WritesTarget));
         for writer in neighbours {
@@ -125,25 +134,122 @@ impl Plan {
         for range in settled_ranges {
             settled.entry((range.topic.clone(), range.partition)).or_default().push(range);
         }
+        let mut formerly_shared = BTreeSet::from_iter(formerly_shared_topics);
+        let mut two_way = BTreeMap::new();
+        for topic in two_way_topics {
+            if topic.partitions.is_empty() {
+                formerly_shared.insert(topic.topic);
+            } else {
+                let is_switched = switched_topics.contains(&topic.topic);
+                two_way.insert(topic.topic.clone(), TwoWayTopic::new(topic, is_switched));
+            }
+        }
         Ok(Self {
             format: fleet.format,
             source,
             target,
-            group: route.group,
+            group: Some(route.group),
             partitions,
             complete,
             partial_copies,
             left_out,
             other_sources,
-            formerly_shared: formerly_shared_topics.into_iter().collect(),
+            formerly_shared,
             provenance,
             options: route.options.unwrap_or_default().into(),
             starts_at_switch,
             is_switched: route.switched,
             ids_ignored_before_switch,
             is_reverse: !route.way_back_of.is_empty(),
+            two_way,
+            is_opposite: false,
             settled,
         })
+    }
+
+    /// The plans for the records that were written to the targets of two-way topics: one for each opposite route.
+    pub async fn opposites(&self, fleet: &Fleet) -> Result<Vec<Self>, Failure> {
+        let mut by_route = BTreeMap::<Option<&RouteName>, Vec<&Assignment>>::new();
+        for row in self.compared().filter(|row| !self.is_shared(source_topic(row))) {
+            if let Some(topic) = self.two_way.get(source_topic(row)) {
+                by_route.entry(topic.opposite_route.as_ref()).or_default().push(row);
+            }
+        }
+        let mut plans = Vec::new();
+        for (route, rows) in by_route {
+            let Some(route) = route else {
+                plans.push(self.reversed(&rows));
+                continue;
+            };
+            match Self::of(fleet, route, None).await {
+                // It has no partitions yet, so it has copied nothing.
+                Err(failure) if failure.exit == Exit::NotFound => {}
+                plan => plans.push(plan?.into_opposite(&rows)),
+            }
+        }
+        Ok(plans)
+    }
+
+    /// Keeps the topics that these partitions of the other plan write to, also switched ones.
+    fn into_opposite(mut self, rows: &[&Assignment]) -> Self {
+        let topics = BTreeSet::from_iter(rows.iter().map(|row| row.target_topic.as_str()));
+        self.partitions.retain(|row| topics.contains(source_topic(row)));
+        self.left_out.clear();
+        // The other plan compares what further routes write to its source.
+        self.other_sources.clear();
+        self.formerly_shared.clear();
+        self.is_opposite = true;
+        self
+    }
+
+    /// The plan of a removed opposite route for these partitions.
+    fn reversed(&self, rows: &[&Assignment]) -> Self {
+        let mut partitions = Vec::new();
+        let mut complete = BTreeSet::new();
+        let mut two_way = BTreeMap::new();
+        let mut settled = BTreeMap::new();
+        for row in rows {
+            let id = row.partition.clone().unwrap_or_default();
+            let topic = &row.target_topic;
+            two_way.entry(topic.clone()).or_insert_with(|| self.two_way[&id.topic].reversed());
+            if self.complete.contains(&id.topic) && !self.partial_copies.contains(&id.topic) {
+                complete.insert(topic.clone());
+            }
+            let ranges = self.settled.get(&(id.topic.clone(), id.partition)).into_iter().flatten();
+            let ranges = ranges.map(|range| SettledRange { at_target: !range.at_target, ..range.clone() });
+            settled.insert((topic.clone(), id.partition), Vec::from_iter(ranges));
+            partitions.push(Assignment {
+                target_topic: id.topic.clone(),
+                partition: Some(RoutePartition { topic: topic.clone(), ..id }),
+                ..Assignment::default()
+            });
+        }
+        Self {
+            format: self.format,
+            source: self.target.clone(),
+            target: self.source.clone(),
+            group: None,
+            partitions,
+            complete,
+            partial_copies: BTreeSet::new(),
+            left_out: BTreeMap::new(),
+            other_sources: BTreeMap::new(),
+            formerly_shared: BTreeSet::new(),
+            provenance: None,
+            options: RouteOptions::default(),
+            ids_ignored_before_switch: Vec::new(),
+            starts_at_switch: false,
+            is_switched: true,
+            is_reverse: !self.is_reverse,
+            two_way,
+            is_opposite: true,
+            settled,
+        }
+    }
+
+    /// Whether other routes write to the target of a source topic, or have done so.
+    pub fn is_shared(&self, topic: &str) -> bool {
+        self.other_sources.contains_key(topic) || self.formerly_shared.contains(topic)
     }
 
     /// The partitions of the topics that are not left out.
@@ -156,6 +262,10 @@ impl Plan {
     pub fn stranded(&self, source: &TopicPartition) -> Stranded<'_> {
         Stranded(self.settled.get(&(source.topic.to_string(), source.partition.0)).map_or(&[], Vec::as_slice))
     }
+}
+
+fn source_topic(row: &Assignment) -> &str {
+    row.partition.as_ref().map_or("", |id| id.topic.as_str())
 }
 
 /// Whether one route is the reverse of the other, and at least one has or had a filter.

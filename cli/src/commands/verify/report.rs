@@ -87,6 +87,9 @@ pub struct DifferenceRow {
     target_topic: String,
     #[serde(flatten)]
     difference: Difference,
+    /// Whether it concerns the copies at the source, which a rolling switch has made.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    at_source: bool,
     /// Only of compacted topics: for display, and exactly.
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
@@ -108,6 +111,28 @@ impl Report {
         }
         let rows = compared.differences.into_iter().map(|difference| DifferenceRow::new(partition, difference, None));
         self.differences.extend(rows);
+    }
+
+    /// Adds the result for the other direction of two-way topics.
+    pub fn add_opposite(&mut self, opposite: Self) {
+        self.equal += opposite.equal;
+        self.bytes += opposite.bytes;
+        self.lag += opposite.lag;
+        self.stranded += opposite.stranded;
+        self.recovered_topics.extend(opposite.recovered_topics);
+        self.has_dismissed |= opposite.has_dismissed;
+        self.cut.extend(opposite.cut);
+        // Both directions meet the same transactions.
+        self.unreadable = self.unreadable.max(opposite.unreadable);
+        self.hidden_partitions = self.hidden_partitions.max(opposite.hidden_partitions);
+        for open in opposite.open_transactions {
+            match self.open_transactions.iter_mut().find(|known| known.is_same_as(&open)) {
+                Some(known) => known.hides_copies |= open.hides_copies,
+                None => self.open_transactions.push(open),
+            }
+        }
+        self.differences.extend(opposite.differences.into_iter().map(DifferenceRow::reversed));
+        self.differences.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
     }
 
     pub fn add_filtered(&mut self, partition: &CopiedPartition, counts: FilterCounts) {
@@ -298,6 +323,13 @@ impl Report {
     }
 }
 
+impl TransactionRow {
+    fn is_same_as(&self, other: &Self) -> bool {
+        (&self.cluster, &self.topic, self.partition, self.offset)
+            == (&other.cluster, &other.topic, other.partition, other.offset)
+    }
+}
+
 impl DifferenceRow {
     fn new(partition: &CopiedPartition, difference: Difference, key: Option<&[u8]>) -> Self {
         Self {
@@ -305,9 +337,18 @@ impl DifferenceRow {
             partition: partition.source.partition.0,
             target_topic: partition.target.topic.to_string(),
             difference,
+            at_source: false,
             key: key.map(key_text),
             key_hex: key.map(|key| key.iter().map(|byte| format!("{byte:02x}")).collect()),
         }
+    }
+
+    /// Gives a row of the opposite direction the source and the target of the route.
+    fn reversed(mut self) -> Self {
+        std::mem::swap(&mut self.topic, &mut self.target_topic);
+        std::mem::swap(&mut self.difference.source_offset, &mut self.difference.target_offset);
+        self.at_source = true;
+        self
     }
 }
 
@@ -328,7 +369,7 @@ impl Row for DifferenceRow {
         vec![
             self.topic.clone(),
             self.partition.to_string(),
-            kind_text(*kind).to_owned(),
+            format!("{}{}", kind_text(*kind), if self.at_source { " at the source" } else { "" }),
             records.to_string(),
             units::offset(*source_offset),
             units::offset(*target_offset),

@@ -1,5 +1,6 @@
 //! Recognises the stranded records that an operator has recovered or dismissed. Only one cluster has them in the live topic.
 
+use common::origin_tag::OriginTag;
 use common::reason::Side;
 use proto::v1::SettledRange;
 
@@ -13,6 +14,7 @@ impl Stranded<'_> {
             range.at_target == (side == Side::Target)
                 && (range.start_offset..range.end_offset).contains(&offset)
                 && !range.copy_producers.contains(&producer)
+                && !range.copy_tag.is_some_and(|tag| OriginTag::from(tag).is_on(producer))
         })
     }
 }

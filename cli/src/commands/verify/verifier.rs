@@ -82,14 +82,14 @@ impl<'a> Verifier<'a> {
         let (offsets, source_configs, target_configs) = thread::scope(|scope| {
             let source_configs = scope.spawn(|| load_topics(&*source, &sources));
             let target_configs = scope.spawn(|| load_topics(&*target, &targets));
-            let offsets = scope.spawn(|| source.group_offsets(&plan.group));
+            let offsets = scope.spawn(|| plan.group.as_ref().map(|group| source.group_offsets(group)).transpose());
             connect_reader(&reader, &sources, &targets);
             (join(offsets), join(source_configs), join(target_configs))
         });
         let offsets = match offsets {
             // Only the committed offsets show which rules the records had.
             Err(error) if plan.options.record_rule_flag().is_some() => return Err(on(&plan.source, error)),
-            offsets => offsets.unwrap_or_default().into_iter(),
+            offsets => offsets.ok().flatten().unwrap_or_default().into_iter(),
         };
         let committed = offsets
             .map(|(partition, it)| (partition, CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)));
@@ -161,7 +161,7 @@ impl<'a> Verifier<'a> {
             let settings =
                 Rc::new(TopicSettings { is_compacted: is_compacted(&source) || is_compacted(&target), source, target });
             for (partition, is_position_known) in of_topic {
-                jobs.push(Job {
+                let mut job = Job {
                     index: jobs.len(),
                     partition: partition.clone(),
                     is_position_known: *is_position_known,
@@ -169,7 +169,13 @@ impl<'a> Verifier<'a> {
                     is_interleaved: partition.is_shared && !plan.options.keeps_offsets(),
                     settings: settings.clone(),
                     extent: Extent::default(),
-                });
+                };
+                if let Some(topic) = plan.two_way.get(partition.source.topic.as_str()) {
+                    job.limit_to_one_origin(topic);
+                }
+                if !plan.is_opposite || job.partition.two_way.is_some() {
+                    jobs.push(job);
+                }
             }
         }
         Ok(jobs)
@@ -199,7 +205,8 @@ impl<'a> Verifier<'a> {
             offset_syncs: committed.and_then(|committed| committed.offset_syncs),
             originals: None,
             transform: Transform::new(provenance, &history).map_err(Failure::failed)?,
-            is_shared: self.plan.other_sources.contains_key(&id.topic) || self.plan.formerly_shared.contains(&id.topic),
+            is_shared: self.plan.is_shared(&id.topic),
+            two_way: None,
             source,
             target,
         };

@@ -5,7 +5,7 @@ use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
-use crate::state::{Route, State};
+use crate::state::{Route, State, TwoWay, TwoWayLog};
 use crate::topology::{Link, Relation, Topology};
 
 pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTopologyReply, ApiError> {
@@ -15,6 +15,7 @@ pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTo
         let mut reply = graph(&state);
         if let Some(route) = &route {
             reply.settled_ranges = settled_ranges(&state, route, lookup::route(&state, route)?);
+            reply.two_way_topics = two_way_topics(&state, route);
             reply.neighbours = neighbours(&state, route);
             let shared = state.topics_of(route).filter(|(_, row)| !row.former_writers.is_empty());
             reply.formerly_shared_topics = shared.map(|(topic, _)| topic.to_string()).collect();
@@ -78,11 +79,36 @@ fn settled_ranges(state: &State, name: &RouteName, route: &Route) -> Vec<v1::Set
                 start_offset: range.from,
                 end_offset: range.until,
                 copy_producers: range.reverse_producers.clone(),
+                copy_tag: range.reverse_tag.map(u32::from),
                 recovered_topic: settled.recovered_into.as_ref().map(ToString::to_string).unwrap_or_default(),
             }));
         }
     }
     ranges
+}
+
+fn two_way_topics(state: &State, route: &RouteName) -> Vec<v1::TwoWayTopic> {
+    let mut topics = Vec::new();
+    for (name, topic) in state.topics_of(route).filter(|(_, topic)| state.first_rolling(route, topic).is_some()) {
+        let partitions = state.slots_of(route, name).filter_map(|(id, _)| {
+            let TwoWay { source, target } = state.two_way(id, topic)?;
+            Some(v1::TwoWayPartition {
+                partition: id.partition.0,
+                source: Some(two_way_log(source)),
+                target: Some(two_way_log(target)),
+            })
+        });
+        topics.push(v1::TwoWayTopic {
+            topic: name.to_string(),
+            opposite_route: state.opposite_route(route, name, topic).map(ToString::to_string).unwrap_or_default(),
+            partitions: partitions.collect(),
+        });
+    }
+    topics
+}
+
+fn two_way_log(TwoWayLog { start_offset, begins_with_copies, copy_tag, copy_producers }: TwoWayLog) -> v1::TwoWayLog {
+    v1::TwoWayLog { start_offset, begins_with_copies, copy_tag: copy_tag.into(), copy_producers }
 }
 
 fn shared_topic(Link { own, other }: &Link) -> v1::SharedTopic {

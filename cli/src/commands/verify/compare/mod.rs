@@ -119,6 +119,8 @@ pub struct Compared {
     pub stranded: u64,
     /// The first source offset that is not copied yet, if there is one.
     pub uncopied_from: Option<i64>,
+    /// How many records were read from there on.
+    pub uncopied_records: u64,
     /// Those of the last record that differs.
     last_offsets: Offsets,
 }
@@ -217,6 +219,7 @@ impl<F: Feed> Comparer<'_, F> {
             }
             (Some(here), None) if here.offset >= self.copied_until => {
                 self.compared.uncopied_from = Some(here.offset);
+                self.compared.uncopied_records = self.source.items.len() as u64;
                 Ok(false)
             }
             _ => self.differ().await,
