@@ -34,6 +34,7 @@ const PURE: &[&str] = &[
     "common/src/continuation.rs",
     "controller/src/condition/",
     "controller/src/leader/groups/age.rs",
+    "controller/src/leader/groups/log_index.rs",
     "controller/src/leader/last_copy/search.rs",
     "controller/src/leader/schema_ids/sample.rs",
     "controller/src/leader/schema_ids/topic.rs",

@@ -13,6 +13,7 @@ use crate::client::admin::GroupMember;
 use crate::client::offsets::GroupOffset;
 use crate::client::record::Record;
 use crate::error::ErrorKind;
+use crate::fake::batches::Numbered;
 use crate::fake::faults::{CommitFault, Dice, Faults};
 use crate::fake::log::{Log, StoredRecord};
 use crate::fake::offsets::store;
@@ -87,6 +88,11 @@ impl FakeCluster {
         let record =
             Record { offset: 0, leader_epoch: None, timestamp_ms: Some(timestamp_ms), key, value, headers: &[] };
         self.append(topic, partition, &record)
+    }
+
+    /// Appends a record of another log with a producer id and a sequence, as a worker does.
+    pub fn append_copy(&self, topic: &str, partition: u32, record: &StoredRecord, number: Numbered) -> i64 {
+        self.log(topic, partition, |log| log.append_numbered(&record.as_record(), Some(number)))
     }
 
     /// Appends a control record: an offset without a record for readers.

@@ -1,6 +1,5 @@
 //! Identical offsets with a foreign producer, a worker that wakes up, missing permissions, and compaction.
 
-use std::slice::from_ref;
 use std::time::Duration;
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -9,7 +8,7 @@ use replisome_tests::admin::{Admin, CALL_DEADLINE, client_config};
 use replisome_tests::child::Signal;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
-use replisome_tests::groups::{self, FROZEN, records, write_ledger};
+use replisome_tests::groups::{FROZEN, records, write_ledger};
 use replisome_tests::identical::{assert_identical, wait_for_offsets};
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
 use replisome_tests::kafka_tools::acls;
@@ -26,7 +25,7 @@ fn start(topic: &str, workers: usize, flags: &[&str]) -> Fleet {
 }
 
 #[test]
-fn a_foreign_record_is_reported_with_its_offset_and_groups_are_translated() {
+fn a_foreign_record_is_reported_with_its_offset_and_groups_do_not_skip_it() {
     let ((west, east), topic) = (shared(), "identical-foreign");
     let (here, producer) = (Admin::new(west.bootstrap()), Producer::new(west.bootstrap()));
     here.create_topic(topic, 1, &[]);
@@ -54,11 +53,12 @@ fn a_foreign_record_is_reported_with_its_offset_and_groups_are_translated() {
     );
     assert_eq!(kinds, [(Some("extra"), Some(3)), (Some("other-offset"), Some(100))]);
     here.commit(topic, topic, 0, 150, "");
-    groups::wait_for_offsets(&fleet, [west.bootstrap(), east.bootstrap()], &[topic], from_ref(&topic.to_owned()));
-    assert_eq!(
-        fleet.json(&["offset", "translate", "--route", "r", &format!("{topic}:0:150")])[0]["target_offset"],
-        153
-    );
+    let there = Admin::new(east.bootstrap());
+    let moved =
+        wait::until("the group is at the target", TIMEOUT, || Some(there.committed(topic, topic).get(&0)?.offset));
+    assert_eq!(moved, 100);
+    let translated = fleet.json(&["offset", "translate", "--route", "r", &format!("{topic}:0:150")]);
+    assert!(translated[0]["target_offset"] == 100 && translated[0]["exact"] == false, "{translated:#}");
     fleet.cli(&["route", "switch", "r"]).expect(4, &["--accept offsets-differ"]);
 }
 

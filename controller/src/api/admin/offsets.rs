@@ -10,6 +10,7 @@ use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, lookup, parse};
+use crate::leader::groups::flows::Flows;
 use crate::leader::groups::lookup::{CopiedTopic, InexactReason, Lookup, TargetOffset};
 use crate::leader::groups::other_copies;
 
@@ -101,10 +102,7 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
     }
     let source = lookup::cluster(&state, &route.settings.source)?;
     let target = lookup::cluster(&state, &route.settings.target)?;
-    let filters = state.late_copies_of(&name);
+    let flows = Flows::of(&state, &name);
     let cancellation = Cancellation::default();
-    Ok((
-        Lookup { source, target, group: route.settings.group.clone(), offsets, topics, reached, filters, cancellation },
-        is_running,
-    ))
+    Ok((Lookup { source, target, offsets, topics, reached, flows, cancellation }, is_running))
 }

@@ -26,6 +26,13 @@ pub(super) struct Limit {
     pub read_until: i64,
 }
 
+impl Limit {
+    /// Keeps the group before the record of an application at this offset, unless it has passed that record already.
+    pub fn before_foreign(self, offset: i64) -> Self {
+        if offset < self.offset { Self { offset, is_unread: false, ..self } } else { self }
+    }
+}
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct CombinedLimit<'a> {
     pub offset: i64,
@@ -65,6 +72,7 @@ mod tests {
             ("one source is read", read(100, 200), unread(190), Some(20), 190, None),
             ("both are read", read(100, 200), read(200, 200), Some(190), 200, None),
             ("a producer has written to the target", read(100, 230), read(200, 230), None, 200, None),
+            ("and between the copies", read(100, 230).before_foreign(150), read(230, 230), None, 150, Some(&west)),
             ("a copy is in flight", read(100, 100), read(200, 200), Some(200), 200, None),
             ("a source has stopped responding", read(100, 200), read(300, 300), Some(200), 200, Some(&west)),
         ] {

@@ -23,7 +23,9 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::{Error, ErrorKind};
 
-use super::scan::Filters;
+use super::flows::{Flows, OtherRoutes, Progress};
+use super::pair::{Connections, Pair, Request, Translated, opposite_groups};
+use super::partition_pair::LogBounds;
 use super::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
@@ -42,15 +44,12 @@ const TASK: &str = "offsets";
 pub(crate) struct Lookup {
     pub source: ClusterConfig,
     pub target: ClusterConfig,
-    /// The consumer group in which the route commits its own progress.
-    pub group: String,
     pub offsets: Vec<(TopicPartition, i64)>,
     /// The topics of these offsets, by their names at the source.
     pub topics: BTreeMap<TopicName, CopiedTopic>,
     /// The progress of each partition, from the last worker report or checkpoint.
     pub reached: BTreeMap<TopicPartition, Reached>,
-    /// The source batches that the route does not copy.
-    pub filters: Filters,
+    pub flows: Flows,
     pub cancellation: Cancellation,
 }
 
@@ -74,6 +73,8 @@ pub(crate) enum InexactReason {
     NoSuchOffset,
     #[error("records before it are not copied")]
     NotCopied,
+    #[error("the reverse route has not committed the copies before it; records can be read again")]
+    NotCommitted,
     #[error("the search has not ended; records can be read again")]
     Searching,
     /// The result is only a lower bound, for the given reason.
@@ -86,10 +87,28 @@ pub(crate) enum InexactReason {
 }
 
 impl InexactReason {
+    fn of(found: &Translated) -> Option<Self> {
+        if found.may_improve {
+            Some(Self::NotCopied)
+        } else if found.missing > 0 {
+            Some(Self::Missing(found.missing))
+        } else if found.is_exact {
+            None
+        } else if found.is_held || found.translated_until.is_some() {
+            Some(Self::other_producers())
+        } else {
+            Some(Self::Earlier("there is too much to compare".to_owned()))
+        }
+    }
+
+    fn other_producers() -> Self {
+        Self::Earlier("other producers have written between the copies at the target".to_owned())
+    }
+
     /// Whether a later lookup can be exact.
     pub fn may_end(&self, is_route_running: bool) -> bool {
         match self {
-            Self::Searching => true,
+            Self::Searching | Self::NotCommitted => true,
             Self::SearchFailed(error) => error.is_retryable(),
             Self::NotCopied => is_route_running,
             Self::NoSuchOffset | Self::Earlier(_) | Self::Missing(_) => false,
@@ -107,7 +126,12 @@ impl Lookup {
     ) -> Result<Vec<TargetOffset>, Error> {
         let deadline = Instant::now() + SEARCH_TIME_MAX;
         self.check_topic_ids(source, Side::Source)?;
-        let committed = source.group_offsets(&self.group)?;
+        let committed = source.group_offsets(&self.flows.group)?;
+        let pair_requests = self.pair_requests();
+        let mut opposite = Progress::new();
+        for group in opposite_groups(&self.flows, &pair_requests) {
+            opposite.extend(self.flows.progress(Side::Target, group, &target.group_offsets(group)?));
+        }
         // The target is read first, so each copy before its end offset is of a record before the source's end offset.
         let requests = self.requests(target)?;
         let target_ends = list_offsets(target, &requests, |request| &request.target, OffsetQuery::HighWatermark)?;
@@ -115,12 +139,16 @@ impl Lookup {
         let source_starts = list_offsets(source, &requests, |request| &request.source, OffsetQuery::Earliest)?;
         let ends: BTreeMap<_, _> =
             requests.iter().map(|request| &request.source).zip(source_ends.iter().copied().zip(target_ends)).collect();
-        let mut progress = BTreeMap::new();
+        let mut progress = self.flows.progress(Side::Source, &self.flows.group, &committed);
         let mut without_offset_syncs = BTreeSet::new();
         for (partition, offset) in &committed {
             let Some(&(source, target)) = ends.get(partition) else { continue };
             let CommittedOffset { offset_syncs, rules, .. } =
                 CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+            // The checkpoint of a switched route counts only if it is further than the commit.
+            if progress.get(partition).is_some_and(|known| known.next_offset >= offset.next_offset.0) {
+                continue;
+            }
             if offset_syncs.is_none() {
                 without_offset_syncs.insert(partition);
             }
@@ -129,10 +157,18 @@ impl Lookup {
             let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, OffsetSync { source, sequence: 0, target }));
             progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
         }
-        let mut translator = Translator::default();
-        translator.update(&progress);
+        let mut pair = Pair::default();
+        pair.update(&self.flows, &[progress, opposite], &pair_requests);
         let mut to_search: BTreeSet<TranslationRequest> = BTreeSet::new();
-        for (request, source_start) in requests.iter().zip(source_starts) {
+        for (request, &source_start) in requests.iter().zip(&source_starts) {
+            let (source_end, target_end) = ends[&request.source];
+            let at_source = LogBounds { start: source_start, end: Some(source_end) };
+            let at_target = LogBounds { start: request.target_start, end: Some(target_end) };
+            pair.set_bounds(&request.source, Side::Source, Ok(at_source));
+            pair.set_bounds(&request.source, Side::Target, Ok(at_target));
+            if self.flows.topic(&request.source).is_two_way && !without_offset_syncs.contains(&request.source) {
+                continue;
+            }
             let mut candidates = vec![request.clone()];
             if without_offset_syncs.contains(&request.source) {
                 candidates.extend(preceding_offsets(request));
@@ -140,39 +176,111 @@ impl Lookup {
             // A search for an offset that the source has deleted would skip the copies of the deleted records.
             to_search.extend(candidates.into_iter().filter(|candidate| candidate.source_offset >= source_start));
         }
-        let connect =
-            || access.reader(TASK, ReadClusters::Both(&self.source, &self.target, IsolationLevel::ReadUncommitted));
+        let configs = [&self.source, &self.target];
+        let connect = |side: Side, level| {
+            access.reader(TASK, ReadClusters::Both(configs[side as usize], configs[side.other() as usize], level))
+        };
+        let cancellation = &self.cancellation;
         let context = SearchContext {
             target,
-            filters: &self.filters,
-            connect: &connect,
+            filters: self.flows.filters(Side::Source),
+            connect: &|| connect(Side::Source, IsolationLevel::ReadUncommitted),
             read_timeout: FETCH_TIMEOUT,
-            cancellation: &self.cancellation,
+            cancellation,
         };
-        translator.search(&to_search, &context)?;
-        translator.compare_remaining(&to_search, &context, deadline)?;
+        // A lookup cannot continue a long count later, so it prepares the route's own direction with comparisons.
+        pair.translator_mut().search(&to_search, &context)?;
+        pair.translator_mut().compare_remaining(&to_search, &context, deadline)?;
+        let translator = pair.translator();
         let mut results = Vec::new();
-        for request in &requests {
-            let (source_end, target_end) = ends[&request.source];
-            let fallback_reason = if to_search.contains(request) {
+        for (request, &source_start) in requests.iter().zip(&source_starts) {
+            let (_, target_end) = ends[&request.source];
+            let fallback_reason = if request.source_offset >= source_start {
                 InexactReason::Searching
             } else {
                 InexactReason::Earlier("the source has deleted this offset".to_owned())
             };
-            let mut result = target_offset(&translator, request, fallback_reason);
+            let mut result = target_offset(translator, request, fallback_reason);
             if result.offset == target_end && without_offset_syncs.contains(&request.source) {
                 // Other producers may have written after the last copy, so the result is the offset after that copy.
                 let copies = preceding_offsets(request).map(|request| Some(translator.get(&request).ok()??.offset));
                 let last_copy = copies.into_iter().flatten().filter(|offset| *offset < target_end).max();
                 result = result.limit_to_copies(last_copy.map_or(request.target_start, |offset| offset + 1));
             }
-            result = result.limit_to_log_end(target_end);
+            results.push(result);
+        }
+        let connections =
+            Connections { admins: [source, target], connect: &connect, read_timeout: FETCH_TIMEOUT, cancellation };
+        let with_syncs = pair_requests.into_iter().zip(source_starts).zip(&mut results);
+        let with_syncs = with_syncs.filter(|((request, _), _)| !without_offset_syncs.contains(&request.source));
+        self.apply_other_writers(&mut pair, with_syncs.collect(), &connections, deadline)?;
+        let finish = |(request, result): (&TranslationRequest, TargetOffset)| {
+            let (source_end, target_end) = ends[&request.source];
+            let mut result = result.limit_to_log_end(target_end);
+            result.offset = result.offset.max(request.target_start);
             if request.source_offset > source_end {
                 result.inexact = Some(InexactReason::NoSuchOffset);
             }
-            results.push(result);
+            result
+        };
+        Ok(requests.iter().zip(results).map(finish).collect())
+    }
+
+    /// Corrects the results of the route's own flow by the opposite flow, and by the records of other producers. Each
+    /// request comes with the log start offset of the source.
+    fn apply_other_writers(
+        &self,
+        pair: &mut Pair,
+        results: Vec<((Request, i64), &mut TargetOffset)>,
+        connections: &Connections<'_>,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let readable = results
+            .iter()
+            .map(|((request, start), _)| Request { offset: request.offset.max(*start), ..request.clone() });
+        let outcomes = pair.search(&self.flows, &Vec::from_iter(readable), connections, deadline)?;
+        for (((request, start), result), outcome) in results.into_iter().zip(outcomes) {
+            let is_two_way = self.flows.topic(&request.source).is_two_way;
+            let reason = match outcome {
+                Ok(Some(found)) if request.offset >= start => {
+                    if is_two_way || found.offset != result.offset {
+                        result.offset = found.offset;
+                        result.inexact = InexactReason::of(&found);
+                    }
+                    if found.may_improve && self.flows.topic(&request.source).own.has_ended {
+                        result.inexact = Some(InexactReason::NotCommitted);
+                    }
+                    continue;
+                }
+                Ok(Some(found)) if !is_two_way => {
+                    result.limit_to(found.foreign_record.unwrap_or(i64::MAX), InexactReason::other_producers());
+                    continue;
+                }
+                Ok(Some(_)) => InexactReason::other_producers(),
+                Ok(None) => InexactReason::Searching,
+                Err(error) => InexactReason::SearchFailed(error),
+            };
+            if is_two_way {
+                result.inexact = Some(reason.clone());
+            }
+            result.limit_to(pair.lower_bound(&self.flows, &request, result.offset), reason);
         }
-        Ok(results)
+        Ok(())
+    }
+
+    fn pair_requests(&self) -> Vec<Request> {
+        let request = |(source, offset): &(TopicPartition, i64)| Request {
+            group: String::new(),
+            source: source.clone(),
+            home: Side::Source,
+            offset: *offset,
+            floor: None,
+            // With other routes, the result describes only the records of this one.
+            passes_foreign_records: self.flows.topic(source).other_routes != OtherRoutes::None,
+            is_shared: false,
+            is_thorough: true,
+        };
+        self.offsets.iter().map(request).collect()
     }
 
     /// Translates the offsets with requests to the target only, for the case that the source is lost.
@@ -199,9 +307,11 @@ impl Lookup {
             let rules = Default::default();
             Some((request.source.clone(), CopyProgress { next_offset: checkpoint.next_offset.0, offset_syncs, rules }))
         };
-        let mut translator = Translator::default();
-        translator.update(&requests.iter().filter_map(confirmed_progress).collect());
-        let estimate = |(request, end): (&TranslationRequest, i64)| {
+        let pair_requests = self.pair_requests();
+        let mut pair = Pair::default();
+        let progress = [requests.iter().filter_map(confirmed_progress).collect(), Progress::new()];
+        pair.update(&self.flows, &progress, &pair_requests);
+        let estimate = |((request, end), pair_request): ((&TranslationRequest, i64), &Request)| {
             let last_copy = last_copies.get(&request.target);
             let fallback_reason = match last_copy {
                 Some(Ok(_)) => InexactReason::Earlier("only the source has its exact offset".to_owned()),
@@ -212,14 +322,16 @@ impl Lookup {
                         .to_owned(),
                 ),
             };
-            let mut found = target_offset(&translator, request, fallback_reason.clone()).limit_to_log_end(end);
+            let mut found = target_offset(pair.translator(), request, fallback_reason.clone()).limit_to_log_end(end);
             let has_later_copies = matches!(last_copy, Some(Ok(last)) if last.checkpoint.records_beyond > 0);
             if has_later_copies && found.inexact == Some(InexactReason::NotCopied) {
                 found.inexact = Some(fallback_reason);
             }
+            let lower_bound = pair.lower_bound(&self.flows, pair_request, found.offset).max(request.target_start);
+            found.limit_to(lower_bound, InexactReason::other_producers());
             found
         };
-        Ok(requests.iter().zip(ends).map(estimate).collect())
+        Ok(requests.iter().zip(ends).zip(&pair_requests).map(estimate).collect())
     }
 
     fn requests(&self, target: &dyn ClusterAdmin) -> Result<Vec<TranslationRequest>, Error> {
@@ -266,6 +378,13 @@ impl Lookup {
 }
 
 impl TargetOffset {
+    fn limit_to(&mut self, offset: i64, reason: InexactReason) {
+        if offset < self.offset {
+            self.offset = offset;
+            self.inexact = Some(reason);
+        }
+    }
+
     /// Lowers the offset to the target's high watermark, because the target may have lost its last records.
     fn limit_to_log_end(self, end: i64) -> Self {
         if self.offset <= end {

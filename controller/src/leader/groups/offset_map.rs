@@ -5,11 +5,15 @@
 //! the metadata of each commit contains offset syncs. Each has a source offset, its target offset, and a sequence,
 //! which counts the records copied before it. If all three grow by the same amount between two offset syncs, the range
 //! is *gapless*, and each target offset in it can be computed.
+//!
+//! A *reversed* map translates against the route's direction. Its offset syncs have source and target exchanged.
 
 use std::ops::Range;
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::record_rules::RuleHistory;
+
+use super::log_index::CopyMatcher;
 
 /// How many offset syncs are kept for a partition.
 const SYNCS_MAX: usize = 256;
@@ -17,13 +21,17 @@ const SYNCS_MAX: usize = 256;
 /// The collected offset syncs of a partition, the oldest one first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OffsetMap {
+    /// Whether the source of this map has the copies, and its target the originals.
+    pub is_reversed: bool,
+    /// Recognises the copies at the source of this map, if another map covers the records of the opposite flow.
+    pub(super) copies: Option<CopyMatcher>,
     /// The producer id under which the records were copied.
     pub producer: i64,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.
     pub hides_sequences: bool,
     /// Which records were copied. Only a search needs that.
     pub rules: RuleHistory,
-    /// The source offset up to which everything is copied.
+    /// The offset up to which all originals are copied.
     pub committed_offset: i64,
     syncs: Vec<OffsetSync>,
     /// The offset syncs of the last commit, if the route gives each record the same offset as at the source.
@@ -43,35 +51,51 @@ pub enum Mapping {
 }
 
 impl OffsetMap {
+    pub fn new(is_reversed: bool) -> Self {
+        Self { is_reversed, ..Self::default() }
+    }
+
     /// Adds the offset syncs of a route's committed offset. Returns whether earlier translations are still valid.
     pub fn update(&mut self, next_offset: i64, offset_syncs: &OffsetSyncs) -> bool {
         let is_same_producer = self.producer == offset_syncs.producer;
         if !is_same_producer {
-            *self = Self { producer: offset_syncs.producer, ..Self::default() };
+            *self = Self { producer: offset_syncs.producer, ..Self::new(self.is_reversed) };
         }
         self.committed_offset = next_offset;
         self.identical_offset_syncs = offset_syncs.diverged.is_some().then_some(*offset_syncs);
         self.hides_sequences = offset_syncs.hides_sequences;
+        let entries = Vec::from_iter(offset_syncs.entries().iter().map(|sync| self.oriented(*sync)));
         // If the target has lost records, they were copied again, possibly to other offsets.
         let newest = offset_syncs.newest();
         let is_valid = |existing: &OffsetSync| {
-            existing.sequence <= newest.sequence
-                && offset_syncs.entries().iter().all(|sync| are_consistent(*existing, *sync))
+            existing.sequence <= newest.sequence && entries.iter().all(|sync| are_consistent(*existing, *sync))
         };
         let count_before = self.syncs.len();
         self.syncs.retain(is_valid);
         let all_were_valid = self.syncs.len() == count_before;
         self.syncs.retain(|existing| existing.sequence < newest.sequence);
-        for sync in offset_syncs.entries() {
-            self.add(*sync);
+        for sync in entries {
+            self.add(sync);
         }
         is_same_producer && all_were_valid
     }
 
+    /// Converts an offset sync of the route to one of this map, or back.
+    fn oriented(&self, sync: OffsetSync) -> OffsetSync {
+        if self.is_reversed { OffsetSync { source: sync.target, target: sync.source, ..sync } } else { sync }
+    }
+
+    /// Whether the logs show which records were copied after this offset sync.
+    pub fn can_count_from(&self, sync: OffsetSync) -> bool {
+        self.oriented(sync).source >= self.rules.known_from() && !(self.is_reversed && self.hides_sequences)
+    }
+
     /// Adds an offset sync, and drops those in the middle of a gapless range, which are redundant.
     pub fn add(&mut self, sync: OffsetSync) {
-        let index =
-            self.syncs.partition_point(|existing| (existing.source, existing.sequence) < (sync.source, sync.sequence));
+        // While a route compares existing records, its first offset sync has a greater target than its newest one.
+        let is_comparing = self.identical_offset_syncs.is_some_and(|syncs| syncs.uncompared().is_some());
+        let key = |sync: OffsetSync| if is_comparing { OffsetSync { target: 0, ..sync } } else { sync };
+        let index = self.syncs.partition_point(|existing| key(*existing) < key(sync));
         if self.syncs.get(index) == Some(&sync) {
             return;
         }
@@ -110,6 +134,18 @@ impl OffsetMap {
             Some(after) => Mapping::Between(before, *after),
             // The records after the newest offset sync are not copied yet.
             None => Mapping::At(before.target),
+        }
+    }
+
+    /// Like `locate`, if any offset between the previous copy and the next one will do.
+    pub fn locate_any(&self, source: i64) -> Mapping {
+        match self.locate(source) {
+            Mapping::Between(before, after)
+                if before.sequence == after.sequence && self.identical_offset_syncs.is_none() =>
+            {
+                Mapping::At(before.target)
+            }
+            mapping => mapping,
         }
     }
 
@@ -165,7 +201,7 @@ impl OffsetMap {
 }
 
 /// Whether both logs have enough offsets between two offset syncs for the records that were copied between them.
-fn are_consistent(one: OffsetSync, other: OffsetSync) -> bool {
+pub(super) fn are_consistent(one: OffsetSync, other: OffsetSync) -> bool {
     let (from, to) = if one.sequence <= other.sequence { (one, other) } else { (other, one) };
     let records = (to.sequence - from.sequence).cast_signed();
     records == 0 || to.source - from.source >= records && to.target - from.target >= records
@@ -266,6 +302,14 @@ mod tests {
         let syncs = [sync(0, 0, 0), sync(100, 100, 100), sync(150, 150, 250)];
         let found = [0, 100, 150].map(|source| offset_map(&syncs).locate_next_copy(source));
         assert_eq!(found, [Mapping::At(0), Mapping::Between(syncs[1], syncs[2]), Mapping::At(250)]);
+    }
+
+    #[test]
+    fn a_reversed_map_translates_target_offsets() {
+        let mut offset_map = OffsetMap::new(true);
+        offset_map.update(60, &OffsetSyncs::between(1, sync(10, 0, 100), sync(60, 50, 150), None));
+        let found = [99, 120, 200].map(|target| offset_map.locate(target));
+        assert_eq!(found, [Mapping::Before(sync(100, 0, 10)), Mapping::At(30), Mapping::At(60)]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use common::ids::TopicPartition;
 use kafka::error::Error;
 
 use super::limits::Limit;
+use super::pair::Pair;
 use super::shared::Limits;
 use super::status::GroupStatus;
 use super::translate::{TranslationRequest, Translator};
@@ -52,6 +53,10 @@ impl SharedLogs {
         Ok(Self(logs))
     }
 
+    pub fn target_end(&self, source: &TopicPartition) -> Option<i64> {
+        self.0.get(source).map(|log| log.target_end)
+    }
+
     /// The offsets that `limits` needs translated, besides those of the groups.
     pub fn requests(&self, translator: &Translator) -> Vec<TranslationRequest> {
         let mut requests = Vec::new();
@@ -66,10 +71,11 @@ impl SharedLogs {
     pub fn limits(
         &self,
         view: &View,
-        translator: &Translator,
+        pair: &Pair,
         groups: &[GroupStatus],
         has_all_groups: bool,
     ) -> BTreeMap<TopicPartition, Limits> {
+        let translator = pair.translator();
         let unreadable_groups = groups.iter().filter(|group| group.positions.is_empty() && group.failure().is_some());
         let unknown_limits: BTreeMap<_, _> = unreadable_groups.map(|group| (group.name.clone(), None)).collect();
         let mut limits_by_partition = BTreeMap::new();
@@ -87,7 +93,12 @@ impl SharedLogs {
                     continue;
                 };
                 let first_unread = position.next_at_source.max(log.start_request.source_offset);
-                limits.groups.insert(group.name.clone(), log.limit(view, translator, first_unread));
+                let mut limit = log.limit(view, translator, first_unread);
+                if translator.first_sync(&position.source).is_some() {
+                    let foreign = pair.foreign_limit(&group.name, &position.source);
+                    limit = limit.zip(foreign).map(|(limit, foreign)| limit.before_foreign(foreign));
+                }
+                limits.groups.insert(group.name.clone(), limit);
             }
         }
         limits_by_partition

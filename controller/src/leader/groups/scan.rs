@@ -1,7 +1,8 @@
 //! Fetches batches to count source records, and to find their copies at the target.
 //!
 //! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
-//! its target offset and its *sequence*, the number of records copied before it.
+//! its target offset and its *sequence*, the number of records copied before it. For a reversed `OffsetMap`, the "source"
+//! has the copies, and the "target" the originals.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,14 +11,15 @@ use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
 use common::offset_syncs::OffsetSync;
 use common::reason::Side;
-use common::record_rules::RuleHistory;
-use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord};
+use kafka::batch::{Batch, Damaged, Header, ProducerSequence, RawRecord};
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::batches::Fetched;
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::{IdComparison, Transform};
 use tokio_util::bytes::BytesMut;
 
+use super::log_index::CopyMatcher;
+use super::offset_map::OffsetMap;
 use super::response_cache::ResponseCache;
 use super::run::Run;
 
@@ -49,7 +51,13 @@ pub(super) struct Scanner<'a> {
     last_time_lookup: Option<(i64, i64)>,
     /// The source offsets to translate, in ascending order.
     pub requested: Vec<i64>,
-    /// The source batches that the route does not copy. Their records have no sequences, so a count skips them.
+    /// The side that has the originals.
+    origin: Side,
+    /// The producer id of the copies, and the offset from which they have it. `None` if the cluster hides it.
+    producer: Option<(i64, i64)>,
+    /// See `OffsetMap::copies`.
+    copies: Option<CopyMatcher>,
+    /// The batches at the origin that the route does not copy. Their records have no sequences, so a count skips them.
     pub filter: Option<&'a BatchFilter>,
     /// The transform step of the partition that is searched. Dropped records have no sequences either.
     count_transform: Transform,
@@ -77,6 +85,8 @@ pub(crate) struct RecordCount {
     pub until: i64,
     /// Whether offsets are missing: compaction or retention has removed records.
     pub has_gaps: bool,
+    /// Whether it has skipped the requested number of records, and `until` is the offset of the next one.
+    pub is_at_record: bool,
 }
 
 impl<'a> Scanner<'a> {
@@ -90,42 +100,65 @@ impl<'a> Scanner<'a> {
             bytes: 0,
             last_time_lookup: None,
             requested: Vec::new(),
+            origin: Side::Source,
+            producer: None,
+            copies: None,
             filter: None,
             count_transform: Transform::default(),
             comparison_transform: Transform::default(),
         }
     }
 
-    /// Sets the record rules of the partition.
-    pub fn use_rules(&mut self, rules: &RuleHistory) -> Result<(), Error> {
+    /// Takes the direction, the producer id and the record rules of the partition.
+    pub fn use_map(&mut self, offset_map: &OffsetMap) -> Result<(), Error> {
+        self.origin = if offset_map.is_reversed { Side::Target } else { Side::Source };
+        if !offset_map.hides_sequences {
+            let from =
+                offset_map.first_sync().map(|first| if offset_map.is_reversed { first.source } else { first.target });
+            self.producer = from.map(|from| (offset_map.producer, from));
+            self.copies.clone_from(&offset_map.copies);
+        }
+        let rules = &offset_map.rules;
         self.count_transform = Transform::new(None, rules)?;
         self.comparison_transform = Transform::new(None, &rules.without_earlier_rules())?;
         Ok(())
     }
 
     pub fn has_record_filter(&self) -> bool {
-        self.count_transform.has_filter()
+        self.origin == Side::Source && self.count_transform.has_filter()
     }
 
     /// Counts the records in a range of source offsets.
     pub async fn count(&mut self, offsets: Range<i64>) -> Result<RecordCount, Error> {
-        self.count_records(offsets, false).await
+        self.count_records(Side::Source, offsets, u64::MAX, false).await
     }
 
     /// For a caller that can continue a partial count later, unless it has gaps. So this count also ends if the run is
     /// overdue, or if a fetch after the first one fails.
     pub async fn count_until_overdue(&mut self, offsets: Range<i64>) -> Result<RecordCount, Error> {
-        self.count_records(offsets, true).await
+        self.count_records(Side::Source, offsets, u64::MAX, true).await
     }
 
-    async fn count_records(&mut self, offsets: Range<i64>, is_resumable: bool) -> Result<RecordCount, Error> {
+    /// Counts the route's records at either side, and ends at the one that follows `records_max`. For `is_resumable`, see
+    /// `count_until_overdue`.
+    pub async fn count_records(
+        &mut self,
+        side: Side,
+        offsets: Range<i64>,
+        records_max: u64,
+        is_resumable: bool,
+    ) -> Result<RecordCount, Error> {
         let Range { start: from, end: to } = offsets;
         self.bytes = 0;
-        let mut count = RecordCount { records: 0, until: from, has_gaps: false };
+        let mut count = RecordCount::at(from);
         let mut cursor = BatchCursor::new(from..to);
-        let fetch_end = self.read_ahead_end(to);
+        let fetch_end = match side {
+            Side::Source => self.read_ahead_end(to),
+            Side::Target => to,
+        };
+        let keeps_all = Transform::default();
         while !cursor.is_at_end() && self.bytes < BYTES_MAX {
-            let fetched = match self.read(Side::Source, cursor.position()..fetch_end).await {
+            let fetched = match self.read(side, cursor.position()..fetch_end).await {
                 Err(_) if is_resumable && !count.has_gaps && count.until > from => break,
                 fetched => fetched?,
             };
@@ -135,12 +168,15 @@ impl<'a> Scanner<'a> {
             while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
                 self.bytes += batch.bytes().len() as u64;
                 let header = &batch.header;
-                let is_filtered =
-                    self.filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
                 count.skip_gap(header.base_offset);
-                if is_visible && !is_filtered {
-                    count.add_records(&batch, to, &self.count_transform).map_err(corrupt_batch_error)?;
+                if is_visible && self.is_of_flow(side, header) {
+                    let transform = if side == self.origin { &self.count_transform } else { &keeps_all };
+                    count.add_records(&batch, to, records_max, transform).map_err(corrupt_batch_error)?;
+                    if count.is_at_record {
+                        return Ok(count);
+                    }
                 }
+                count.has_gaps |= is_visible && header.records == 0;
                 count.until = header.next_offset();
             }
             // Compaction can have removed the last offsets of the range.
@@ -151,6 +187,28 @@ impl<'a> Scanner<'a> {
         }
         count.until = count.until.min(to);
         Ok(count)
+    }
+
+    /// Whether a batch has originals that the route copies, or its copies.
+    fn is_of_flow(&self, side: Side, header: &Header) -> bool {
+        match self.producer {
+            _ if side == self.origin => {
+                !self.filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset))
+            }
+            Some((producer, from)) if header.base_offset >= from => header.producer == producer,
+            _ => self.copies.as_ref().is_none_or(|copies| copies.matches(header)),
+        }
+    }
+
+    /// Whether the records of a source batch are searched at the target. Only those of one flow have the same order there.
+    fn is_candidate(&self, header: &Header) -> bool {
+        let is_only_flow = self.origin == Side::Source && self.copies.is_none();
+        is_only_flow || self.is_of_flow(Side::Source, header)
+    }
+
+    /// The side of the route, which the reader and the transform step use.
+    fn route_side(&self, side: Side) -> Side {
+        if side == self.origin { Side::Source } else { Side::Target }
     }
 
     /// Finds the target offset of the record with this producer id and sequence, between two offset syncs. If the
@@ -215,7 +273,10 @@ impl<'a> Scanner<'a> {
             return Ok(Match::None);
         }
         self.bytes = 0;
-        let ignores_timestamps = self.has_append_time(target_offsets.clone()).await?;
+        let ignores_timestamps = match self.origin {
+            Side::Source => self.has_append_time(Side::Target, target_offsets.clone()).await?,
+            Side::Target => self.has_append_time(Side::Source, source_offsets.clone()).await?,
+        };
         loop {
             let mut candidates = BTreeMap::new();
             let mut memory = self.run.reader.hold(0);
@@ -284,8 +345,12 @@ impl<'a> Scanner<'a> {
         Ok(keys.is_empty())
     }
 
-    /// The lowest timestamp of the first `CANDIDATES_MAX` source records in a range. `None` if no record was found.
+    /// The lowest timestamp of the first `CANDIDATES_MAX` source records in a range. `None` if no record was found,
+    /// or if they are copies with other timestamps than their originals.
     pub async fn min_timestamp(&mut self, offsets: Range<i64>) -> Result<Option<i64>, Error> {
+        if self.origin == Side::Target && self.has_append_time(Side::Source, offsets.clone()).await? {
+            return Ok(None);
+        }
         self.bytes = 0;
         let mut lowest = i64::MAX;
         let mut records = 0_usize;
@@ -323,10 +388,10 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Whether the target has replaced the timestamps (`LogAppendTime`), judged by the first fetched batch.
-    pub async fn has_append_time(&mut self, mut offsets: Range<i64>) -> Result<bool, Error> {
+    /// Whether a cluster has replaced the timestamps (`LogAppendTime`), judged by the first fetched batch.
+    pub async fn has_append_time(&mut self, side: Side, mut offsets: Range<i64>) -> Result<bool, Error> {
         while !offsets.is_empty() {
-            let mut fetched = self.read(Side::Target, offsets.clone()).await?;
+            let mut fetched = self.read(side, offsets.clone()).await?;
             if let Some(batch) = Batch::take(&mut fetched.batches) {
                 return Ok(batch.map_err(corrupt_batch_error)?.header.has_append_time());
             }
@@ -354,7 +419,7 @@ impl<'a> Scanner<'a> {
             let unvisited_offsets = cursor.position()..offsets.end;
             while let Some(LogBatch { batch, is_visible }) = cursor.next_loaded()? {
                 self.bytes += batch.bytes().len() as u64;
-                if !is_visible {
+                if !is_visible || side == Side::Source && !self.is_candidate(&batch.header) {
                     continue;
                 }
                 for record in batch.records().map_err(corrupt_batch_error)?.iter() {
@@ -362,7 +427,12 @@ impl<'a> Scanner<'a> {
                     if !unvisited_offsets.contains(&record.offset) {
                         continue;
                     }
-                    let record = self.comparison_transform.comparable(side, &record, IdComparison::Ignore, &mut buffer);
+                    let record = self.comparison_transform.comparable(
+                        self.route_side(side),
+                        &record,
+                        IdComparison::Ignore,
+                        &mut buffer,
+                    );
                     let wants_more = record.map_err(corrupt_batch_error)?.is_none_or(|record| visit(&record));
                     if !wants_more {
                         return Ok(true);
@@ -389,13 +459,17 @@ impl<'a> Scanner<'a> {
             Side::Source => self.source,
             Side::Target => self.target,
         };
-        let fetched = self.run.reader.read(side, partition, offsets).await?;
+        let fetched = self.run.reader.read(self.route_side(side), partition, offsets).await?;
         self.caches[side as usize].insert(offset, &fetched, self.run.cache_bytes());
         Ok(fetched)
     }
 }
 
 impl RecordCount {
+    pub fn at(offset: i64) -> Self {
+        Self { records: 0, until: offset, has_gaps: false, is_at_record: false }
+    }
+
     /// Advances to `offset`. Any offsets that this skips are missing in the log.
     fn skip_gap(&mut self, offset: i64) {
         if offset > self.until {
@@ -405,16 +479,25 @@ impl RecordCount {
     }
 
     /// Adds the records of a batch that have offsets in `self.until..end`. It is decompressed only for gaps or a filter.
-    fn add_records(&mut self, batch: &Batch, end: i64, transform: &Transform) -> Result<(), Damaged> {
+    fn add_records(&mut self, batch: &Batch, end: i64, records_max: u64, transform: &Transform) -> Result<(), Damaged> {
         let offsets = self.until..batch.header.next_offset().min(end);
         if batch.header.is_gapless() && !transform.has_filter() {
-            self.records += u64::try_from(offsets.end - offsets.start).unwrap_or(0);
+            let available = u64::try_from(offsets.end - offsets.start).unwrap_or(0);
+            let records = available.min(records_max - self.records);
+            self.records += records;
+            self.until += records.cast_signed();
+            self.is_at_record = records < available;
             return Ok(());
         }
         self.has_gaps |= !batch.header.is_gapless();
         for record in batch.records()?.iter() {
             let record = record?;
             if offsets.contains(&record.offset) && transform.keeps(&record)? {
+                if self.records == records_max {
+                    self.until = record.offset;
+                    self.is_at_record = true;
+                    break;
+                }
                 self.records += 1;
             }
         }

@@ -133,7 +133,7 @@ fn only_records_that_consumers_see_are_counted() {
     ];
     let count = |aborted: &[Aborted], from: i64, to: i64| {
         let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), empty_responses: 3, ..Logs::default() };
-        let RecordCount { records, until, has_gaps } =
+        let RecordCount { records, until, has_gaps, .. } =
             scan(logs, async |scanner| scanner.count(from..to).await).unwrap();
         assert_eq!(until, to);
         (records, has_gaps)

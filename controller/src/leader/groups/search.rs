@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::offset_syncs::OffsetSync;
+use common::reason::Side;
 use kafka::batch::ProducerSequence;
 use kafka::error::{Error, ErrorKind};
 
@@ -58,7 +59,7 @@ impl PartitionSearch<'_> {
     pub async fn run(self, run: &Run<'_>, index: usize, method: Method, filters: &Filters) -> Outcome {
         let first = self.requests[0];
         let mut scanner = Scanner::new(run, index, &first.source, &first.target);
-        scanner.filter = filters.get(&first.source);
+        scanner.filter = filters.get(if self.offset_map.is_reversed { &first.target } else { &first.source });
         scanner.requested = self.requests.iter().map(|request| request.source_offset).collect();
         scanner.requested.sort_unstable();
         let mut results = Vec::new();
@@ -76,7 +77,7 @@ impl PartitionSearch<'_> {
         results: &mut Vec<(i64, Option<SearchResult>)>,
     ) -> Result<(), Error> {
         let Self { requests, offset_map } = self;
-        search.scanner.use_rules(&offset_map.rules)?;
+        search.scanner.use_map(offset_map)?;
         for request in requests {
             results.push((request.source_offset, search.translate(request, offset_map, method).await?));
         }
@@ -106,7 +107,10 @@ impl Search<'_> {
                 let from = offset_map.lower_bound(request.source_offset).unwrap_or(before.target);
                 self.compare_between(request, from, after).await?
             }
-            Mapping::Between(before, after) if before.source >= offset_map.rules.known_from() => {
+            Mapping::Between(before, after) if offset_map.can_count_from(before) => {
+                if offset_map.is_reversed || offset_map.copies.is_some() && !offset_map.hides_sequences {
+                    return self.count_both(request, offset_map, before, after).await;
+                }
                 return self.count(request, offset_map, before, after).await;
             }
             Mapping::Between(before, after) => self.compare_between(request, before.target, after).await?,
@@ -125,7 +129,7 @@ impl Search<'_> {
         before: OffsetSync,
         after: OffsetSync,
     ) -> Result<Option<SearchResult>, Error> {
-        let mut count = RecordCount { records: 0, until: before.source, has_gaps: false };
+        let mut count = RecordCount::at(before.source);
         if before.sequence < after.sequence {
             count = self.scanner.count_until_overdue(before.source..request.source_offset).await?;
         }
@@ -155,6 +159,65 @@ impl Search<'_> {
         }
         Ok((count.until == request.source_offset)
             .then_some(SearchResult { translation: Translation::at(offset), refresh_at: None }))
+    }
+
+    /// Like `count`, but counts at the target, too. Originals have no sequences to search for, and copies can be far
+    /// apart if an opposite flow runs. Both counts can be partial.
+    async fn count_both(
+        &mut self,
+        request: &TranslationRequest,
+        offset_map: &mut OffsetMap,
+        before: OffsetSync,
+        after: OffsetSync,
+    ) -> Result<Option<SearchResult>, Error> {
+        let read = self.skip_at_source(before, after, request.source_offset, u64::MAX).await?;
+        let earliest = before.target + read.records.cast_signed();
+        if read.has_gaps {
+            return self.compare_between(request, earliest, after).await.map(SearchResult::compared).map(Some);
+        }
+        let sequence = before.sequence + read.records;
+        let next = if sequence < after.sequence || request.is_shared { offset_map.sync_after(sequence) } else { None };
+        let Some(next) = next else {
+            offset_map.add(OffsetSync { source: request.source_offset, ..after });
+            return Ok(None);
+        };
+        let mut found = RecordCount { until: earliest, is_at_record: true, ..read };
+        if next.target.abs_diff(before.target) != next.sequence - before.sequence {
+            found = self.scanner.count_records(Side::Target, before.target..next.target, read.records, true).await?;
+        }
+        if found.has_gaps || !found.is_at_record && found.until >= next.target {
+            return self.compare_between(request, earliest, next).await.map(SearchResult::compared).map(Some);
+        }
+        let mut matching = read;
+        if found.records < read.records {
+            matching = self.skip_at_source(before, after, read.until, found.records).await?;
+        }
+        if matching.records == found.records && !matching.has_gaps {
+            let sequence = before.sequence + found.records;
+            offset_map.add(OffsetSync { source: matching.until, sequence, target: found.until });
+        }
+        let is_complete = found.is_at_record && read.until == request.source_offset;
+        Ok(is_complete.then_some(SearchResult { translation: Translation::at(found.until), refresh_at: None }))
+    }
+
+    /// Counts up to `records_max` records from `before` to the offset `end`, without a fetch if the offset syncs allow it.
+    /// With `u64::MAX`, the count also ends when the run is overdue.
+    async fn skip_at_source(
+        &mut self,
+        before: OffsetSync,
+        after: OffsetSync,
+        end: i64,
+        records_max: u64,
+    ) -> Result<RecordCount, Error> {
+        let copied = after.sequence - before.sequence;
+        if copied == 0 {
+            return Ok(RecordCount::at(end));
+        }
+        if records_max == 0 || after.source.abs_diff(before.source) == copied {
+            let records = end.abs_diff(before.source).min(records_max);
+            return Ok(RecordCount { records, ..RecordCount::at(before.source + records.cast_signed()) });
+        }
+        self.scanner.count_records(Side::Source, before.source..end, records_max, records_max == u64::MAX).await
     }
 
     /// Compares records that this route has copied, from the target offset `from` up to an offset sync.
@@ -246,7 +309,7 @@ impl Search<'_> {
             // With `LogAppendTime`, copies of earlier unread records can be before `offset_for_time`. The match then counts
             // only if no unread record precedes it at the source.
             if let Match::At { source: matched, .. } = found
-                && (!self.scanner.has_append_time(offset_for_time..end.target).await?
+                && (!self.scanner.has_append_time(Side::Target, offset_for_time..end.target).await?
                     || self.scanner.count(request.source_offset..matched).await?.records == 0)
             {
                 return Ok(found);

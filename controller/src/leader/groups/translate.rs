@@ -4,6 +4,8 @@
 //! - A result is exact or too early, never too late. A failed fetch is an error. An unfinished search has no result.
 //! - All partitions are searched at once. The offsets of one partition are searched in order, and share responses.
 //! - Each round has a time limit for searches, so that a slow partition does not delay the other groups for long.
+//! - A *reversed* translator works against the route's direction. Its "source" has the copies, and its "target" the
+//!   originals. Only the reader and the filters keep the sides of the route.
 //!
 //! A *route* replicates topics from a source cluster to a target cluster. An *offset sync* pairs a source offset with
 //! its target offset and its *sequence*, the number of records copied before it. A *round* is one periodic translation
@@ -26,7 +28,7 @@ use super::scan::Filters;
 use super::search::{Method, PartitionSearch, SearchResult};
 
 /// After this time, a round starts no further search for a new offset.
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
+pub(super) const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 /// After repeating comparisons for this time, a round repeats no further one.
 const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
 /// How many comparisons a round repeats. More would only interrupt each other.
@@ -36,7 +38,7 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long a round waits for partitions that stall. The reader then waits for them in the background.
 const DEFER_AFTER: Duration = Duration::from_secs(2);
 /// The time from a failed search of a partition to the next one.
-const RETRY_BACKOFF: Duration = Duration::from_secs(10);
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// An offset of a source partition.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +54,7 @@ struct Failure {
 }
 
 /// How far a route has copied a partition.
+#[derive(Clone)]
 pub(crate) struct CopyProgress {
     /// All records before this source offset are copied.
     pub next_offset: i64,
@@ -67,7 +70,7 @@ pub(crate) struct TranslationRequest {
     pub target: TopicPartition,
     /// The log start offset of the target partition.
     pub target_start: i64,
-    /// Whether other routes write the target partition. The result is then after their records, at the next copy.
+    /// Whether the result must be at the next record of this route, after those of other routes or producers.
     pub is_shared: bool,
 }
 
@@ -94,8 +97,8 @@ pub(crate) struct SearchContext<'a> {
 
 #[derive(Default)]
 pub(crate) struct Translator {
-    /// The reader, and when it was last used. It has its own connections, so it exists only while searches recur.
-    reader: Option<(Reader, Instant)>,
+    is_reversed: bool,
+    reader: IdleReader,
     offset_maps: BTreeMap<TopicPartition, OffsetMap>,
     results: BTreeMap<SourceOffset, SearchResult>,
     failures: BTreeMap<TopicPartition, Failure>,
@@ -103,12 +106,56 @@ pub(crate) struct Translator {
     interrupted_at: Option<TopicPartition>,
 }
 
+/// A reader, and when it was last used. It has its own connections, so it exists only while searches recur.
+#[derive(Default)]
+pub(super) struct IdleReader(Option<(Reader, Instant)>);
+
+impl IdleReader {
+    pub fn with<T>(&mut self, context: &SearchContext<'_>, work: impl FnOnce(&Reader) -> T) -> Result<T, Error> {
+        let reader = match self.0.take() {
+            Some((reader, _)) => reader,
+            None => (context.connect)()?,
+        };
+        let result = work(&reader);
+        self.0 = Some((reader, Instant::now()));
+        Ok(result)
+    }
+
+    pub fn close_if_idle(&mut self) {
+        self.0.take_if(|(_, used_at)| used_at.elapsed() >= IDLE_TIME_MAX);
+    }
+
+    /// After an authentication error, the next reader loads the secrets again.
+    pub fn on_error(&mut self, error: &Error) {
+        if error.kind == ErrorKind::Authentication {
+            self.0 = None;
+        }
+    }
+
+    pub fn probe_stalls(&self, context: &SearchContext<'_>) -> Result<(), Error> {
+        self.0.as_ref().map_or(Ok(()), |(reader, _)| reader.probe_stalls(context.connect, context.read_timeout))
+    }
+}
+
+impl SearchContext<'_> {
+    pub(super) fn budget(&self) -> Budget {
+        Budget {
+            bytes: RUN_BYTES_MAX,
+            memory: MEMORY_MAX,
+            read_timeout: self.read_timeout,
+            defer_after: DEFER_AFTER,
+            cancellation: self.cancellation.clone(),
+            ..Budget::default()
+        }
+    }
+}
+
 impl TranslationRequest {
     pub(super) fn locate(&self, offset_map: &OffsetMap) -> Mapping {
         if self.is_shared {
             offset_map.locate_next_copy(self.source_offset)
         } else {
-            offset_map.locate(self.source_offset)
+            offset_map.locate_any(self.source_offset)
         }
     }
 
@@ -124,12 +171,17 @@ impl Translation {
 }
 
 impl Translator {
+    pub(super) fn reversed() -> Self {
+        Self { is_reversed: true, ..Self::default() }
+    }
+
     /// Adds the route's newest offset syncs, and drops the search results that they invalidate.
     pub fn update(&mut self, progress: &BTreeMap<TopicPartition, CopyProgress>) {
         self.offset_maps.retain(|partition, _| progress.contains_key(partition));
         let mut valid_partitions = BTreeSet::new();
         for (partition, CopyProgress { next_offset, offset_syncs, rules }) in progress {
-            let offset_map = self.offset_maps.entry(partition.clone()).or_default();
+            let offset_map =
+                self.offset_maps.entry(partition.clone()).or_insert_with(|| OffsetMap::new(self.is_reversed));
             let results_stay_valid = offset_map.update(*next_offset, offset_syncs);
             if results_stay_valid && offset_map.rules == *rules {
                 valid_partitions.insert(partition);
@@ -144,9 +196,8 @@ impl Translator {
         self.offset_maps.get(source).is_some_and(|offset_map| offset_map.has_copied(source_offset))
     }
 
-    /// The source offset before which everything is copied.
-    pub fn copied_until(&self, source: &TopicPartition) -> Option<i64> {
-        self.offset_maps.get(source).map(|offset_map| offset_map.committed_offset)
+    pub(super) fn offset_map_mut(&mut self, source: &TopicPartition) -> Option<&mut OffsetMap> {
+        self.offset_maps.get_mut(source)
     }
 
     pub fn first_sync(&self, source: &TopicPartition) -> Option<OffsetSync> {
@@ -186,9 +237,9 @@ impl Translator {
         self.results.retain(|key, _| unresolved.contains_key(key));
         let partitions = BTreeSet::from_iter(unresolved.values().copied().map(|request| &request.source));
         self.failures.retain(|partition, _| partitions.contains(partition));
-        self.reader.take_if(|(_, used_at)| used_at.elapsed() >= IDLE_TIME_MAX);
+        self.reader.close_if_idle();
         let now = Instant::now();
-        self.probe_stalls(context)?;
+        self.reader.probe_stalls(context)?;
         let mut new_requests = Vec::new();
         let mut refreshes = Vec::new();
         for (key, request) in unresolved {
@@ -211,7 +262,7 @@ impl Translator {
         refreshes.sort();
         let oldest = refreshes.into_iter().take(REFRESHES_MAX).map(|(_, request)| request).collect();
         self.run(oldest, Method::Cheapest, Instant::now() + REFRESH_TIME_MAX, context)?;
-        self.probe_stalls(context)
+        self.reader.probe_stalls(context)
     }
 
     /// Translates the offsets that `search` has not finished, by comparing records instead of counting them.
@@ -242,24 +293,14 @@ impl Translator {
         if requests.is_empty() {
             return Ok(None);
         }
-        let reader = match self.reader.take() {
-            Some((reader, _)) => reader,
-            None => (context.connect)()?,
-        };
-        let budget = Budget {
-            bytes: RUN_BYTES_MAX,
-            memory: MEMORY_MAX,
-            read_timeout: context.read_timeout,
-            defer_after: DEFER_AFTER,
-            cancellation: context.cancellation.clone(),
-            ..Budget::default()
-        };
-        let outcomes = {
-            let run = Run::new(&reader, context.target, deadline);
-            let searches = by_partition(requests, &mut self.offset_maps).into_iter().enumerate();
-            reader.run(&budget, searches.map(|(index, search)| search.run(&run, index, method, context.filters)))
-        };
-        self.reader = Some((reader, Instant::now()));
+        let searches = by_partition(requests, &mut self.offset_maps).into_iter().enumerate();
+        let outcomes = self.reader.with(context, |reader| {
+            let run = Run::new(reader, context.target, deadline);
+            reader.run(
+                &context.budget(),
+                searches.map(|(index, search)| search.run(&run, index, method, context.filters)),
+            )
+        })?;
         let mut unfinished = None;
         for (index, outcome) in outcomes.into_iter().enumerate() {
             let partition = outcome.partition;
@@ -275,20 +316,13 @@ impl Translator {
                 // The first partition has had its turn.
                 ErrorKind::BudgetExhausted if index == 0 => {}
                 ErrorKind::BudgetExhausted => unfinished = unfinished.or(Some(partition)),
-                kind => {
-                    if kind == ErrorKind::Authentication {
-                        // The next reader loads the secrets again.
-                        self.reader = None;
-                    }
+                _ => {
+                    self.reader.on_error(&error);
                     self.failures.insert(partition, Failure { error, retry_at: Instant::now() + RETRY_BACKOFF });
                 }
             }
         }
         Ok(unfinished)
-    }
-
-    fn probe_stalls(&self, context: &SearchContext<'_>) -> Result<(), Error> {
-        self.reader.as_ref().map_or(Ok(()), |(reader, _)| reader.probe_stalls(context.connect, context.read_timeout))
     }
 
     fn locate(&self, request: &TranslationRequest) -> Mapping {

@@ -1,0 +1,511 @@
+//! Decides the offset of a group at the cluster that is not its home. It does no I/O: a missing fact is noted for a
+//! search, and the caller repeats the decision after that.
+//!
+//! The *outgoing* flow copies from the home to the other cluster, and the *incoming* flow from there to the home. Each
+//! keeps the order of its records. So the group's offset translates to one *point* for each flow, before which it has read
+//! that flow's records. *Foreign* records are originals at the other cluster that no flow copies.
+//!
+//! ```text
+//!   other cluster:  c o c o O c O C O      c: copy of the outgoing flow, o: original, uppercase: unread
+//!                           ^   ^
+//!                           │   └ the outgoing point
+//!                           └ the incoming point, and the result: one copy is repeated
+//! ```
+
+use std::ops::Range;
+
+use common::offset_syncs::OffsetSync;
+use common::origin_tag::OriginTag;
+use common::reason::Side;
+use kafka::error::ErrorKind;
+
+use super::flows::{OtherRoutes, Stranded, TopicFlow, TopicFlows};
+use super::log_index::{Kind, LogIndex, Unknown};
+use super::offset_map::Mapping;
+use super::pair::{Request, Translated};
+use super::partition_pair::{FlowProgress, LogBounds, PartitionPair};
+use super::translate::{Translation, TranslationRequest};
+use super::translators::Translators;
+
+pub(super) struct FirstUnread<'a> {
+    request: &'a Request,
+    topic: &'a TopicFlows,
+    partition: &'a mut PartitionPair,
+    translators: &'a mut Translators,
+    bounds: [LogBounds; 2],
+    home: Side,
+    other: Side,
+    outgoing: Option<Flow<'a>>,
+    incoming: Option<Flow<'a>>,
+}
+
+/// A flow with offset syncs in this partition. Their `source` is at its origin.
+#[derive(Clone, Copy)]
+struct Flow<'a> {
+    table: &'a TopicFlow,
+    position: i64,
+    producer: i64,
+    first: OffsetSync,
+    newest: OffsetSync,
+    /// Where its copies begin, including those with earlier producer ids.
+    first_copy: Option<i64>,
+    /// Whether its next commit will explain the end of the logs, so that they need not be fetched.
+    is_busy: bool,
+    hides_sequences: bool,
+    keeps_offsets: bool,
+}
+
+/// The result for one home offset.
+#[derive(Clone, Copy)]
+struct Location {
+    offset: i64,
+    outgoing: Option<Translation>,
+    incoming: Option<Translation>,
+    foreign_record: Option<i64>,
+}
+
+impl<'a> FirstUnread<'a> {
+    pub fn new(
+        request: &'a Request,
+        topic: &'a TopicFlows,
+        partition: &'a mut PartitionPair,
+        translators: &'a mut Translators,
+    ) -> Result<Self, Unknown> {
+        let [source, target] = partition.bounds.clone().map(|bounds| bounds.map_err(Unknown::Failed));
+        let bounds = [source?, target?];
+        let flow = |origin: Side| {
+            let table = topic.flow(origin)?;
+            let FlowProgress { position, syncs, is_busy } = partition.progress[origin as usize]?;
+            Some(Flow {
+                table,
+                position,
+                producer: syncs.producer,
+                first: syncs.first(),
+                newest: syncs.newest(),
+                first_copy: table.first_copies.get(&request.source.partition).copied(),
+                is_busy: is_busy && !request.is_thorough,
+                hides_sequences: syncs.hides_sequences,
+                keeps_offsets: syncs.diverged.is_some(),
+            })
+        };
+        let home = request.home;
+        let other = home.other();
+        let outgoing = flow(home);
+        let incoming = if topic.needs_both_flows(home) { flow(other) } else { None };
+        Ok(Self { request, topic, partition, translators, bounds, home, other, outgoing, incoming })
+    }
+
+    pub fn find(mut self) -> Result<Translated, Unknown> {
+        let awaits_opposite = self.topic.is_two_way && self.topic.opposite.as_ref().is_some_and(|flow| !flow.has_ended);
+        if self.flow(Side::Source).is_none() || awaits_opposite && self.flow(Side::Target).is_none() {
+            return Err(Unknown::Pending);
+        }
+        // Either cluster may have deleted more than the other. Each `?` comes late, so that the searches run together.
+        let committed = self.request.offset;
+        let readable = committed.max(self.start(self.home));
+        let location = self.locate(readable);
+        let first_kept = if readable == committed { location.clone() } else { self.locate(committed) };
+        let copied_until = self.copied_until();
+        let uncopied = self.count_uncopied(readable);
+        let location = location?;
+        let first_kept = first_kept?.offset;
+        let copied_until = copied_until?;
+
+        let offset = location.offset.max(first_kept);
+        let repeated_max = self.count_repeated(Location { offset, ..location })?;
+        let may_improve = copied_until < committed;
+        let has_exact_points = location.outgoing.iter().chain(&location.incoming).all(|point| point.is_exact);
+        let is_held = location.foreign_record == Some(offset) && repeated_max > 0;
+        Ok(Translated {
+            offset,
+            log_start: self.start(self.other),
+            purged_from: (first_kept < offset).then_some(first_kept),
+            may_improve,
+            is_exact: has_exact_points && !may_improve && repeated_max == 0,
+            repeated_max,
+            translated_until: (has_exact_points && !is_held).then_some(copied_until),
+            missing: self.count_deleted(location) + uncopied?,
+            has_later_copies: self.outgoing.is_some_and(|flow| offset < flow.newest.target)
+                || self.incoming.is_some_and(|flow| offset < flow.newest.source),
+            is_held,
+            foreign_record: location.foreign_record,
+            settled_until: self.offset_after_settled(offset)?,
+        })
+    }
+
+    /// Lowers a result of the outgoing flow to the first offset that can have an unread original. Needs no search.
+    pub fn lower_bound(&self, offset: i64) -> i64 {
+        let first_copy = self.outgoing.map(|flow| flow.first_copy.unwrap_or(flow.first.target));
+        let from = match self.topic.flow(self.other) {
+            Some(opposite) if self.topic.is_two_way && opposite.leads_back => first_copy.unwrap_or(0),
+            Some(_) if self.topic.is_two_way => 0,
+            _ => self.foreign_from().unwrap_or(offset),
+        };
+        self.log(self.other).first_possible(Kind::Original, from..offset).unwrap_or(offset)
+    }
+
+    fn locate(&mut self, home_offset: i64) -> Result<Location, Unknown> {
+        let outgoing = self.outgoing.map(|flow| self.outgoing_point(flow, home_offset)).transpose();
+        let incoming = self.incoming.map(|flow| self.incoming_point(flow, home_offset)).transpose()?;
+        let outgoing = outgoing?;
+        let start = self.start(self.other);
+        // The group needs nothing before this offset, apart from the unread records that are searched now.
+        let passed = self.request.floor.unwrap_or(0).max(self.settled_until(self.other));
+        let passed = passed.min(self.end(self.other).unwrap_or(passed));
+        let mut offset = outgoing.iter().chain(&incoming).map(|point| point.offset).fold(passed.max(start), i64::max);
+        if let Some((flow, point)) = self.outgoing.zip(outgoing) {
+            offset = self.first_unread_copy(flow, home_offset, point.offset.max(start)..offset)?.unwrap_or(offset);
+        }
+        if let Some((flow, point)) = self.incoming.zip(incoming) {
+            offset = self.first_unread_original(flow, home_offset, point.offset.max(start)..offset)?.unwrap_or(offset);
+        }
+        // Other routes can take a group beyond the last copy of this one.
+        let is_unlimited = self.request.is_shared && self.outgoing.is_some_and(|flow| flow.newest.target <= offset);
+        let until = if is_unlimited { self.end(self.other).unwrap_or(offset) } else { offset };
+        let foreign_record = self.first_foreign(until)?;
+        Ok(Location { offset: offset.min(foreign_record.unwrap_or(offset)), outgoing, incoming, foreign_record })
+    }
+
+    /// Before its first offset sync, a flow compares records. That is avoided where the home has only copies.
+    fn outgoing_point(&mut self, flow: Flow<'_>, mut offset: i64) -> Result<Translation, Unknown> {
+        if self.is_interleaved() && offset < flow.first.source {
+            offset = self.first(self.home, Kind::Original, offset..flow.first.source)?.unwrap_or(flow.first.source);
+        }
+        self.translate(self.home, self.home, offset)
+    }
+
+    fn incoming_point(&mut self, flow: Flow<'_>, mut offset: i64) -> Result<Translation, Unknown> {
+        if let Some(outgoing) = self.outgoing
+            && offset < flow.first.target
+        {
+            // The outgoing flow covers the earlier records, except for copies with an earlier producer id.
+            let covered_until = if self.topic.is_two_way { 0 } else { outgoing.position };
+            offset = offset.max(covered_until).max(flow.first_copy.unwrap_or(0)).min(flow.first.target);
+            if !flow.hides_sequences {
+                offset = self.first(self.home, Kind::Copy, offset..flow.first.target)?.unwrap_or(flow.first.target);
+            }
+        }
+        let mut point = self.translate(self.other, self.home, offset)?;
+        if point.offset >= flow.newest.source && !self.topic.is_two_way && !flow.keeps_offsets {
+            point.offset = point.offset.max(flow.position);
+        }
+        Ok(point)
+    }
+
+    /// The first original that the incoming flow has copied, with any producer id.
+    fn incoming_start(&mut self, flow: Flow<'_>) -> Result<Translation, Unknown> {
+        if flow.first_copy == Some(flow.first.target) {
+            return Ok(Translation::at(flow.first.source));
+        }
+        self.incoming_point(flow, 0)
+    }
+
+    /// `offsets` begin at the point of the outgoing flow.
+    fn first_unread_copy(
+        &mut self,
+        flow: Flow<'_>,
+        home_offset: i64,
+        offsets: Range<i64>,
+    ) -> Result<Option<i64>, Unknown> {
+        let Range { start, end } = offsets;
+        if start >= end {
+            return Ok(None);
+        }
+        let copies_end = if flow.table.has_ended { end.min(flow.newest.target) } else { end };
+        let can_advance = start >= flow.first.target
+            && !flow.hides_sequences
+            && !self.request.is_shared
+            && (!flow.keeps_offsets || start < self.settled_until(self.other));
+        if !can_advance && start < copies_end {
+            return Ok(Some(start));
+        }
+        if let Some(copy) = or_if_denied(self.first_copy(self.other, start..copies_end), Some(start))? {
+            return Ok(Some(copy));
+        }
+        let untracked = home_offset.max(flow.position)..self.untracked_until(self.home);
+        Ok(self.first(self.home, Kind::Original, untracked)?.map(|_| start.max(copies_end)))
+    }
+
+    /// `offsets` begin at the point of the incoming flow. What follows the position of an ended flow is stranded.
+    fn first_unread_original(
+        &mut self,
+        flow: Flow<'_>,
+        home_offset: i64,
+        offsets: Range<i64>,
+    ) -> Result<Option<i64>, Unknown> {
+        let Range { start, end } = offsets;
+        if start >= end {
+            return Ok(None);
+        }
+        // A comparison has found the record itself, and with one direction, so has a count.
+        let is_at_record = start < if self.topic.is_two_way { flow.first.source } else { flow.newest.source };
+        if is_at_record {
+            return Ok(Some(start));
+        }
+        let originals_end = if flow.table.has_ended { end.min(flow.position) } else { end };
+        let original = self.first(self.other, Kind::Original, start..originals_end)?;
+        if original.is_some() || originals_end == end || self.untracked_until(self.other) <= flow.position {
+            return Ok(original);
+        }
+        // The last copies before a failover precede all that the outgoing flow has copied after it.
+        let until = match self.outgoing {
+            Some(outgoing) if outgoing.newest.target > self.untracked_until(self.other) => outgoing.position,
+            _ => i64::MAX,
+        };
+        let untracked = self.first(self.home, Kind::Copy, home_offset.max(flow.newest.target)..until)?;
+        Ok(untracked.map(|_| start.max(originals_end)))
+    }
+
+    /// The offset from which foreign records count. `None` if there can be none, or if they are passed.
+    fn foreign_from(&self) -> Option<i64> {
+        let flow = self.outgoing?;
+        let is_copied_or_stranded = self
+            .topic
+            .flow(self.other)
+            .is_some_and(|opposite| !opposite.leads_back || opposite.has_ended && self.incoming.is_none());
+        let look_like_copies =
+            self.topic.other_routes == OtherRoutes::Records || flow.hides_sequences && self.request.is_shared;
+        if self.request.passes_foreign_records || is_copied_or_stranded || look_like_copies {
+            return None;
+        }
+        let Some(floor) = self.request.floor else { return Some(flow.first.target) };
+        // A group that is held stays so when the producer id changes, provided that the earlier copies are recognised.
+        let recognises_earlier = !flow.table.follows_switch
+            && !flow.hides_sequences
+            && (!self.topic.is_two_way || OriginTag::of_producer(flow.producer).is_some());
+        let first_copy = if recognises_earlier { flow.first_copy } else { None };
+        Some(floor.max(first_copy.unwrap_or(flow.first.target)))
+    }
+
+    fn first_foreign(&mut self, until: i64) -> Result<Option<i64>, Unknown> {
+        let Some(mut from) = self.foreign_from() else { return Ok(None) };
+        let until = self.incoming.map_or(until, |flow| until.min(flow.first.source));
+        while let Some(offset) = or_if_denied(self.first(self.other, Kind::Original, from..until), None)? {
+            let mut stranded = self.stranded(self.other).into_iter().flat_map(|stranded| &stranded.ranges);
+            if let Some(range) = stranded.find(|range| range.contains(&offset)) {
+                from = range.end;
+                continue;
+            }
+            let start = self.incoming.map(|flow| self.incoming_start(flow)).transpose()?;
+            let is_copied = start.is_some_and(|start| start.is_exact && start.offset <= offset);
+            return Ok((!is_copied).then_some(offset));
+        }
+        Ok(None)
+    }
+
+    /// The home offset up to which the commits of the flows cover what the group has read.
+    fn copied_until(&mut self) -> Result<i64, Unknown> {
+        let outgoing = self.outgoing.filter(|flow| !flow.table.has_ended);
+        let incoming = self.incoming.filter(|flow| !flow.table.has_ended);
+        let mut until = self.request.offset;
+        if let Some(flow) = incoming.filter(|flow| flow.is_busy) {
+            until = until.min(flow.newest.target);
+        }
+        match outgoing {
+            Some(flow) if flow.is_busy || incoming.is_none() || Some(until) > self.end(self.home) => {
+                until = until.min(flow.position);
+            }
+            Some(flow) => until = self.first(self.home, Kind::Original, flow.position..until)?.unwrap_or(until),
+            None => {}
+        }
+        if let Some(flow) = incoming {
+            let unexplained = flow.newest.target..until;
+            let copy = if flow.hides_sequences && self.end(self.other) > Some(flow.position) {
+                Some(unexplained.start)
+            } else {
+                or_if_denied(self.first_copy(self.home, unexplained), Some(flow.newest.target))?
+            };
+            until = until.min(copy.unwrap_or(until));
+        }
+        Ok(until)
+    }
+
+    /// An upper bound of the read records from the result on.
+    fn count_repeated(&mut self, location: Location) -> Result<u64, Unknown> {
+        let offset = location.offset;
+        let mut records = 0;
+        if let Some((flow, point)) = self.outgoing.zip(location.outgoing) {
+            records += if !point.is_exact {
+                length(offset..flow.newest.target)
+            } else if flow.hides_sequences {
+                length(offset..point.offset)
+            } else {
+                self.count(self.other, Kind::Copy, offset.max(flow.first_copy.unwrap_or(0))..point.offset)?
+            };
+        }
+        if let Some((flow, point)) = self.incoming.zip(location.incoming) {
+            let until = if point.is_exact { point.offset.min(flow.newest.source) } else { flow.newest.source };
+            let earlier = self.log(self.other).first_possible(Kind::Original, offset..until.min(flow.first.source));
+            let has_earlier = earlier.is_some() && self.outgoing.is_some();
+            let from = if has_earlier { self.incoming_start(flow)?.offset.max(offset) } else { offset };
+            records += self.count(self.other, Kind::Original, from..until)?;
+        }
+        Ok(records)
+    }
+
+    /// The unread records of the flows that the other cluster no longer has, or never got.
+    fn count_deleted(&self, location: Location) -> u64 {
+        let start = self.start(self.other);
+        let log = self.log(self.other);
+        let mut records = 0;
+        if let Some((flow, point)) = self.outgoing.zip(location.outgoing) {
+            // With other writers, the deleted records after the last copy were theirs.
+            let has_other_writers = self.request.is_shared || self.incoming.is_some();
+            let until = if has_other_writers { start.min(flow.newest.target) } else { start };
+            records += point.missing + log.count_possible(Kind::Copy, point.offset..until);
+        }
+        if let Some((flow, point)) = self.incoming.zip(location.incoming) {
+            records += point.missing + log.count_possible(Kind::Original, point.offset..start.min(flow.newest.source));
+        }
+        records
+    }
+
+    /// The unread originals at home that no flow will copy.
+    fn count_uncopied(&mut self, home_offset: i64) -> Result<u64, Unknown> {
+        let Some(incoming) = self.incoming else { return Ok(0) };
+        let from = match self.outgoing {
+            Some(outgoing) if !outgoing.table.has_ended => return Ok(0),
+            Some(outgoing) => outgoing.position,
+            None => incoming.first.target,
+        };
+        let end = self.end(self.home).unwrap_or(0);
+        // Without producer ids, a copy in flight looks like an original.
+        let is_end_unclear =
+            incoming.is_busy || incoming.hides_sequences && self.end(self.other) > Some(incoming.position);
+        let until = if is_end_unclear { incoming.newest.target } else { end };
+        let from = from.max(home_offset).max(self.settled_until(self.home));
+        or_if_denied(self.count(self.home, Kind::Original, from..until), 0)
+    }
+
+    /// See `Translated::settled_until`.
+    fn offset_after_settled(&mut self, offset: i64) -> Result<Option<i64>, Unknown> {
+        let until = self.settled_until(self.other);
+        if until <= offset {
+            return Ok(None);
+        }
+        let mut home_offset = self.request.offset;
+        if let Some(flow) = self.outgoing {
+            let is_before = until <= flow.first.target;
+            let end = if is_before { flow.first.source } else { self.translate(self.home, self.other, until)?.offset };
+            home_offset = home_offset.max(end);
+        }
+        // An incoming flow has ended before these records, or has started after them.
+        match self.incoming {
+            Some(flow) if flow.first.source < until => home_offset = home_offset.max(flow.newest.target),
+            Some(flow) if self.outgoing.is_none() => home_offset = home_offset.max(flow.first.target),
+            _ => {}
+        }
+        Ok(Some(home_offset))
+    }
+
+    /// Translates an offset of the cluster `from` with the flow that reads `origin`.
+    fn translate(&mut self, origin: Side, from: Side, offset: i64) -> Result<Translation, Unknown> {
+        let to = from.other();
+        let request = TranslationRequest {
+            source: self.partition.name(from).clone(),
+            source_offset: offset,
+            target: self.partition.name(to).clone(),
+            target_start: self.start(to),
+            is_shared: if origin == from { self.request.is_shared } else { !self.topic.is_two_way },
+        };
+        let tells_flows_apart =
+            if origin == from { self.is_interleaved() } else { self.outgoing.is_some() && self.incoming.is_some() };
+        let logs = &self.partition.logs;
+        let queue = self.translators.get_mut(origin, from);
+        if let Some(offset_map) = queue.translator.offset_map_mut(&request.source) {
+            offset_map.copies = tells_flows_apart.then(|| logs[from as usize].copies.clone());
+            // While a flow was idle, the other one can have filled both logs for weeks. A count begins after that.
+            if self.topic.is_two_way
+                && !offset_map.hides_sequences
+                && let Mapping::Between(before, after) = request.locate(offset_map)
+            {
+                let next_record = |side: Side, offsets: Range<i64>| {
+                    logs[side as usize].skip_others(if side == origin { Kind::Original } else { Kind::Copy }, offsets)
+                };
+                let source = next_record(from, before.source..after.source);
+                offset_map.add(OffsetSync { source, target: next_record(to, before.target..after.target), ..before });
+            }
+        }
+        queue.get(request)
+    }
+
+    /// Like `first`. After the newest offset sync, a copy needs an original after the position of its flow. So that log
+    /// is searched instead, if it is shorter.
+    fn first_copy(&mut self, side: Side, offsets: Range<i64>) -> Result<Option<i64>, Unknown> {
+        let origin = side.other();
+        if let Some(flow) = self.flow(origin)
+            && let Some((end, origin_end)) = self.end(side).zip(self.end(origin))
+        {
+            let until = offsets.end.min(end);
+            if let Some(copy) = self.first(side, Kind::Copy, offsets.start..until.min(flow.newest.target))? {
+                return Ok(Some(copy));
+            }
+            let copies_max = self.log(side).count_possible(Kind::Copy, offsets.start.max(flow.newest.target)..until);
+            let uncopied = flow.position..origin_end;
+            if self.start(origin) <= flow.position
+                && self.log(origin).count_possible(Kind::Original, uncopied.clone()) < copies_max
+                && self.first(origin, Kind::Original, uncopied)?.is_none()
+                && self.log(origin).gaps_until <= flow.position
+            {
+                self.partition.logs[side as usize].add_absent(Kind::Copy, flow.newest.target..until);
+            }
+        }
+        self.first(side, Kind::Copy, offsets)
+    }
+
+    /// An upper bound of the records of a kind, which is 0 if there are none.
+    fn count(&mut self, side: Side, kind: Kind, offsets: Range<i64>) -> Result<u64, Unknown> {
+        let first = self.first(side, kind, offsets.clone())?;
+        Ok(first.map_or(0, |first| self.log(side).count_possible(kind, first..offsets.end)))
+    }
+
+    fn first(&mut self, side: Side, kind: Kind, offsets: Range<i64>) -> Result<Option<i64>, Unknown> {
+        let offsets = offsets.start.max(self.start(side))..offsets.end.min(self.end(side).unwrap_or(i64::MAX));
+        self.partition.logs[side as usize].first(kind, offsets)
+    }
+
+    /// Whether the home can have the records of both flows in another order than the other cluster.
+    fn is_interleaved(&self) -> bool {
+        self.topic.is_two_way && self.outgoing.is_some() && self.incoming.is_some()
+    }
+
+    fn flow(&self, origin: Side) -> Option<Flow<'a>> {
+        if origin == self.home { self.outgoing } else { self.incoming }
+    }
+
+    fn stranded(&self, side: Side) -> Option<&'a Stranded> {
+        self.topic.flow(side)?.stranded.get(&self.request.source.partition)
+    }
+
+    fn settled_until(&self, side: Side) -> i64 {
+        self.stranded(side).map_or(0, |stranded| stranded.settled_until)
+    }
+
+    fn untracked_until(&self, side: Side) -> i64 {
+        self.stranded(side).map_or(0, |stranded| stranded.untracked_until)
+    }
+
+    fn log(&self, side: Side) -> &LogIndex {
+        &self.partition.logs[side as usize]
+    }
+
+    fn start(&self, side: Side) -> i64 {
+        self.bounds[side as usize].start
+    }
+
+    fn end(&self, side: Side) -> Option<i64> {
+        self.bounds[side as usize].end
+    }
+}
+
+/// A route that may only write its target still translates by arithmetic.
+fn or_if_denied<T>(result: Result<T, Unknown>, fallback: T) -> Result<T, Unknown> {
+    match result {
+        Err(Unknown::Failed(error)) if error.kind == ErrorKind::TopicDenied => Ok(fallback),
+        result => result,
+    }
+}
+
+fn length(offsets: Range<i64>) -> u64 {
+    u64::try_from(offsets.end - offsets.start).unwrap_or(0)
+}

@@ -1,0 +1,296 @@
+//! What the table knows about the copies between the topics of a route, in both directions. Pure.
+//!
+//! A *flow* is one topic of one route. Its *origin* is the cluster that it reads: the source for the route itself, and
+//! the target for a route in the opposite direction. A switch *ends* a flow. The records that it has left uncopied are
+//! *stranded*, and are *settled* once they are recovered or dismissed.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use common::config::Engine;
+use common::identity::CommittedOffset;
+use common::ids::{Partition, RouteName, TopicId, TopicName, TopicPartition};
+use common::offset_syncs::OffsetSyncs;
+use common::reason::Side;
+use common::record_rules::{RecordRules, RuleHistory};
+use kafka::client::admin::GroupOffsets;
+use kafka::transform::rules_of;
+
+use super::scan::Filters;
+use super::translate::CopyProgress;
+use crate::state::{Checkpoint, Route, State, Topic};
+use crate::topology::{FlowState, Link, Relation, Topology};
+
+pub(super) const SIDES: [Side; 2] = [Side::Source, Side::Target];
+
+/// The progress of one direction, by partition at the route's source.
+pub(super) type Progress = BTreeMap<TopicPartition, CopyProgress>;
+
+#[derive(Default)]
+pub(crate) struct Flows {
+    /// The consumer group in which the route commits its own progress.
+    pub(super) group: String,
+    /// The topics that exist in both clusters, by their names at the source.
+    pub(super) topics: BTreeMap<TopicName, TopicFlows>,
+    /// The batches that the flows leave out, by origin and by partition there.
+    pub(super) filters: [Filters; 2],
+}
+
+pub(super) struct TopicFlows {
+    pub target: TopicName,
+    pub own: TopicFlow,
+    pub opposite: Option<TopicFlow>,
+    /// Whether both flows can have run at the same time, so that the clusters have the records in different orders.
+    pub is_two_way: bool,
+    pub other_routes: OtherRoutes,
+}
+
+/// The engine with which further routes have written the target topic. Only `batches` leaves recognisable copies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum OtherRoutes {
+    None,
+    Batches,
+    Records,
+}
+
+#[derive(Default)]
+pub(super) struct TopicFlow {
+    /// The consumer group of its route.
+    pub group: String,
+    pub has_ended: bool,
+    /// Whether its route is the newer one. Only then can its origin have records from before any route read it.
+    pub leads_back: bool,
+    /// Whether a switch has started it, so that its target has earlier records that are no copies.
+    pub follows_switch: bool,
+    /// The target offsets at which its copies begin, with any producer id.
+    pub first_copies: BTreeMap<Partition, i64>,
+    /// Where an ended flow has stopped.
+    pub checkpoints: BTreeMap<Partition, Checkpoint>,
+    /// The last rules of an ended flow.
+    pub rules: RecordRules,
+    pub stranded: BTreeMap<Partition, Stranded>,
+}
+
+/// What switches have left in a partition at the origin of a flow.
+#[derive(Default)]
+pub(super) struct Stranded {
+    /// Includes the settled records.
+    pub ranges: Vec<Range<i64>>,
+    pub settled_until: i64,
+    /// After a failover, records before this offset can have copies that no offset sync covers.
+    pub untracked_until: i64,
+}
+
+impl Flows {
+    /// Empty for an unknown route.
+    pub fn of(state: &State, name: &RouteName) -> Self {
+        let Some(route) = state.routes().get(name) else { return Self::default() };
+        let mut topics = BTreeMap::new();
+        for (topic, row) in state.topics_of(name).filter(|(_, row)| row.facts.is_some()) {
+            let flows = TopicFlows {
+                target: row.target.clone(),
+                own: TopicFlow::of(state, (name, route), (topic, row)),
+                opposite: None,
+                is_two_way: false,
+                other_routes: if row.former_writers.is_empty() { OtherRoutes::None } else { OtherRoutes::Batches },
+            };
+            topics.insert(topic.clone(), flows);
+        }
+        let filters = [state.batch_filters_of(name), Filters::new()];
+        let mut flows = Self { group: route.settings.group.clone(), topics, filters };
+        let topology = Topology::of(state);
+        for link in topology.links(name, Relation::WritesSource).iter().filter(|link| is_opposite(link)) {
+            if link.other.has_started || state.rolling_role(name, &link.own.source.topic).is_some() {
+                flows.add_opposite(state, route, link);
+            }
+        }
+        for Link { own, other } in topology.links(name, Relation::WritesTarget) {
+            if let Some(topic) = flows.topics.get_mut(&own.source.topic) {
+                let has_batches = state.routes()[&other.route].settings.engine == Engine::Batches;
+                let engine = if has_batches { OtherRoutes::Batches } else { OtherRoutes::Records };
+                topic.other_routes = topic.other_routes.max(engine);
+            }
+        }
+        flows
+    }
+
+    /// Of several, one that has not ended counts.
+    fn add_opposite(&mut self, state: &State, route: &Route, Link { own, other }: &Link) {
+        let Some(topic) = self.topics.get_mut(&own.source.topic) else { return };
+        if topic.opposite.as_ref().is_some_and(|known| !known.has_ended) {
+            return;
+        }
+        let opposite = &state.routes()[&other.route];
+        let row = &state.topics()[&(other.route.clone(), other.source.topic.clone())];
+        let flow = TopicFlow::of(state, (&other.route, opposite), (&other.source.topic, row));
+        let leads_back = opposite.offsets_since > route.offsets_since;
+        topic.own.leads_back = !leads_back;
+        topic.opposite = Some(TopicFlow { leads_back, ..flow });
+        topic.is_two_way = route.settings.tags_copies && opposite.settings.tags_copies;
+        let slots = state.slots_of(&other.route, &other.source.topic);
+        let filters = slots.filter_map(|(id, _)| Some((id.source(), state.batch_filter(id, row)?)));
+        self.filters[Side::Target as usize].extend(filters);
+    }
+
+    pub(super) fn topic(&self, source: &TopicPartition) -> &TopicFlows {
+        &self.topics[&source.topic]
+    }
+
+    /// The name that a partition of the source has at this cluster.
+    pub(super) fn name(&self, side: Side, source: &TopicPartition) -> TopicPartition {
+        match side {
+            Side::Source => source.clone(),
+            Side::Target => TopicPartition::new(self.topic(source).target.clone(), source.partition),
+        }
+    }
+
+    pub(super) fn filters(&self, origin: Side) -> &Filters {
+        &self.filters[origin as usize]
+    }
+
+    /// The progress of the flows that commit in this group, from its offsets.
+    pub(super) fn progress(&self, origin: Side, group: &str, offsets: &GroupOffsets) -> Progress {
+        let mut flows = BTreeMap::new();
+        for (name, topic) in &self.topics {
+            if let Some(flow) = topic.flow(origin).filter(|flow| flow.group == group) {
+                flows.insert(if origin == Side::Source { name } else { &topic.target }, (name, flow));
+            }
+        }
+        let mut progress = Progress::new();
+        for (partition, offset) in offsets {
+            let Some(&(name, _)) = flows.get(&partition.topic) else { continue };
+            if let CommittedOffset { offset_syncs: Some(offset_syncs), rules, .. } =
+                CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+            {
+                let source = TopicPartition::new(name.clone(), partition.partition);
+                progress.insert(source, CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
+            }
+        }
+        for (name, flow) in flows.into_values() {
+            for (partition, checkpoint) in &flow.checkpoints {
+                let source = TopicPartition::new(name.clone(), *partition);
+                if let Some(last) = last_progress(checkpoint, progress.remove(&source), &flow.rules) {
+                    progress.insert(source, last);
+                }
+            }
+        }
+        progress
+    }
+}
+
+impl TopicFlows {
+    pub fn flow(&self, origin: Side) -> Option<&TopicFlow> {
+        match origin {
+            Side::Source => Some(&self.own),
+            Side::Target => self.opposite.as_ref(),
+        }
+    }
+
+    /// False if the route's own flow decides alone: both clusters have all earlier records in the same order.
+    pub fn needs_both_flows(&self, home: Side) -> bool {
+        self.is_two_way || self.own.has_ended || home == Side::Target
+    }
+}
+
+impl TopicFlow {
+    fn of(state: &State, (name, route): (&RouteName, &Route), (topic, row): (&TopicName, &Topic)) -> Self {
+        let mut flow = Self {
+            group: route.settings.group.clone(),
+            has_ended: route.switched || row.switched,
+            follows_switch: route.settings.way_back_of.is_some(),
+            first_copies: row.first_copies.clone(),
+            ..Self::default()
+        };
+        flow.add_stranded(route, topic, row.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id));
+        if flow.has_ended && route.settings.engine == Engine::Batches {
+            flow.rules = rules_of(&route.settings.options, topic).unwrap_or_default();
+            for (id, slot) in state.slots_of(name, topic) {
+                if let Some(checkpoint) = slot.checkpoint.as_deref().filter(|known| known.offset_syncs.is_some()) {
+                    flow.checkpoints.insert(id.partition, *checkpoint);
+                } else {
+                    flow.stranded.entry(id.partition).or_default().untracked_until = i64::MAX;
+                }
+            }
+        }
+        flow
+    }
+
+    fn add_stranded(&mut self, route: &Route, topic: &TopicName, id: TopicId) {
+        let settled =
+            route.settled.iter().filter(|settled| settled.topic == *topic && !settled.topic_id.contradicts(id));
+        for range in settled.flat_map(|settled| &settled.ranges) {
+            let stranded = self.stranded.entry(range.partition).or_default();
+            stranded.ranges.push(range.from..range.until);
+            stranded.settled_until = stranded.settled_until.max(range.until);
+        }
+        let handed = route.handovers.iter().filter_map(|handover| handover.topics.get(topic));
+        for handed in handed.filter(|handed| !handed.source_topic_id.contradicts(id)) {
+            for (partition, cursor) in (0..).map(Partition).zip(&handed.cursors) {
+                let stranded = self.stranded.entry(partition).or_default();
+                if cursor.records > 0 {
+                    stranded.ranges.push(cursor.from..cursor.until);
+                }
+                if !handed.is_returned && cursor.late_copies.is_some() {
+                    stranded.untracked_until = if cursor.unconfirmed.is_some() { i64::MAX } else { cursor.until };
+                }
+            }
+        }
+    }
+}
+
+/// Whether the other flow has copied between the same two topics, in the other direction.
+fn is_opposite(Link { own, other }: &Link) -> bool {
+    let is_recreated = own.source.id.contradicts(other.target.id) || own.target.id.contradicts(other.source.id);
+    other.is_opposite_of(own) && !is_recreated && !other.is_recovery && other.state != FlowState::Leaving
+}
+
+/// Where a flow has ended. Its commit has more offset syncs, but it expires, and the switch has confirmed only the
+/// checkpoint at the target.
+fn last_progress(
+    checkpoint: &Checkpoint,
+    committed: Option<CopyProgress>,
+    rules: &RecordRules,
+) -> Option<CopyProgress> {
+    let Some(confirmed) = checkpoint.offset_syncs else { return committed };
+    let next_offset = checkpoint.next_offset.0;
+    let Some(mut progress) = committed.filter(|committed| committed.offset_syncs.producer == confirmed.producer) else {
+        // Earlier records may have been copied with other rules, so they are compared instead of counted.
+        let rules = RuleHistory::starting_at(next_offset, rules.clone());
+        return Some(CopyProgress { next_offset, offset_syncs: OffsetSyncs::from(confirmed), rules });
+    };
+    let sequence = confirmed.newest.sequence;
+    if !(sequence..=sequence + checkpoint.records_beyond).contains(&progress.offset_syncs.newest().sequence) {
+        progress.offset_syncs.rewind_to(confirmed.newest);
+        progress.offset_syncs.advance_to(confirmed.newest);
+        progress.next_offset = next_offset;
+    }
+    Some(progress)
+}
+
+#[cfg(test)]
+mod tests {
+    use common::offset_syncs::OffsetSync;
+    use common::offsets::{NextOffset, OptionalOffset};
+
+    use super::*;
+
+    fn copied(records: i64) -> CopyProgress {
+        let newest = OffsetSync { source: records, sequence: records.cast_unsigned(), target: records };
+        let offset_syncs = OffsetSyncs::between(1, OffsetSync::default(), newest, None);
+        CopyProgress { next_offset: records, offset_syncs, rules: RuleHistory::default() }
+    }
+
+    #[test]
+    fn the_commit_of_an_ended_flow_counts_only_as_far_as_the_target_has_confirmed_it() {
+        let checkpoint = Checkpoint {
+            next_offset: NextOffset(100),
+            source_end: OptionalOffset::NONE,
+            offset_syncs: Some(copied(100).offset_syncs.into()),
+            records_beyond: 5,
+        };
+        for (committed, expected) in [(None, 100), (Some(90), 100), (Some(103), 103), (Some(120), 100)] {
+            let last = last_progress(&checkpoint, committed.map(copied), &RecordRules::default()).unwrap();
+            assert_eq!((last.next_offset, last.offset_syncs.newest().target), (expected, expected), "{committed:?}");
+        }
+    }
+}

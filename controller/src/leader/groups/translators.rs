@@ -1,0 +1,73 @@
+//! The translators of a route: one for each flow and direction, with the offsets that it must search. Pure.
+
+use std::collections::BTreeSet;
+
+use common::reason::Side;
+
+use super::flows::{Progress, SIDES};
+use super::log_index::Unknown;
+use super::partition_pair::PartitionPair;
+use super::translate::{Translation, TranslationRequest, Translator};
+
+/// By the cluster that the flow reads, and by the cluster whose offsets are translated.
+pub(super) struct Translators([[Queue; 2]; 2]);
+
+#[derive(Default)]
+pub(super) struct Queue {
+    pub translator: Translator,
+    /// All of this round, because the translator drops the results of any others.
+    pub requests: BTreeSet<TranslationRequest>,
+    /// Whether the translator has not searched in this round, or has got a new request without a result since.
+    pub is_due: bool,
+}
+
+impl Default for Translators {
+    fn default() -> Self {
+        let reversed = || Queue { translator: Translator::reversed(), ..Queue::default() };
+        Self([[Queue::default(), reversed()], [reversed(), Queue::default()]])
+    }
+}
+
+impl Translators {
+    /// Begins a round. The forward translator follows all partitions, and the others only these.
+    pub fn update(&mut self, progress: &[Progress; 2], partitions: &[&PartitionPair]) {
+        for (origin, progress) in SIDES.into_iter().zip(progress) {
+            for from in SIDES {
+                let queue = self.get_mut(origin, from);
+                queue.requests.clear();
+                queue.is_due = true;
+                if origin == Side::Source && from == Side::Source {
+                    queue.translator.update(progress);
+                    continue;
+                }
+                let selected = partitions.iter().filter_map(|partition| {
+                    Some((partition.name(from).clone(), progress.get(partition.name(Side::Source))?.clone()))
+                });
+                queue.translator.update(&selected.collect());
+            }
+        }
+    }
+
+    /// For the route's own flow, from its source to its target.
+    pub fn forward(&self) -> &Queue {
+        &self.0[Side::Source as usize][Side::Source as usize]
+    }
+
+    pub fn forward_mut(&mut self) -> &mut Queue {
+        self.get_mut(Side::Source, Side::Source)
+    }
+
+    pub fn get_mut(&mut self, origin: Side, from: Side) -> &mut Queue {
+        &mut self.0[origin as usize][from as usize]
+    }
+}
+
+impl Queue {
+    /// Also notes the request for the next search.
+    pub fn get(&mut self, request: TranslationRequest) -> Result<Translation, Unknown> {
+        let found = self.translator.get(&request);
+        let is_new = self.requests.insert(request);
+        self.is_due |= is_new && !matches!(found, Ok(Some(_)));
+        found.map_err(Unknown::Failed)?.ok_or(Unknown::Pending)
+    }
+}
