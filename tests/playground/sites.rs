@@ -4,7 +4,7 @@ use replisome_tests::fleet::{Fleet, Node};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 
 use crate::Result;
-use crate::traffic::Traffic;
+use crate::traffic::{SampleProducer, TOPICS};
 
 /// Control the playground that `make playground` has started
 #[derive(clap::Parser)]
@@ -24,10 +24,13 @@ pub enum Action {
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
     },
-    /// Move the sample producer to a cluster, or stop it
+    /// Move the sample producers to a cluster, or stop them
     Traffic {
         #[arg(value_parser = ["west", "east", "off"])]
         site: String,
+        /// Only the producer of this topic
+        #[arg(value_parser = TOPICS.map(|topic| topic.name))]
+        topic: Option<String>,
     },
     /// Delete the data directory of a killed controller
     Wipe {
@@ -58,9 +61,7 @@ pub struct Sites {
     pub west: KafkaCluster,
     pub east: KafkaCluster,
     pub fleet: Fleet,
-    traffic: Traffic,
-    /// The site that the sample producer writes to; `None` while it is stopped.
-    traffic_site: Option<String>,
+    producers: Vec<SampleProducer>,
 }
 
 impl Sites {
@@ -68,8 +69,8 @@ impl Sites {
         // A consumer that starts too early must not create a topic before the route does.
         let options = Options { properties: &[("auto.create.topics.enable", "false")], ..Options::default() };
         let (west, east) = KafkaCluster::start_pair("kafka", options);
-        let traffic = Traffic::create(west.bootstrap());
-        Self { west, east, fleet: Fleet::start(3, 3), traffic, traffic_site: Some("west".to_owned()) }
+        let producers = Vec::from(TOPICS.map(|topic| SampleProducer::start(topic, "west", west.bootstrap())));
+        Self { west, east, fleet: Fleet::start(3, 3), producers }
     }
 
     /// Runs a command, and returns its output.
@@ -87,8 +88,16 @@ impl Sites {
                     output += &self.start_again(member);
                 }
             }
-            Action::Traffic { site } if site == "off" => output = self.stop_traffic(),
-            Action::Traffic { site } => output = self.move_traffic(site)?,
+            Action::Traffic { site, topic } => {
+                let is_meant =
+                    |producer: &SampleProducer| topic.as_deref().is_none_or(|name| name == producer.topic.name);
+                if site == "off" {
+                    self.stop_producers(is_meant);
+                } else {
+                    self.move_producers(&site, is_meant)?;
+                }
+                output = self.traffic_status();
+            }
             Action::Wipe { name } => output = self.wipe(&name)?,
         }
         Ok(output)
@@ -116,10 +125,8 @@ impl Sites {
         if let Some(node) = self.node(member) {
             node.kill();
         } else {
-            // Otherwise the producer would write to the old cluster again when that returns after a failover.
-            if self.traffic_site.as_deref() == Some(member.site) {
-                output = self.stop_traffic();
-            }
+            // Otherwise they would write to the old cluster again when that returns after a failover.
+            output = self.stop_producers(|producer| producer.site() == Some(member.site));
             self.broker(member.site).kill();
         }
         format!("{output}{} killed\n", member.name)
@@ -147,30 +154,34 @@ impl Sites {
         Ok(format!("data directory of {name} deleted\n"))
     }
 
-    fn move_traffic(&mut self, site: String) -> Result<String> {
-        if !self.broker(&site).is_running() {
+    fn move_producers(&mut self, site: &str, is_meant: impl Fn(&SampleProducer) -> bool) -> Result<()> {
+        if !self.broker(site).is_running() {
             return Err(format!("kafka-{site} is down; first run `playground start kafka-{site}`").into());
         }
-        let bootstrap = self.broker(&site).bootstrap().to_owned();
-        if let Some(topic) = Traffic::missing_topic(&bootstrap) {
-            return Err(format!("{site} lacks the topic {topic}; first copy it there with a route").into());
+        let bootstrap = self.broker(site).bootstrap().to_owned();
+        let producers = Vec::from_iter(self.producers.iter_mut().filter(|producer| is_meant(producer)));
+        if let Some(topic) = producers.iter().map(|producer| producer.topic).find(|topic| !topic.exists_at(&bootstrap))
+        {
+            return Err(format!("{site} lacks the topic {}; first copy it there with a route", topic.name).into());
         }
-        self.traffic.move_to(&bootstrap);
-        self.traffic_site = Some(site);
-        Ok(self.traffic_status())
+        for producer in producers {
+            producer.move_to(site, &bootstrap);
+        }
+        Ok(())
     }
 
-    fn stop_traffic(&mut self) -> String {
-        self.traffic.stop();
-        self.traffic_site = None;
-        self.traffic_status()
+    /// Returns their states.
+    fn stop_producers(&mut self, is_meant: impl Fn(&SampleProducer) -> bool) -> String {
+        let mut output = String::new();
+        for producer in self.producers.iter_mut().filter(|producer| is_meant(producer)) {
+            producer.stop();
+            output += &producer.status();
+        }
+        output
     }
 
     fn traffic_status(&self) -> String {
-        match &self.traffic_site {
-            Some(site) => format!("the producer writes orders and payments to {site}\n"),
-            None => "the producer is stopped\n".to_owned(),
-        }
+        self.producers.iter().map(SampleProducer::status).collect()
     }
 
     fn is_running(&mut self, member: Member) -> bool {

@@ -1,4 +1,4 @@
-//! The sample producer. The records of each topic are numbered without gaps, also when it moves to the other cluster.
+//! The sample producers, one for each topic. Each numbers its records without gaps, also when it moves to the other cluster.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
@@ -12,63 +12,55 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// The rounds that exist at the start, so that a new route has a backlog.
 const INITIAL_ROUNDS: i64 = 1_000;
 
-struct Topic {
-    name: &'static str,
+#[derive(Clone, Copy)]
+pub struct Topic {
+    pub name: &'static str,
     partitions: i32,
     /// The word before the number in each value.
     noun: &'static str,
 }
 
 /// Six partitions divide evenly among three workers, and among two. With one partition, `payments` is read in order.
-const TOPICS: [Topic; 2] = [
+pub const TOPICS: [Topic; 2] = [
     Topic { name: "orders", partitions: 5, noun: "order" },
     Topic { name: "payments", partitions: 1, noun: "payment" },
 ];
 
-pub struct Traffic {
+pub struct SampleProducer {
+    pub topic: Topic,
     next_round: i64,
-    producer: Option<ProducerThread>,
+    thread: Option<ProducerThread>,
 }
 
 struct ProducerThread {
+    site: String,
     /// The thread stops when this is dropped.
     stop: Sender<()>,
     /// The thread returns the next round.
     handle: JoinHandle<i64>,
 }
 
-impl Traffic {
-    /// Creates the topics with their first records, and continues to write to them.
-    pub fn create(bootstrap: &str) -> Self {
-        let admin = Admin::new(bootstrap);
+impl SampleProducer {
+    /// Creates the topic with its first records, and continues to write to it.
+    pub fn start(topic: Topic, site: &str, bootstrap: &str) -> Self {
+        Admin::new(bootstrap).create_topic(topic.name, topic.partitions, &[("retention.ms", "86400000")]);
+        let backlog = Vec::from_iter((0..INITIAL_ROUNDS).flat_map(|round| topic.records(round)));
+        Producer::new(bootstrap).send_all(topic.name, &backlog);
+        let mut producer = Self { topic, next_round: INITIAL_ROUNDS, thread: None };
+        producer.move_to(site, bootstrap);
+        producer
+    }
+
+    pub fn move_to(&mut self, site: &str, bootstrap: &str) {
         let producer = Producer::new(bootstrap);
-        for topic in &TOPICS {
-            admin.create_topic(topic.name, topic.partitions, &[("retention.ms", "86400000")]);
-            producer.send_all(topic.name, &Vec::from_iter((0..INITIAL_ROUNDS).flat_map(|round| topic.records(round))));
-        }
-        let mut traffic = Self { next_round: INITIAL_ROUNDS, producer: None };
-        traffic.move_to(bootstrap);
-        traffic
-    }
-
-    /// A sample topic that this cluster lacks, or of which it lacks partitions.
-    pub fn missing_topic(bootstrap: &str) -> Option<&'static str> {
-        let partitions = Admin::new(bootstrap).topics();
-        let is_missing = |topic: &&Topic| partitions.get(topic.name).is_none_or(|count| *count < topic.partitions);
-        TOPICS.iter().find(is_missing).map(|topic| topic.name)
-    }
-
-    pub fn move_to(&mut self, bootstrap: &str) {
         self.stop();
-        let producer = Producer::new(bootstrap);
         let (stop, stop_receiver) = channel();
+        let topic = self.topic;
         let mut round = self.next_round;
         let handle = thread::spawn(move || {
             loop {
-                for topic in &TOPICS {
-                    if let Err(error) = producer.try_send_all(topic.name, &topic.records(round)) {
-                        eprintln!("the sample producer cannot write to {}: {error}", topic.name);
-                    }
+                if let Err(error) = producer.try_send_all(topic.name, &topic.records(round)) {
+                    eprintln!("the sample producer cannot write to {}: {error}", topic.name);
                 }
                 round += 1;
                 if stop_receiver.recv_timeout(PAUSE) != Err(RecvTimeoutError::Timeout) {
@@ -76,19 +68,40 @@ impl Traffic {
                 }
             }
         });
-        self.producer = Some(ProducerThread { stop, handle });
+        self.thread = Some(ProducerThread { site: site.to_owned(), stop, handle });
     }
 
     /// Returns when the current round has ended.
     pub fn stop(&mut self) {
-        if let Some(ProducerThread { stop, handle }) = self.producer.take() {
+        if let Some(ProducerThread { stop, handle, .. }) = self.thread.take() {
             drop(stop);
             self.next_round = handle.join().expect("the thread prints its errors and does not panic");
+        }
+    }
+
+    /// `None` while it is stopped.
+    pub fn site(&self) -> Option<&str> {
+        self.thread.as_ref().map(|thread| thread.site.as_str())
+    }
+
+    pub fn status(&self) -> String {
+        let Topic { name, partitions, noun } = self.topic;
+        match self.site() {
+            Some(site) => format!("the producer of {name} writes to {site}\n"),
+            None => {
+                let last = self.next_round * i64::from(partitions);
+                format!("the producer of {name} has stopped after {noun} {last}\n")
+            }
         }
     }
 }
 
 impl Topic {
+    /// Whether this cluster has all its partitions.
+    pub fn exists_at(&self, bootstrap: &str) -> bool {
+        Admin::new(bootstrap).topics().get(self.name).is_some_and(|count| *count >= self.partitions)
+    }
+
     fn records(&self, round: i64) -> Vec<NewRecord> {
         let record = |partition: i32| {
             let number = round * i64::from(self.partitions) + i64::from(partition) + 1;
