@@ -15,6 +15,18 @@ pub fn assert_equal(source: &[Record], target: &[Record]) {
     assert_eq!(target.len(), source.len(), "number of records");
 }
 
+/// Like [`assert_equal`], for topics with writers at both clusters. Each record must have its own value.
+#[track_caller]
+pub fn assert_equal_in_any_order(source: &[Record], target: &[Record]) {
+    let [source, target] = [source, target].map(|records| {
+        let mut sorted = records.to_vec();
+        sorted.sort_by(|left, right| left.value.cmp(&right.value));
+        sorted
+    });
+    assert_eq!(source.windows(2).find(|pair| pair[0].value == pair[1].value), None, "a record is there twice");
+    assert_equal(&source, &target);
+}
+
 /// Like [`assert_equal`], but for hashes.
 #[track_caller]
 pub fn assert_equal_hashes(source: &Hashes, target: &Hashes) {

@@ -136,6 +136,16 @@ impl Manual {
     }
 }
 
+/// The part of a page from this heading, such as `## Prepare`, up to the next one of the same or a higher level.
+#[track_caller]
+pub fn section<'a>(page: &'a str, heading: &str) -> &'a str {
+    let start = page.find(&format!("\n{heading}\n")).expect("the page has the heading");
+    let rest = &page[start + 1..];
+    let level = heading.find(' ').expect("a space after the marks");
+    let end = (1..=level).filter_map(|marks| rest.find(&format!("\n{} ", "#".repeat(marks)))).min();
+    &rest[..end.map_or(rest.len(), |end| end + 1)]
+}
+
 /// `is_command` selects the commands that have no prompt.
 fn parse(text: &str, is_command: impl Fn(&str) -> bool) -> Vec<Example> {
     let mut examples = Vec::new();

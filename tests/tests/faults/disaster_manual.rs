@@ -1,4 +1,5 @@
 //! Follows `docs/disaster-recovery.md` command by command. West is lost with its worker and two of three controllers.
+//! The long tier follows the sections with a rolling switch.
 
 use std::fs;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::load::fill;
-use replisome_tests::manual::Manual;
+use replisome_tests::manual::{Manual, section};
 use replisome_tests::{contents, wait};
 
 const RUNBOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/disaster-recovery.md");
@@ -29,10 +30,14 @@ fn each_command_of_the_runbook_prints_what_it_shows() {
     let fleet = Fleet::start(3, 1);
     fleet.ok(&["cluster", "add", "west", "--bootstrap", west.bootstrap()]);
     fleet.ok(&["cluster", "add", "east", "--bootstrap", east.bootstrap()]);
-    let page = fs::read_to_string(RUNBOOK).expect("read the runbook");
+    let mut page = fs::read_to_string(RUNBOOK).expect("read the runbook");
+    for heading in ["### Move a service and take it back", "## During a rolling switch"] {
+        page = page.replace(section(&page, heading), "");
+    }
     let page = page.replace("10.0.0.1:7401", fleet.controllers[0].address());
     let mut operator = Operator { manual: Manual::new(&page, &fleet), fleet, west, east };
     operator.prepares_and_rehearses();
+    operator.undoes_a_drill();
     operator.loses_west();
     operator.restores_the_controllers();
     operator.fails_over();
@@ -53,6 +58,16 @@ impl Operator {
         wait_for_state(&self.fleet, &["billing".to_owned()], "synced");
         self.manual.run("route describe");
         self.manual.run("route switch --from west --to east --dry-run");
+    }
+
+    /// A tester reads at the standby with the group of production.
+    fn undoes_a_drill(&mut self) {
+        Admin::new(self.east.bootstrap()).commit("billing", "orders", 0, 900, "");
+        self.wait_for_problem("group move");
+        self.manual.run("group move billing --route west-east --to west --offsets-from west");
+        for cluster in [&self.west, &self.east] {
+            assert_eq!(Admin::new(cluster.bootstrap()).committed("billing", "orders")[&0].offset, 600);
+        }
     }
 
     fn loses_west(&mut self) {

@@ -9,8 +9,8 @@ use std::{fs, thread};
 
 use replisome_tests::admin::Admin;
 use replisome_tests::child::{self, Child, Signal};
-use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{TIMEOUT, Table, run_cli};
+use replisome_tests::compare::{assert_equal, assert_equal_in_any_order};
+use replisome_tests::fleet::{TIMEOUT, Table, problems_of, run_cli};
 use replisome_tests::load::fill;
 use replisome_tests::manual::Manual;
 use replisome_tests::{contents, ports, process, wait};
@@ -37,9 +37,11 @@ fn the_tutorial_and_the_readme_work_on_the_playground() {
         user.copies();
         user.kills_a_worker();
         user.moves_a_group();
-        user.switches_and_verifies();
-        user.switches_back();
+        user.moves_the_producers();
+        user.finishes();
+        user.moves_back();
     });
+    user.has_each_record_once();
     user.kills_a_site();
     user.makes_mistakes();
     user.stops_the_playground();
@@ -47,7 +49,9 @@ fn the_tutorial_and_the_readme_work_on_the_playground() {
 
 impl User {
     fn starts_the_playground() -> Self {
-        let mut manual = Manual::with_all_commands(&read("docs/tutorial.md"));
+        let page = read("docs/tutorial.md");
+        assert!(!page.contains("--accept") && !page.contains("$ playground traffic off"));
+        let mut manual = Manual::with_all_commands(&page);
         manual.skip("make playground");
         let log_path = manual.directory().join("playground.log");
         let log = fs::File::create(&log_path).expect("create the log");
@@ -97,33 +101,53 @@ impl User {
     fn moves_a_group(&mut self) {
         let output = self.manual.run("kafka-console-consumer --bootstrap-server $WEST");
         assert!(!output.contains("Error"), "{output}");
-        self.wait_for("group list", |groups| {
-            groups[0]["state"] == "synced" && groups[0]["offsets"][0]["stored_offset"] == 3
-        });
-        self.manual.run("group describe");
+        self.manual.run("group move");
         self.manual.run("kafka-console-consumer --bootstrap-server $EAST");
     }
 
-    fn switches_and_verifies(&mut self) {
-        self.manual.run("playground traffic off");
-        self.manual.run("route switch west-east ");
-        self.manual.run("playground traffic east");
-        self.manual.run("route wait west-east-back");
+    fn moves_the_producers(&mut self) {
+        self.manual.run("route switch west-east --rolling");
+        self.wait_for("route describe west-east", |route| {
+            let topics = route["migration"]["topics"].as_array().expect("a list");
+            topics
+                .iter()
+                .all(|topic| topic["source_writes"]["state"] == "active" && topic["target_writes"]["state"] == "quiet")
+        });
+        self.manual.run("route describe");
+        self.manual.run("playground traffic east orders");
+        self.wait_for("status", |status| problems_of(status).is_empty());
+        self.manual.run("playground traffic east payments");
+    }
+
+    fn finishes(&mut self) {
+        self.manual.run("route switch west-east");
         self.manual.run_with_any_numbers("verify");
     }
 
-    fn switches_back(&mut self) {
-        self.manual.run("playground traffic off");
-        self.manual.run("route switch west-east-back");
-        for topic in ["orders", "payments"] {
-            assert_equal(&contents::read(&self.east, topic), &contents::read(&self.west, topic));
-        }
-        self.manual.run("playground traffic west");
+    fn moves_back(&mut self) {
+        self.manual.run("group move");
         self.manual.run("kafka-console-consumer --bootstrap-server $WEST");
+        self.manual.run("route switch west-east-back --rolling");
+        self.manual.run("playground traffic west");
+        self.manual.run("route switch west-east-back");
+    }
+
+    /// Compares both clusters with the counts of the producers, so it does not rely on `verify`.
+    fn has_each_record_once(&self) {
+        let stopped = self.manual.shell("playground traffic off");
+        self.manual.shell("replisome route wait west-east");
+        for topic in ["orders", "payments"] {
+            let line = stopped.lines().find(|line| line.contains(topic)).expect("the state of its producer");
+            let written: usize = line.rsplit(' ').next().unwrap().parse().expect("the number of its last record");
+            let west = contents::read(&self.west, topic);
+            assert_eq!(west.len(), written, "{topic}");
+            assert_equal_in_any_order(&west, &contents::read(&self.east, topic));
+        }
+        self.manual.shell("playground traffic west");
     }
 
     fn kills_a_site(&mut self) {
-        self.manual.run("playground kill west");
+        self.manual.run_with_any_numbers("playground kill west");
         assert!(TcpStream::connect(&self.west).is_err());
         self.assert_refused("playground traffic west", "kafka-west is down");
         self.manual.run("playground start west");
@@ -134,6 +158,7 @@ impl User {
     fn makes_mistakes(&self) {
         self.assert_refused("playground run", "a playground already runs");
         self.assert_refused("playground kill w2 north", "there is no process or site north");
+        self.assert_refused("playground traffic east order", "invalid value");
         self.assert_refused("playground wipe controller-1", "controller-1 is running");
         assert!(!self.manual.shell("playground status").contains("down"));
     }

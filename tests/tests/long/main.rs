@@ -3,6 +3,7 @@
 
 mod backlogs;
 mod compacted_transactions;
+mod disaster_manual;
 mod fillers;
 mod filters;
 mod flink;

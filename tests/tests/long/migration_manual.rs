@@ -1,9 +1,9 @@
-//! Follows `docs/migration.md` command by command, in a shell. Both MirrorMakers are killed half-way and replaced.
+//! Follows the pages on migrations command by command, in a shell. Both MirrorMakers are killed half-way and replaced.
 
-use std::fs;
+use std::{fs, mem};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::compare::{assert_equal, assert_nothing_lost};
+use replisome_tests::compare::{assert_equal, assert_equal_in_any_order, assert_nothing_lost};
 use replisome_tests::fleet::{Fleet, TIMEOUT, run_cli};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::identical::assert_identical;
@@ -14,7 +14,10 @@ use replisome_tests::manual::Manual;
 use replisome_tests::mirror_maker::MirrorMaker;
 use replisome_tests::{contents, mirror_maker_2, wait};
 
-const MANUAL: &str = include_str!("../../../docs/migration.md");
+const MIGRATION: &str = include_str!("../../../docs/migration.md");
+const SWITCH: &str = include_str!("../../../docs/switch.md");
+const RECIPES: &str = include_str!("../../../docs/recipes.md");
+const MIRROR_MAKER: &str = include_str!("../../../docs/mirrormaker.md");
 
 /// A user with a fleet, and the commands of the manual that are still to be run.
 struct User<'a> {
@@ -26,26 +29,68 @@ struct User<'a> {
 }
 
 impl User<'_> {
-    fn moves_an_application(&mut self) {
-        let (here, there) = (Admin::new(self.west), Admin::new(self.east));
-        here.create_topic("orders", 1, &[]);
-        fill(self.west, "orders", 1, 1_000, 0);
-        here.delete_records("orders", 0, 300);
-        here.commit("billing", "orders", 0, 600, "");
+    fn turns_to(&mut self, page: &str) {
+        mem::replace(&mut self.manual, Manual::new(page, &self.fleet)).finish();
+    }
+
+    fn copies_and_moves_a_group(&mut self) {
+        let west = Admin::new(self.west);
+        let east = Admin::new(self.east);
+        self.creates("orders", &[]);
+        west.commit("billing", "orders", 0, 600, "");
         assert!(self.manual.run("route plan").contains("create"));
         self.manual.run("route add");
-        wait_for_state(&self.fleet, &["billing".to_owned()], "synced");
-        assert!(self.manual.run("group list").contains("synced"));
-        assert!(self.manual.run("verify").contains("700 records are equal"));
+        self.manual.run("route wait");
+        self.manual.run("group move billing --route west-east --to east");
+        assert_eq!(east.committed("billing", "orders")[&0].offset, 300);
+        east.commit("billing", "orders", 0, 400, "");
+        self.manual.run("group move billing --route west-east --to west");
+        assert_eq!(west.committed("billing", "orders")[&0].offset, 700);
+    }
+
+    /// Some producer writes during each command.
+    fn moves_the_producers(&mut self) {
+        let produce_at = |cluster: &str| Load::start(cluster, &[("orders", 0)], usual_pace());
+        let mut written = 700;
+        let staying = produce_at(self.west);
+        self.manual.run("route switch west-east --rolling --dry-run");
+        self.manual.run("route switch west-east --rolling");
+        let returning = produce_at(self.east);
+        assert!(self.manual.run("route describe").contains("Left to move from west to east (rolling)"));
+        written += returning.stop();
+        self.manual.run("route switch west-east --cancel");
+
+        self.manual.shell("replisome group move billing --route west-east --to east");
+        self.manual.shell("replisome route switch west-east --rolling");
+        let moved = produce_at(self.east);
+        written += staying.stop();
         self.manual.run("route switch west-east");
-        assert_eq!(there.committed("billing", "orders")[&0].offset, 300);
-        fill(self.east, "orders", 1, 100, 0);
-        there.commit("billing", "orders", 0, 750, "");
         self.manual.run("verify");
-        self.manual.run("route switch west-east-back");
-        assert_eq!(here.committed("billing", "orders")[&0].offset, 1_050);
-        self.manual.run("route switch west-east --now");
-        assert_equal(&contents::read(self.west, "orders"), &contents::read(self.east, "orders"));
+        written += moved.stop();
+
+        self.manual.shell("replisome route wait west-east-back");
+        let west = contents::read(self.west, "orders");
+        assert_eq!(west.len() as u64, written);
+        assert_equal_in_any_order(&west, &contents::read(self.east, "orders"));
+        assert_eq!(Admin::new(self.east).committed("billing", "orders")[&0].offset, 400);
+    }
+
+    fn switches_with_a_stop(&mut self) {
+        let west = Admin::new(self.west);
+        let east = Admin::new(self.east);
+        self.creates("ledger", &[]);
+        west.commit("audit", "ledger", 0, 600, "");
+        self.manual.shell("replisome route add ledger --source west --target east --include ledger --groups audit");
+        self.manual.run("route switch ledger");
+        assert_eq!(east.committed("audit", "ledger")[&0].offset, 300);
+        fill(self.east, "ledger", 1, 100, 0);
+        east.commit("audit", "ledger", 0, 750, "");
+        self.manual.run("route switch ledger-back");
+        assert_eq!(west.committed("audit", "ledger")[&0].offset, 1_050);
+        self.manual.run("route switch ledger --now");
+        let records = contents::read(self.west, "ledger");
+        assert_eq!(records.len(), 800);
+        assert_equal(&records, &contents::read(self.east, "ledger"));
     }
 
     fn moves_one_service(&mut self) {
@@ -98,18 +143,6 @@ impl User<'_> {
                 wait_for_state(&self.fleet, &[group.to_owned()], "synced");
                 assert_eq!(there.committed(group, topic)[&0].offset, 300);
             }
-        }
-    }
-
-    fn uses_both_clusters(&mut self) {
-        for cluster in [self.west, self.east] {
-            Admin::new(cluster).create_topic("clicks", 1, &[]);
-            fill(cluster, "clicks", 1, 100, 0);
-        }
-        self.manual.run("route add");
-        self.manual.run("route add");
-        for admin in [self.west, self.east].map(Admin::new) {
-            wait::until_true("it has the records of both", TIMEOUT, || admin.offsets("clicks", 0, false).1 == 200);
         }
     }
 
@@ -182,11 +215,15 @@ fn each_command_of_the_manual_works() {
     let (fleet, west, east) = (Fleet::start(1, 1), source.bootstrap(), target.bootstrap());
     fleet.ok(&["cluster", "add", "west", "--bootstrap", west]);
     fleet.ok(&["cluster", "add", "east", "--bootstrap", east]);
-    let mut user = User { manual: Manual::new(MANUAL, &fleet), fleet, source: &source, west, east };
-    user.moves_an_application();
+    let mut user = User { manual: Manual::new(MIGRATION, &fleet), fleet, source: &source, west, east };
+    user.copies_and_moves_a_group();
+    user.moves_the_producers();
+    user.turns_to(&SWITCH.replace("west-east", "ledger"));
+    user.switches_with_a_stop();
     user.moves_one_service();
+    user.turns_to(RECIPES);
     user.follows_the_recipes();
-    user.uses_both_clusters();
+    user.turns_to(MIRROR_MAKER);
     user.replaces_mirror_maker_1();
     user.replaces_mirror_maker_2();
     user.manual.finish();
