@@ -77,28 +77,12 @@ pub async fn find(
     let request = move |admin: &dyn ClusterAdmin| Ok((query.run(&*access, admin, &mut open, &cancellation)?, open));
     let failed = |error: &Error| format!("reading the last copies from cluster {}: {error}", target.name);
     match api.probes.ask(target.clone(), TIMEOUT + SEARCH_TIMEOUT, request).await {
-        Ok((mut found, open)) => {
+        Ok((found, open)) => {
             *searches = open;
-            if switch.plan.now {
-                leave_copies_out_of_loss(handle, found.entries.iter_mut().flatten());
-            }
             Ok(found)
         }
         Err(error) if error.is_retryable() => Ok(Found { waiting_for: Some(failed(&error)), ..Found::default() }),
         Err(error) => Err(ApiError::Conflict(failed(&error))),
-    }
-}
-
-/// The loss of a failover is the lag of its checkpoints. Copies at the source of a rolling topic are not lost.
-fn leave_copies_out_of_loss<'a>(handle: &LeaderHandle, cutovers: impl Iterator<Item = &'a mut Cutover>) {
-    let state = handle.state();
-    for Cutover { partition, checkpoint, .. } in cutovers {
-        let Some(checkpoint) = checkpoint else { continue };
-        let copied_until = checkpoint.copied_until();
-        let lost = handle.without_opposite_copies(&state, partition, copied_until, checkpoint.lag()).records();
-        if lost < checkpoint.lag().records() {
-            checkpoint.source_end = Some(NextOffset(copied_until.0.saturating_add_unsigned(lost))).into();
-        }
     }
 }
 
