@@ -383,7 +383,7 @@ impl Partition {
             // Offsets without records need no acknowledgement.
             let position = reader.position;
             self.advance_acked_offset(position);
-            if self.transformer.can_leave_out_records() || self.claim.assignment.route.tags_copies {
+            if self.transformer.can_leave_out_records() || self.passes_foreign_records() {
                 self.recovery.on_records_filtered(position.next_offset.0, self.writer.next_sequence());
             }
         }
@@ -394,7 +394,7 @@ impl Partition {
                     self.claim.hold(reason, Some(record), self.state(), cx.now);
                 }
                 Stage::Draining(CopyError::CopyFromTarget(offset)) => {
-                    self.claim.hold(rolling::returning_copies(offset), None, self.state(), cx.now);
+                    self.hold_for_returning_copy(offset, cx.now);
                 }
                 _ => {}
             }

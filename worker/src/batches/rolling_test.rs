@@ -239,6 +239,40 @@ fn a_direction_that_was_idle_for_longer_than_the_retention_repeats_and_reports_n
 }
 
 #[test]
+fn uncommitted_copies_are_found_in_a_target_that_ends_before_the_passed_offsets() {
+    let mut pair = Pair::rolling();
+    pair.write(Side::Target, 100);
+    pair.settle();
+    pair.settle();
+    pair.crash_before_commit();
+    // As if the target had lost 390 records of applications before these copies.
+    let mut committed = pair.west.group_offset(GROUP, "t", 0).expect("it is committed");
+    committed.metadata = committed.metadata.replace("/+0-110", "/+0-500");
+    pair.west.set_group_offset(GROUP, "t", 0, committed);
+    assert_eq!(committed_syncs(&pair.forward).next_copy_from(), 500);
+    pair.east.forget_producers("t", 0);
+    pair.forward.start(1);
+    pair.check_from(0);
+}
+
+#[test]
+fn a_route_without_tags_is_held_at_a_copy_from_its_target_until_its_offset_is_moved() {
+    let mut pair = Pair::rolling();
+    pair.write(Side::Target, 5);
+    pair.reverse.run_until("the records are copied", |world| world.is_copied(0));
+    pair.forward.tags_copies = false;
+    pair.forward.is_rolling = false;
+    pair.forward.start(1);
+    pair.forward.run_until("it is held", |world| matches!(world.held(0), Some(Reason::Waiting { .. })));
+    pair.forward.process = None;
+    pair.west.set_group_offset(GROUP, "t", 0, without_metadata(pair.west.end("t", 0)));
+    pair.write(Side::Source, 5);
+    pair.forward.start(1);
+    pair.forward.run_until("the new records are copied", |world| world.is_copied(0));
+    assert_eq!(numbers(&pair.east), Vec::from_iter(0..pair.written));
+}
+
+#[test]
 fn the_lag_time_of_an_idle_direction_is_not_the_age_of_its_last_copy() {
     let mut pair = Pair::rolling();
     for _ in 0..500 {

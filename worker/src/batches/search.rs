@@ -27,6 +27,9 @@ use super::tail_probe::{ProbeStep, TailProbe};
 
 /// With identical offsets, how often the search fetches past a high watermark that keeps moving.
 const TAIL_FETCHES_MAX: u32 = 10;
+/// How many of the last offsets are searched if the target ends before `OffsetSyncs::next_copy_from`. Copies can have
+/// arrived since its truncation, but the offset sync can be weeks old.
+const TRUNCATED_OFFSETS_MAX: i64 = 10_000;
 
 /// A search in progress.
 #[derive(Clone, Debug)]
@@ -218,8 +221,7 @@ impl Search {
         if self.next_offset.max(target) > end {
             return self.try_older_sync(stop_offset);
         }
-        let is_newest_sync = self.sync == self.offset_syncs.newest();
-        let copies_from = if is_newest_sync { self.offset_syncs.next_copy_from().min(end) } else { target };
+        let copies_from = self.copies_from(start..stop_offset);
         if copies_from < start {
             // The target has deleted the records to count. A restart of the sequence may duplicate them, but loses
             // none.
@@ -250,6 +252,18 @@ impl Search {
             Verdict::Consistent if self.next_offset >= stop_offset => self.finish(stop_offset, false),
             Verdict::Consistent if self.next_offset == previous_offset => Step::Retry,
             Verdict::Consistent => Step::Fetch(self.next_offset),
+        }
+    }
+
+    /// The first offset of the target's log at which the search looks for copies after its offset sync.
+    fn copies_from(&self, log: Range<i64>) -> i64 {
+        let passed_until = self.offset_syncs.next_copy_from();
+        if self.sync != self.offset_syncs.newest() || passed_until == self.sync.target {
+            self.sync.target
+        } else if passed_until <= log.end {
+            passed_until
+        } else {
+            log.end.saturating_sub(TRUNCATED_OFFSETS_MAX).max(log.start).max(self.sync.target)
         }
     }
 

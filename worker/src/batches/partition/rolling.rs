@@ -14,7 +14,7 @@ use crate::clock::Now;
 
 /// Other producers at the target.
 impl Partition {
-    fn passes_foreign_records(&self) -> bool {
+    pub(super) fn passes_foreign_records(&self) -> bool {
         self.claim.assignment.route.tags_copies && self.gaps.is_none()
     }
 
@@ -82,13 +82,15 @@ impl Partition {
                     end the rolling switch";
         self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
     }
-}
 
-/// Why a route that does not leave them out stops before copies that came from its own target topic.
-pub(super) fn returning_copies(offset: i64) -> Reason {
-    let text = format!(
-        "the batch at offset {offset} was copied from the target topic, and would be there twice; start behind such \
-         copies, use another target topic, or copy them anyway with --engine records"
-    );
-    Reason::Waiting { text }
+    /// For a route that does not leave out the copies from its own target topic.
+    pub(super) fn hold_for_returning_copy(&mut self, offset: i64, now: Now) {
+        let text = format!(
+            "the batch at offset {offset} was copied from the target topic, and would be there twice; pause the route \
+             or stop the mirror, and move the offset of group {} at the source behind the last such copy, which also \
+             skips the records between them; or copy all records with --engine records",
+            self.claim.assignment.route.group
+        );
+        self.claim.hold(Reason::Waiting { text }, None, self.state(), now);
+    }
 }
