@@ -166,6 +166,18 @@ codes! {
     GroupsInUse = "groups-in-use" => Rule::at_switch(Groups).warns("groups"),
     /// At the target, a group is before the records of a source topic that was deleted and created again.
     GroupsReadDeleted = "groups-read-deleted" => Rule::at_switch(Groups).warns("deleted-topics").noted(),
+    /// A group has members or offsets of its own at the cluster that is not its home.
+    GroupsDiverged = "groups-diverged" => Rule::new(Groups, Warning),
+    /// A group has offsets away from its home in partitions in which it has none at home.
+    GroupsOnlyAtStandby = "groups-only-at-standby" => Rule::at_switch(Groups).warns("other-groups").noted(),
+    /// A group stays before records that another producer has written to the target, and would repeat the later copies.
+    GroupsHeld = "groups-held" => Rule::new(Groups, Warning).warns("groups"),
+    /// A group has members at the source of a switch, so it does not move with it.
+    GroupsStayed = "groups-stayed" => Rule::at_switch(Groups).warns("groups").noted(),
+    /// After a switch back, a group would get stranded records that were recovered or dismissed.
+    RepeatedRecords = "repeated-records" => Rule::at_switch(Groups).stops("groups", Risk::RepeatedRecords),
+    /// After a switch back, a group that the route does not select would continue at old offsets.
+    GroupsUnselected = "groups-unselected" => Rule::at_switch(Groups).warns("other-groups"),
     /// A group can read records again.
     GroupsRepeat = "groups-repeat" => Rule::at_switch(Groups).warns("groups"),
     /// The route keeps no groups, or not all offsets of one.
@@ -233,6 +245,8 @@ codes! {
 
     /// An option, a topic, a permission, a worker or another route rules out a rolling switch.
     RollingRefused = "rolling-refused" => Rule::at_switch(Routes).refuses("rolling"),
+    /// A worker is lost at the start of a rolling switch. If it is only frozen, it can later duplicate records.
+    RollingLostWorkers = "rolling-lost-workers" => Rule::at_switch(Routes).warns("rolling"),
     /// A cluster does not return the producer ids by which a rolling switch recognises copies. Only a dry run can pass
     /// while that is unknown.
     ProducerIdsHidden = "producer-ids-hidden" =>

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use common::command;
 use common::config::ClusterConfig;
-use common::ids::{RouteName, TopicName};
+use common::ids::{PoolName, RouteName, TopicName};
 use common::plural::{counted, listed};
 use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
 use kafka::error::Error;
@@ -15,8 +15,8 @@ use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
 use crate::leader::topics::configs::is_compacted;
-use crate::state::SwitchPlan;
 use crate::state::stored::TARGETS;
+use crate::state::{Presence, State, SwitchPlan};
 use crate::switch::Neighbours;
 use crate::switch::rolling::{ClusterTopic, Selection, unsupported};
 use crate::topology::Topology;
@@ -91,6 +91,7 @@ impl View {
         if !older.is_empty() {
             refuse(format!("these workers have an older release: {}", listed(&older)), "upgrade them first");
         }
+        conditions.extend(lost_workers(&state, &route.settings.pool));
         let deleted = state.deleted_topics(name);
         let mut topics = BTreeMap::new();
         let mut absent = Vec::new();
@@ -116,6 +117,15 @@ impl View {
             needs_topic: route.rolling.is_none() || !plan.is_whole(),
         })
     }
+}
+
+/// The fleet cannot tell a frozen process from one that has ended.
+fn lost_workers(state: &State, pool: &PoolName) -> Option<Condition> {
+    let lost = state.workers().iter().filter(|(_, worker)| worker.presence == Presence::Lost && worker.pool == *pool);
+    let names = Vec::from_iter(lost.map(|(id, _)| id));
+    let detail = "a lost worker that is only frozen can duplicate records when it continues";
+    let remedy = "make sure that its process has ended, then restart it or run `replisome worker remove`";
+    (!names.is_empty()).then(|| Condition::failed(Code::RollingLostWorkers, detail, remedy).about(names))
 }
 
 /// In the order of `topics`.
