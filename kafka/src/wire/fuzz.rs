@@ -18,8 +18,8 @@ use kafka_protocol::messages::{
     DescribeGroupsRequest, DescribeProducersRequest, DescribeShareGroupOffsetsRequest,
     DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
     JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse,
-    OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, ReadShareGroupStateRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest, WriteTxnMarkersRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
+    ReadShareGroupStateRequest, SaslAuthenticateRequest, SaslHandshakeRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
@@ -70,6 +70,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<ListOffsetsRequest>,
     decode::<MetadataRequest>,
     decode::<OffsetCommitRequest>,
+    decode::<OffsetDeleteRequest>,
     decode::<OffsetFetchRequest>,
     decode::<OffsetForLeaderEpochRequest>,
     decode::<ProduceRequest>,
