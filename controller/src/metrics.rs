@@ -104,6 +104,8 @@ common::families! {
     ROUTE_RECORDS_PER_SECOND = gauge("replisome_route_records_per_second");
     /// Consumer groups that the route keeps at the target, by state; NaN until they are read
     ROUTE_GROUPS = gauge("replisome_route_groups");
+    /// Consumer groups whose home is the route's target; NaN until they are read
+    ROUTE_GROUPS_AT_TARGET = gauge("replisome_route_groups_at_target");
     /// How long ago the offsets of the route's consumer groups were read; NaN until they are read
     ROUTE_GROUPS_AGE = gauge("replisome_route_groups_age_seconds");
     /// 1 for the current state of the consumer group

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::failover::{FailoverLoss, GroupLoss};
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::lag::Lag;
+use common::reason::Side;
 use common::scrape::{Label, Scrape};
 use common::states::{self, RouteState, Severity};
 use kafka::error::ErrorKind;
@@ -192,6 +193,8 @@ impl Metrics {
                 let count = started_at.map_or(f64::NAN, |_| count as f64);
                 scrape.add(ROUTE_GROUPS, &[("route", route), ("state", &state)], count);
             }
+            let moved = groups.iter().filter(|group| group.home == Side::Target).count();
+            scrape.add(ROUTE_GROUPS_AT_TARGET, &[("route", route)], started_at.map_or(f64::NAN, |_| moved as f64));
             all.extend(states);
         }
         all.sort_by_key(|(.., state)| *state == states::GroupState::Synced.name());
@@ -329,12 +332,8 @@ mod tests {
     #[test]
     fn the_series_of_groups_are_bounded_and_unread_groups_are_not_zero() {
         let group = |number: usize| GroupStatus {
-            name: format!("g{number}"),
-            group_type: Default::default(),
             state: if number == 2 * GROUPS_MAX { GroupState::Copying } else { GroupState::Synced },
-            positions: Vec::new(),
-            uncopied_topics: BTreeSet::new(),
-            lacks_offsets: false,
+            ..GroupStatus::new(&format!("g{number}"), Side::Source)
         };
         let read = SyncResult {
             groups: (0..=2 * GROUPS_MAX).map(group).collect(),

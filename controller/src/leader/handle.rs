@@ -327,7 +327,22 @@ impl LeaderHandle {
     /// Starts a sync of a route's groups now, and waits for one that succeeds. `None` if the route syncs no groups, or
     /// its task has failed. The caller must limit the wait.
     pub async fn sync_groups(&self, route: &RouteName) -> Option<SyncResult> {
-        self.groups.refresh(route).await
+        // In a rolling switch, the other route can be the one that syncs the groups.
+        let partner = self.state().rolling_partner(route).cloned();
+        let of_partner = async { self.groups.refresh(partner.as_ref()?).await };
+        tokio::join!(self.groups.refresh(route), of_partner).0
+    }
+
+    /// Starts a sync of each route that prepares a move of these groups, and waits for their verdicts. Keep the order
+    /// until the table has the new homes. `None` while one of the groups has another order.
+    pub async fn order_move(
+        &self,
+        request: &groups::Move,
+        names: &BTreeSet<String>,
+        routes: &BTreeSet<RouteName>,
+        timeout: Duration,
+    ) -> Option<Arc<groups::Order>> {
+        self.groups.order(request, names, routes, timeout).await
     }
 
     /// Reads the lag of a route's partitions that no worker reports. The caller must limit the wait.

@@ -32,10 +32,10 @@ pub fn groups_not_current(lag: Lag, sync: &SyncResult) -> Option<u32> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
     use std::sync::Arc;
 
     use common::lag::Basis;
+    use common::reason::Side;
     use kafka::error::{Error, ErrorKind};
     use tokio::time::Instant;
 
@@ -60,14 +60,7 @@ mod tests {
     #[test]
     fn groups_are_unknown_until_they_are_read_and_while_only_their_sync_fails() {
         assert_eq!(groups_not_current(Lag::ZERO, &SyncResult::default()), None);
-        let group = |state| GroupStatus {
-            name: "g".into(),
-            group_type: Default::default(),
-            state,
-            positions: Vec::new(),
-            uncopied_topics: BTreeSet::new(),
-            lacks_offsets: false,
-        };
+        let group = |state| GroupStatus { state, ..GroupStatus::new("g", Side::Source) };
         let groups = [GroupState::Synced, GroupState::Copying].map(group).into();
         let mut sync = SyncResult { groups, started_at: Some(Instant::now()), ..SyncResult::default() };
         assert_eq!(groups_not_current(Lag::ZERO, &sync), Some(1));

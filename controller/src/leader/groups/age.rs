@@ -86,7 +86,7 @@ impl History {
 mod tests {
     use std::time::Duration;
 
-    use common::ids::{Partition, TopicName};
+    use common::reason::Side;
     use kafka::error::{Error, ErrorKind};
 
     use super::*;
@@ -94,33 +94,18 @@ mod tests {
 
     /// A group after a successful commit. Each copy has the offset of its original.
     fn group(offset: i64, copied_until: i64) -> GroupStatus {
-        let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
-        let translated = Some(offset.min(copied_until));
+        let translated = offset.min(copied_until);
         let is_copied = offset <= copied_until;
         let position = Position {
-            source: partition.clone(),
-            target: partition,
-            next_at_source: offset,
-            is_assumed: false,
-            metadata: String::new(),
-            target_start: 0,
-            next_at_target: translated,
-            purged_from: None,
             is_copied,
             is_exact: is_copied,
-            translated_until: translated,
-            committed_at_target: translated,
-            missing: 0,
-            waits_for: None,
-            reread_reason: None,
+            translated_until: Some(translated),
+            ..Position::translated(offset, translated)
         };
         GroupStatus {
-            name: "g".into(),
-            group_type: Default::default(),
             state: if is_copied { GroupState::Synced } else { GroupState::Copying },
             positions: vec![position],
-            uncopied_topics: Default::default(),
-            lacks_offsets: false,
+            ..GroupStatus::new("g", Side::Source)
         }
     }
 

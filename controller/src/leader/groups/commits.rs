@@ -1,123 +1,268 @@
-//! Decides which offsets of a group are committed at the target. It does no I/O.
+//! Decides which offsets of a group are committed or deleted at its *standby*: the cluster that is not its home. The
+//! states of groups, and whether one can move, follow from that decision. It does no I/O.
 //!
-//! A `Position` is the committed offset of a group in one source partition, with its translation to a target offset.
+//! A `Position` is the committed offset of a group in one partition at home, with its translation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::bug::{self, Bug};
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
-use kafka::client::admin::GroupOffsets;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
+use super::memory::{Author, Offsets, SyncedOffsets};
 use super::status::{GroupState, Position};
 
 /// With the offset appended, the metadata of a commit that skips purged records and has no other metadata. No later
-/// leader can translate that offset again, so only this tells it from the progress of a consumer at the target.
+/// leader can translate that offset again, so only this tells it from the progress of a consumer at the standby.
 const PURGE_NOTE: &str = "replisome: purged before ";
 
-pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
-
-/// What the target has returned for the positions of a group.
+/// What the standby has returned for a group.
 #[derive(Default)]
-pub(super) struct TargetOffsets {
+pub(super) struct StandbyOffsets {
+    /// In the partitions of its positions.
     pub known: Offsets,
+    /// In partitions in which it has no offset at home.
+    pub extra: Offsets,
     /// The partitions in which a share group may have any offset, with their high watermarks.
     pub unknown: BTreeMap<TopicPartition, NextOffset>,
 }
 
-/// A group's offsets at the target, and the rules for replacing them.
-pub(super) struct TargetState<'a> {
-    /// The committed offsets that the target has now.
-    pub current: &'a TargetOffsets,
-    /// The offsets that this controller has committed last. A difference from `current` shows a commit by someone else.
-    pub last_committed: &'a Offsets,
-    /// Whether offsets may go back, and replace what others have committed.
-    pub may_rewind: bool,
+/// A group at its standby.
+pub(super) struct Standby<'a> {
+    pub current: &'a StandbyOffsets,
+    pub synced: &'a SyncedOffsets,
+    /// For the doubted partitions, as far as their offsets have been translated back.
+    pub leads: &'a BTreeMap<TopicPartition, Lead>,
+    pub has_members: bool,
+}
+
+/// Whether the offset at the standby, translated back, is beyond the one at home.
+///
+/// With two writers, a translation there and back can end before where it began. So the last commit at a former home can
+/// be greater than the translation, although the group has read all records before it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Lead {
+    No,
+    Yes,
+    Untranslatable,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Rules {
+    /// The offsets that may go back.
+    pub rewinds: Commits,
+    /// The offsets that are deleted if the home has none.
+    pub deletes: Commits,
     /// Whether unchanged offsets are committed again, so that they do not expire.
     pub recommits_unchanged: bool,
 }
 
+/// A set of commits at the standby. Each includes the previous ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(super) enum Commits {
+    #[default]
+    None,
+    /// See `Author::Known`.
+    Known,
+    /// Also those of an unknown author that have no lead.
+    Presumed,
+    All,
+}
+
+#[derive(Default)]
 pub(super) struct CommitPlan {
-    pub offsets: GroupOffsets,
+    pub commits: Offsets,
+    pub deletions: Vec<TopicPartition>,
+    /// The offsets that are right already.
+    pub current: Offsets,
+    /// The partitions whose offsets stay although they are greater than the translation, because they have no lead.
+    pub kept: BTreeSet<TopicPartition>,
+    /// The partitions whose `Lead` matters.
+    pub doubted: BTreeSet<TopicPartition>,
     /// The state of the group if the commit succeeds.
     pub state: GroupState,
-    /// Whether `offsets` includes the unchanged offsets.
-    pub recommits_unchanged: bool,
+    /// Whether one of those leads is still missing.
+    pub is_undecided: bool,
+    /// Whether `commits` sets an offset back.
+    pub has_rewinds: bool,
+    /// Whether commits of someone else stay at the standby.
+    pub has_other_commits: bool,
+    /// Whether the home has commits, or may have some, that the standby has never got.
+    pub has_home_commits: bool,
 }
 
-/// Decides for each partition of a group whether its translated offset replaces the one at the target.
-pub(super) fn plan(positions: &[Position], target: &TargetState<'_>) -> CommitPlan {
-    let mut commits = Vec::new();
-    let mut is_ahead = false;
-    let mut is_in_use = false;
-    let mut unknown = None;
+/// The decision for one partition.
+enum Step {
+    Current(GroupOffset),
+    Commit(GroupOffset),
+    Rewind(GroupOffset),
+    Keep(GroupOffset),
+    Undecided,
+    Ahead,
+    InUse,
+    /// The standby may have withheld its offset.
+    Withheld,
+}
+
+pub(super) fn plan(positions: &[Position], standby: &Standby<'_>, rules: Rules) -> CommitPlan {
+    let mut plan = CommitPlan::default();
+    let mut rewinds = Offsets::new();
     for position in positions {
-        let Some(next_offset) = position.next_at_target else { continue };
-        let next_offset = NextOffset(next_offset + i64::from(bug::is(Bug::GroupAhead)));
+        let Some(translated) = position.next_at_target else { continue };
+        let translated = NextOffset(translated + i64::from(bug::is(Bug::GroupAhead)));
+        let partition = position.target.clone();
+        let current = standby.current.known.get(&partition);
+        let author = current.map(|current| standby.synced.author(&partition, current));
+        if current.is_some_and(|current| current.next_offset > translated) && author != Some(Author::Other) {
+            plan.doubted.insert(partition.clone());
+        }
         // A source also returns no offset while its share coordinator is unavailable.
-        let may_rewind = target.may_rewind && !position.is_assumed;
-        if !may_rewind && target.current.unknown.get(&position.target).is_some_and(|end| next_offset < *end) {
-            unknown = Some(&position.target);
-            continue;
-        }
-        let current = target.current.known.get(&position.target);
-        let last_committed = target.last_committed.get(&position.target);
-        // The metadata describes all records before the exact offset. If Kafka Streams got it with an earlier offset,
-        // it would drop records as late.
-        let metadata = match current {
-            _ if position.is_exact => without_note(&position.metadata),
-            Some(current) => without_note(&current.metadata),
-            None => "",
-        };
-        let mut new_offset = GroupOffset { next_offset, leader_epoch: None, metadata: metadata.to_owned() };
-        if metadata.is_empty() && position.purged_from.is_some() {
-            new_offset.metadata = purge_note(next_offset);
-        }
-        let Some(current) = current else {
-            commits.push((position.target.clone(), new_offset));
-            continue;
-        };
-        let is_up_to_date = current.next_offset == next_offset && without_note(&current.metadata) == metadata;
-        if is_up_to_date {
-            if target.recommits_unchanged {
-                commits.push((position.target.clone(), new_offset));
+        let step =
+            decide(position, translated, standby, if position.is_assumed { Commits::None } else { rules.rewinds });
+        if let Step::Current(offset) | Step::Keep(offset) = &step {
+            if rules.recommits_unchanged {
+                plan.commits.insert(partition.clone(), offset.clone());
             }
-            continue;
-        }
-        let was_reset = last_committed.is_some_and(|last| current.next_offset < last.next_offset);
-        let was_metadata_replaced = current.next_offset == next_offset && last_committed == Some(&new_offset);
-        // A group that has moved must not lose records because the source's retention passes its old offset there.
-        let reads_purged =
-            position.purged_from.is_some_and(|from| (from + 1..next_offset.0).contains(&current.next_offset.0))
-                && last_committed.is_none_or(|last| last.next_offset != current.next_offset)
-                && current.metadata != purge_note(current.next_offset);
-        if !may_rewind && current.next_offset > next_offset {
-            is_ahead = true;
-        } else if !may_rewind && (was_reset || was_metadata_replaced || reads_purged) {
-            is_in_use = true;
         } else {
-            commits.push((position.target.clone(), new_offset));
+            plan.has_home_commits |= standby.synced.home_offset(position) != Some(position.next_at_source);
+        }
+        match step {
+            Step::Current(offset) => _ = plan.current.insert(partition, offset),
+            Step::Commit(offset) => {
+                plan.has_other_commits |= standby.has_members && author == Some(Author::Other);
+                plan.commits.insert(partition, offset);
+            }
+            Step::Rewind(offset) => _ = rewinds.insert(partition, offset),
+            Step::Keep(offset) => {
+                if author == Some(Author::Known) {
+                    plan.current.insert(partition.clone(), offset);
+                }
+                plan.kept.insert(partition);
+            }
+            Step::Undecided => {
+                plan.is_undecided = true;
+                plan.state.escalate(GroupState::Copying);
+            }
+            Step::Ahead => {
+                plan.has_other_commits |= author != Some(Author::Known);
+                plan.state.escalate(GroupState::Ahead);
+            }
+            Step::InUse => {
+                plan.has_other_commits = true;
+                plan.state.escalate(GroupState::InUse);
+            }
+            Step::Withheld => plan.state.escalate(GroupState::Failing(unknown_offset_error(&partition))),
         }
     }
-    let state = if let Some(partition) = unknown {
-        GroupState::Failing(unknown_offset_error(partition))
-    } else if is_ahead {
-        GroupState::Ahead
-    } else if is_in_use {
-        GroupState::InUse
-    } else {
-        GroupState::Synced
-    };
-    CommitPlan { offsets: commits, state, recommits_unchanged: target.recommits_unchanged }
+    plan.add_rewinds(rewinds);
+    plan.add_deletions(standby, rules.deletes);
+    if standby.has_members {
+        plan.cancel_changes();
+        plan.state = GroupState::InUse;
+    }
+    plan
 }
 
-/// Whether a translated offset is beyond this controller's last commit, so that another commit is likely.
-pub(super) fn has_advanced(positions: &[Position], last_committed: &Offsets) -> bool {
-    positions.iter().any(|position| {
-        last_committed.get(&position.target).is_some_and(|last| position.next_at_target > Some(last.next_offset.0))
-    })
+fn decide(position: &Position, translated: NextOffset, standby: &Standby<'_>, rewinds: Commits) -> Step {
+    if rewinds < Commits::All && standby.current.unknown.get(&position.target).is_some_and(|end| translated < *end) {
+        return Step::Withheld;
+    }
+    let current = standby.current.known.get(&position.target);
+    let new = new_offset(position, translated, current);
+    let Some(current) = current else { return Step::Commit(new) };
+    if current.next_offset == translated && without_note(&current.metadata) == without_note(&new.metadata) {
+        return Step::Current(new);
+    }
+    if rewinds == Commits::All {
+        return Step::Commit(new);
+    }
+    if current.next_offset > translated {
+        return decide_greater(position, current, new, standby, rewinds);
+    }
+    let last = standby.synced.at_standby.get(&position.target);
+    let was_reset = last.is_some_and(|last| current.next_offset < last.next_offset);
+    let was_metadata_replaced = current.next_offset == translated && last == Some(&new);
+    // A group that reads at the standby must not lose records because retention passes its old offset at home.
+    let reads_purged =
+        position.purged_from.is_some_and(|from| (from + 1..translated.0).contains(&current.next_offset.0))
+            && standby.synced.author(&position.target, current) != Author::Known
+            && current.metadata != purge_note(current.next_offset);
+    if was_reset || was_metadata_replaced || reads_purged { Step::InUse } else { Step::Commit(new) }
+}
+
+/// For an offset at the standby that is greater than the translated one.
+fn decide_greater(
+    position: &Position,
+    current: &GroupOffset,
+    new: GroupOffset,
+    standby: &Standby<'_>,
+    rewinds: Commits,
+) -> Step {
+    let was_reset_at_home = standby.synced.home_offset(position).is_some_and(|last| position.next_at_source < last);
+    // A comparison that has reached its limit can be far too early.
+    let is_reliable = position.translated_until.is_some() || position.is_held;
+    let needed = match (standby.synced.author(&position.target, current), standby.leads.get(&position.target)) {
+        (Author::Other, _) => Commits::All,
+        (Author::Known, _) if was_reset_at_home => Commits::Known,
+        (_, None) => return Step::Undecided,
+        (Author::Unknown, Some(Lead::No)) if rewinds == Commits::Presumed => Commits::Presumed,
+        (_, Some(Lead::No)) => return Step::Keep(GroupOffset { leader_epoch: None, ..current.clone() }),
+        (Author::Known, Some(Lead::Yes)) if is_reliable => Commits::Known,
+        (Author::Known, _) => Commits::Presumed,
+        (Author::Unknown, _) => Commits::All,
+    };
+    if rewinds >= needed { Step::Rewind(new) } else { Step::Ahead }
+}
+
+/// The metadata describes all records before the exact offset. If Kafka Streams got it with an earlier offset, it would
+/// drop records as late.
+fn new_offset(position: &Position, next_offset: NextOffset, current: Option<&GroupOffset>) -> GroupOffset {
+    let metadata = match current {
+        _ if position.is_exact => without_note(&position.metadata),
+        Some(current) if current.next_offset <= next_offset => without_note(&current.metadata),
+        _ => "",
+    };
+    let needs_note = metadata.is_empty() && position.purged_from.is_some();
+    let metadata = if needs_note { purge_note(next_offset) } else { metadata.to_owned() };
+    GroupOffset { next_offset, leader_epoch: None, metadata }
+}
+
+impl CommitPlan {
+    pub fn has_changes(&self) -> bool {
+        !self.commits.is_empty() || !self.deletions.is_empty()
+    }
+
+    pub fn cancel_changes(&mut self) {
+        self.commits.clear();
+        self.deletions.clear();
+        self.has_rewinds = false;
+    }
+
+    /// A consumer at the standby also needs the offsets of its quiet partitions.
+    fn add_rewinds(&mut self, rewinds: Offsets) {
+        if rewinds.is_empty() {
+            return;
+        }
+        if self.has_other_commits {
+            self.state.escalate(GroupState::Ahead);
+        } else {
+            self.has_rewinds = true;
+            self.commits.extend(rewinds);
+        }
+    }
+
+    fn add_deletions(&mut self, standby: &Standby<'_>, deletes: Commits) {
+        let extra = &standby.current.extra;
+        if deletes < Commits::All {
+            self.has_other_commits |=
+                extra.iter().any(|(partition, offset)| standby.synced.author(partition, offset) != Author::Known);
+        }
+        if deletes > Commits::None && !self.has_other_commits {
+            self.deletions = extra.keys().cloned().collect();
+        }
+    }
 }
 
 fn unknown_offset_error(partition: &TopicPartition) -> Error {
@@ -138,142 +283,5 @@ fn without_note(metadata: &str) -> &str {
 }
 
 #[cfg(test)]
-mod tests {
-    use common::ids::{Partition, TopicName};
-
-    use super::*;
-
-    type Commit = Option<(i64, &'static str)>;
-
-    /// A target partition that ends at 60, and in which the group's offset is unknown.
-    fn unknown_partition() -> TopicPartition {
-        TopicPartition::new(TopicName::new("t").unwrap(), Partition(1))
-    }
-
-    fn translated_position(partition: &TopicPartition) -> Position {
-        Position {
-            source: partition.clone(),
-            target: partition.clone(),
-            next_at_source: 70,
-            is_assumed: false,
-            metadata: "new".to_owned(),
-            next_at_target: Some(50),
-            is_copied: true,
-            is_exact: true,
-            translated_until: Some(70),
-            committed_at_target: None,
-            missing: 0,
-            target_start: 0,
-            purged_from: None,
-            waits_for: None,
-            reread_reason: None,
-        }
-    }
-
-    /// The plan for a group whose translated offset is 50, with the metadata `new`.
-    fn planned(
-        is_exact: bool,
-        current: Commit,
-        last_committed: Commit,
-        may_rewind: bool,
-    ) -> (Option<(i64, String)>, GroupState) {
-        planned_with(|position| position.is_exact = is_exact, current, last_committed, may_rewind)
-    }
-
-    fn planned_with(
-        change: impl Fn(&mut Position),
-        current: Commit,
-        last_committed: Commit,
-        may_rewind: bool,
-    ) -> (Option<(i64, String)>, GroupState) {
-        let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
-        let offsets = |commit: Commit| {
-            let offset = |(next, metadata): (i64, &str)| GroupOffset {
-                next_offset: NextOffset(next),
-                leader_epoch: None,
-                metadata: metadata.to_owned(),
-            };
-            Offsets::from_iter(commit.map(|commit| (partition.clone(), offset(commit))))
-        };
-        let mut position = translated_position(&partition);
-        change(&mut position);
-        let target = TargetState {
-            current: &TargetOffsets {
-                known: offsets(current),
-                unknown: [(unknown_partition(), NextOffset(60))].into(),
-            },
-            last_committed: &offsets(last_committed),
-            may_rewind,
-            recommits_unchanged: false,
-        };
-        let CommitPlan { offsets: mut commits, state, .. } = plan(&[position], &target);
-        (commits.pop().map(|(_, offset)| (offset.next_offset.0, offset.metadata)), state)
-    }
-
-    #[test]
-    fn an_idle_group_has_not_advanced_even_for_a_new_leader() {
-        let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
-        let positions = [translated_position(&partition)];
-        assert!(!has_advanced(&positions, &Offsets::new()));
-        for (last, expected) in [(49, true), (50, false)] {
-            let offset = GroupOffset { next_offset: NextOffset(last), leader_epoch: None, metadata: String::new() };
-            assert_eq!(has_advanced(&positions, &Offsets::from([(partition.clone(), offset)])), expected);
-        }
-    }
-
-    #[test]
-    fn metadata_arrives_with_the_offset_that_it_belongs_to() {
-        for (is_exact, current, expected) in [
-            (true, None, Some("new")),
-            (true, Some((40, "old")), Some("new")),
-            (true, Some((50, "old")), Some("new")),
-            (true, Some((50, "new")), None),
-            (false, None, Some("")),
-            (false, Some((40, "old")), Some("old")),
-            (false, Some((50, "old")), None),
-        ] {
-            let expected = (expected.map(|metadata| (50, metadata.to_owned())), GroupState::Synced);
-            assert_eq!(planned(is_exact, current, current, false), expected, "{is_exact} {current:?}");
-        }
-    }
-
-    #[test]
-    fn a_new_leader_moves_a_group_past_a_second_purge_unless_it_has_read_at_the_target() {
-        let purge = |position: &mut Position| {
-            position.purged_from = Some(10);
-            position.metadata.clear();
-        };
-        let plan = |current| planned_with(purge, Some(current), None, false);
-        let moved = (Some((50, "replisome: purged before 50".to_owned())), GroupState::Synced);
-        assert_eq!(plan((10, "")), moved);
-        assert_eq!(plan((30, "replisome: purged before 30")), moved);
-        assert_eq!(plan((31, "replisome: purged before 30")), (None, GroupState::InUse));
-        assert_eq!(plan((30, "")), (None, GroupState::InUse));
-        assert_eq!(plan((50, "replisome: purged before 50")), (None, GroupState::Synced));
-        assert_eq!(plan((50, "")), (None, GroupState::Synced), "share groups have no metadata");
-    }
-
-    #[test]
-    fn an_unknown_offset_is_replaced_only_by_the_end_or_on_request() {
-        for (next, may_rewind, is_committed) in [(50, false, false), (60, false, true), (50, true, true)] {
-            let change = |position: &mut Position| {
-                position.target = unknown_partition();
-                position.next_at_target = Some(next);
-            };
-            let (commit, state) = planned_with(change, None, None, may_rewind);
-            assert_eq!(commit.is_some(), is_committed, "{next} {may_rewind}");
-            assert_eq!(matches!(state, GroupState::Failing(_)), !is_committed, "{state:?}");
-        }
-    }
-
-    #[test]
-    fn commits_of_others_are_replaced_only_on_request() {
-        for (current, state) in
-            [((60, ""), GroupState::Ahead), ((30, "new"), GroupState::InUse), ((50, "newer"), GroupState::InUse)]
-        {
-            let plan = |may_rewind| planned(true, Some(current), Some((50, "new")), may_rewind);
-            assert_eq!(plan(false), (None, state), "{current:?}");
-            assert_eq!(plan(true), (Some((50, "new".to_owned())), GroupState::Synced), "{current:?}");
-        }
-    }
-}
+#[path = "commits_test.rs"]
+mod tests;

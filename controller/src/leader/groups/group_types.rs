@@ -52,7 +52,7 @@ pub(super) fn read(
 
 /// Commits the offsets of groups with distinct names. Returns one result for each group, in the same order.
 pub(super) fn commit(
-    target: &Cluster,
+    cluster: &Cluster,
     commits: &[(&GroupStatus, &GroupOffsets)],
 ) -> Result<Vec<Result<(), Error>>, Error> {
     let commits_of = |wanted: GroupType| -> Vec<(String, GroupOffsets)> {
@@ -63,11 +63,11 @@ pub(super) fn commit(
     let consumer_groups = commits_of(GroupType::Consumer);
     if !consumer_groups.is_empty() {
         let names = consumer_groups.iter().map(|(name, _)| name);
-        outcomes.extend(names.zip(target.admin().set_offsets_of_groups(&consumer_groups)?));
+        outcomes.extend(names.zip(cluster.admin().set_offsets_of_groups(&consumer_groups)?));
     }
     let share_groups = commits_of(GroupType::Share);
     let names = share_groups.iter().map(|(name, _)| name);
-    outcomes.extend(names.zip(target.admin().set_start_offsets(&share_groups)?));
+    outcomes.extend(names.zip(cluster.admin().set_start_offsets(&share_groups)?));
     let groups = commits.iter().map(|(group, _)| group);
     Ok(groups
         .map(|group| outcomes.remove(&group.name).unwrap_or_else(|| Err(unknown_type_error(&group.group_type))))

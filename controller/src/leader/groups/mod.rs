@@ -16,15 +16,28 @@
 //! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
 //!   read, and the group gets the lowest of these offsets: see `limits` and `shared`.
 //! - The group's status counts the unread records that the target lacks and will never get.
-//! - A group that has members at the target is not changed. Offsets there go back only with `--rewind-groups`.
-//! - Nothing is stored in the controllers' Raft state (`context.log`): a new leader reads everything from Kafka again.
+//! - Offsets go from a group's *home* to the other cluster, its *standby*. The home is the source unless the group has
+//!   moved: see `orders` and `moves`. Commits of others at the standby are never set back unasked: see `commits`.
+//! - The controllers' Raft state (`context.log`) has only the homes. A new leader reads everything else from Kafka again.
 
 mod age;
+mod classify;
 mod commits;
+mod first_unread;
+pub(crate) mod flows;
 mod group_types;
 mod limits;
+mod log_index;
 pub(crate) mod lookup;
+mod memory;
+mod moves;
 mod offset_map;
+mod orders;
+mod pair;
+mod partition_pair;
+mod positions;
+mod range_set;
+mod read;
 mod recreated;
 mod response_cache;
 mod route_limits;
@@ -35,18 +48,22 @@ mod shared;
 mod status;
 mod sync;
 pub(super) mod translate;
+mod translators;
 mod view;
+mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
-use common::ids::RouteName;
+use common::ids::{Revision, RouteName};
+use futures_util::future::join_all;
 use kafka::client::reader::Cancellation;
 use kafka::error::{Error, ErrorKind};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
@@ -57,13 +74,19 @@ use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools, REUSE_MAX};
+use crate::state::{Command, State};
 use age::Ages;
+use memory::Memory;
+use orders::Orders;
 use shared::SharedTopics;
-use sync::Syncer;
+use sync::{SyncInput, Syncer};
 use view::View;
 
+pub use moves::{Move, Verdict};
+pub use orders::{Order, Verdicts};
+pub(crate) use read::{ROUTE_GROUP_PREFIX, is_of_replisome};
 pub use status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
-pub(crate) use view::{current_route, other_copies};
+pub(crate) use view::{current_route, other_copies, syncs_topic};
 
 /// The interval of syncs.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -78,7 +101,12 @@ pub(crate) struct Results {
     routes: Mutex<BTreeMap<RouteName, SyncResult>>,
     shared: Arc<SharedTopics>,
     syncs: Latest<()>,
+    orders: Orders,
+    /// By the name of the route and the revision that added it.
+    memories: Mutex<BTreeMap<(RouteName, Revision), SharedMemory>>,
 }
+
+type SharedMemory = Arc<Mutex<Memory>>;
 
 impl Results {
     pub fn all(&self) -> BTreeMap<RouteName, SyncResult> {
@@ -89,6 +117,41 @@ impl Results {
     pub async fn refresh(&self, route: &RouteName) -> Option<SyncResult> {
         self.syncs.refresh(route).await?;
         self.routes.lock().get(route).cloned()
+    }
+
+    /// Lets the next sync of each route, which starts now, prepare a move. `None` while one of the groups has another order.
+    pub async fn order(
+        &self,
+        request: &Move,
+        groups: &BTreeSet<String>,
+        routes: &BTreeSet<RouteName>,
+        timeout: Duration,
+    ) -> Option<Arc<Order>> {
+        let order = self.orders.place(request, groups, routes)?;
+        let start_syncs = async {
+            join_all(routes.iter().map(|route| self.syncs.refresh(route))).await;
+            pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = order.executed() => {}
+            () = start_syncs => {}
+            () = sleep(timeout) => {}
+        }
+        Some(order)
+    }
+
+    fn memory(&self, state: &State, name: &RouteName) -> SharedMemory {
+        let Some(route) = state.routes().get(name) else { return SharedMemory::default() };
+        self.memories.lock().entry((name.clone(), route.offsets_since)).or_default().clone()
+    }
+
+    fn forget_ended_routes(&self, state: &State) {
+        self.memories.lock().retain(|(name, added), _| {
+            state.routes().get(name).is_some_and(|route| {
+                route.offsets_since == *added && route.settings.groups.is_some() && !route.switched && !route.leaving
+            })
+        });
     }
 
     fn set(&self, route: &RouteName, started_at: Instant, result: Result<SyncResult, Error>) {
@@ -163,8 +226,10 @@ impl RouteTask for GroupsTask {
             if self.commits_groups {
                 self.results.clear(route);
             }
+            self.results.forget_ended_routes(&self.context.log.read());
             return Err(Stop::Done);
         }
+        let orders = Arc::new(self.results.orders.of(route));
         let may_have_work = self.commits_groups || !self.results.shared.is_empty();
         // The view is a snapshot of the route's settings and topics.
         if !may_have_work {
@@ -182,13 +247,16 @@ impl RouteTask for GroupsTask {
         // Dropping a Kafka client can block, so `OffRuntime` drops the syncer outside of Tokio's worker threads.
         let syncer = match self.cached_syncer.take() {
             Some((cached_clusters, syncer)) if cached_clusters == clusters => syncer,
-            _ => Arc::new(OffRuntime::new(
-                access.clone(),
-                Mutex::new(Syncer::new(access.clone(), self.results.shared.clone())),
-            )),
+            _ => {
+                let memory = self.results.memory(&self.context.log.read(), route);
+                let syncer = Syncer::new(access.clone(), self.results.shared.clone(), memory);
+                Arc::new(OffRuntime::new(access.clone(), Mutex::new(syncer)))
+            }
         };
         let announcing_syncer = syncer.clone();
         let running_syncer = syncer.clone();
+        let running_orders = orders.clone();
+        let source = view.source.name.clone();
         let route_group = view.route_group.clone();
         let log = self.context.log.clone();
         let synced_route = self.incarnation.clone();
@@ -202,14 +270,20 @@ impl RouteTask for GroupsTask {
             move |clusters| {
                 // The route may have been paused or switched while it waited for a thread. The view is trusted for as
                 // long as the pool reuses responses (`REUSE_MAX`). After that, it must still be right about whether
-                // target offsets may go back (`rewinds`), and about the shared topics.
+                // the route runs, and about the shared topics.
                 let is_current = started_at.elapsed() < REUSE_MAX
                     || View::of(&log.read(), &synced_route)
-                        .is_some_and(|now| now.rewinds == view.rewinds && now.shared == view.shared);
+                        .is_some_and(|now| now.is_running == view.is_running && now.shared == view.shared);
                 if !is_current {
                     return Ok(None);
                 }
-                running_syncer.lock().sync(&view, clusters, &cancellation).map(Some)
+                running_syncer.lock().sync(SyncInput {
+                    view: &view,
+                    clusters,
+                    orders: &running_orders,
+                    cancellation: &cancellation,
+                    is_current: &|| view.is_current(&log.read(), &synced_route),
+                })
             },
         );
         let Some(result) = result.await.transpose() else {
@@ -221,12 +295,21 @@ impl RouteTask for GroupsTask {
             self.cached_syncer = Some((clusters, syncer));
         }
         let outcome = if result.is_ok() { RoundOutcome::Complete(()) } else { RoundOutcome::Incomplete };
+        let verdicts = result.as_ref().map(|synced| synced.verdicts.clone()).map_err(Clone::clone);
+        let mut groups = result.as_ref().map(|synced| synced.followed_switch.clone()).unwrap_or_default();
         if self.commits_groups {
-            let result = result.map(|result| SyncResult {
-                current_at: Arc::new(self.ages.update(&result.groups, started_at)),
-                ..result
+            let result = result.map(|synced| SyncResult {
+                current_at: Arc::new(self.ages.update(&synced.result.groups, started_at)),
+                ..synced.result
             });
             self.results.set(route, started_at, result);
+        }
+        orders.respond(route, &verdicts);
+        groups.retain(|group| !orders.moves.contains_key(group) && !orders.frozen.contains(group));
+        if !groups.is_empty() {
+            self.context
+                .propose_or_log(Command::MoveGroups { routes: [route.clone()].into(), groups, to: source })
+                .await?;
         }
         Ok((outcome, Next::At(self.pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX)))))
     }

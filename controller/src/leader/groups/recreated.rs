@@ -10,12 +10,13 @@ use common::command;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::plural::listed;
+use common::reason::Side;
 use kafka::client::admin::GroupOffsets;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
 use tracing::{info, warn};
 
-use super::commits::Offsets;
+use super::memory::Offsets;
 use super::translate::Translator;
 use super::view::View;
 use crate::condition::{Code, Condition};
@@ -101,6 +102,7 @@ impl RecreatedTopics {
 
     /// Names the groups that would still get records of a deleted topic. Sends no request once there are none.
     pub fn check_unmoved(&mut self, view: &View, target: &Cluster) -> Result<Option<Condition>, Error> {
+        self.behind.retain(|group| view.home(group) == Side::Source);
         if self.behind.is_empty() {
             return Ok(None);
         }

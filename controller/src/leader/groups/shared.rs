@@ -14,8 +14,8 @@ use common::ids::{ClusterName, Partition, RouteName, TopicId, TopicName, TopicPa
 use kafka::client::offsets::GroupOffset;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::commits::Offsets;
 use super::limits::{self, Limit};
+use super::memory::Offsets;
 use super::status::{GroupStatus, Position, RereadReason};
 use super::view::{OtherWriter, View};
 use crate::topology::ClusterTopic;

@@ -1,13 +1,15 @@
 //! The state of the consumer groups of a route.
 //!
 //! A *route* replicates topics from a source cluster to a target cluster. A *sync* translates the committed offsets of
-//! its groups, and commits them at the target.
+//! its groups. Those go from a group's *home*, where its consumers belong, to the other cluster: its *standby*. The home is
+//! the source unless the group has moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicName, TopicPartition};
+use common::reason::Side;
 use kafka::client::admin::GroupType;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
@@ -22,6 +24,8 @@ const CURRENT_AGE_MAX: Duration = Duration::from_secs(10);
 pub struct SyncResult {
     /// The groups as of the last successful sync, which began at `started_at`.
     pub groups: Arc<[GroupStatus]>,
+    /// The groups that have offsets only at their standby. Both lists are ordered by name.
+    pub unlisted: Arc<[GroupStatus]>,
     pub started_at: Option<Instant>,
     /// When each group was last known to be no further at the source than it now is at the target.
     pub current_at: Arc<BTreeMap<String, Instant>>,
@@ -33,36 +37,45 @@ pub struct SyncResult {
     pub failure: Option<Error>,
 }
 
-/// A consumer group of the source.
+/// A group that a route selects.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupStatus {
     pub name: String,
     pub group_type: GroupType,
+    pub home: Side,
+    /// Indexed by `Side`.
+    pub has_members: [bool; 2],
     pub state: GroupState,
     pub positions: Vec<Position>,
+    /// The partitions of the standby in which it has an offset, although it has none at home.
+    pub standby_only: BTreeSet<TopicPartition>,
+    /// Whether it is used at the standby, and may have committed at home since that began.
+    pub has_conflict: bool,
     /// The topics in which the group has committed offsets, but which the route does not copy.
     pub uncopied_topics: BTreeSet<TopicName>,
     /// Whether one of those was copied from the target, where the group then lacks its offsets.
     pub lacks_offsets: bool,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum GroupState {
-    /// The translated offsets are committed at the target.
+    /// The translated offsets are committed at the standby.
+    #[default]
     Synced,
     /// The target lacks records that the group has not read. Or the group reads a topic that was copied from the
     /// target, and its offsets in that topic are not translated back.
     Incomplete,
     /// Some records before the group's offsets are not copied yet, or the translation has not finished.
     Copying,
-    /// The group has members at the target, or someone else has reset its offsets there.
+    /// The group has members at the standby, or someone else has reset its offsets there.
     InUse,
-    /// The group's offsets at the target are greater than the translated ones.
+    /// The group's offsets at the standby are greater than the translated ones.
     Ahead,
     Failing(Error),
 }
 
-/// The committed offset of a group in one partition, and its translation.
+/// The committed offset of a group in one partition, and its translation. Source and target are those of the
+/// translation: the group's home and its standby.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Position {
     pub source: TopicPartition,
@@ -90,6 +103,14 @@ pub struct Position {
     pub committed_at_target: Option<i64>,
     /// How many unread records the target lacks and will not get.
     pub missing: u64,
+    /// At most so many records after `next_at_target` are read already.
+    pub repeated_max: u64,
+    /// Whether that is because another producer has written an unread record at `next_at_target`.
+    pub is_held: bool,
+    /// Set if recovered or dismissed records follow `next_at_target`: the source offset from which they no longer would.
+    pub settled_until: Option<i64>,
+    /// Whether other routes write the target partition.
+    pub is_shared: bool,
     /// Another route that writes the partition, and has not located the group's first unread record yet. No offset is
     /// committed until it has.
     pub waits_for: Option<RouteName>,
@@ -105,9 +126,20 @@ pub enum RereadReason {
     StartOffset,
     #[error("its offset at the target is before records that the source has purged")]
     Purged,
+    #[error("it must not skip the records that another producer has written between the copies")]
+    OtherProducer,
+    #[error("both clusters were written to around its offset, and have those records in different orders")]
+    TwoWriters,
 }
 
 impl SyncResult {
+    /// Also finds an unlisted group.
+    pub fn group(&self, name: &str) -> Option<&GroupStatus> {
+        [&self.groups, &self.unlisted]
+            .into_iter()
+            .find_map(|groups| groups.get(groups.binary_search_by(|group| group.name.as_str().cmp(name)).ok()?))
+    }
+
     /// How much of the group's work a failover would repeat. `None` if that is unknown, or the group has moved.
     pub fn age(&self, group: &GroupStatus, now: Instant) -> Option<Duration> {
         self.current_at.get(&group.name).map(|current_at| now.saturating_duration_since(*current_at))
@@ -126,7 +158,8 @@ impl SyncResult {
     pub fn is_current(&self, group: &GroupStatus) -> bool {
         let age = self.started_at.and_then(|started_at| self.age(group, started_at));
         match group.state {
-            GroupState::Synced => true,
+            _ if group.home == Side::Target => true,
+            GroupState::Synced => !group.is_held(),
             GroupState::Copying => {
                 group.missing() == 0 && !group.lacks_offsets && age.is_some_and(|age| age <= CURRENT_AGE_MAX)
             }
@@ -136,6 +169,13 @@ impl SyncResult {
 }
 
 impl GroupState {
+    /// Of several states that apply, a group shows the most severe one.
+    pub(super) fn escalate(&mut self, state: Self) {
+        if state.severity() > self.severity() {
+            *self = state;
+        }
+    }
+
     fn severity(&self) -> u8 {
         match self {
             Self::Synced => 0,
@@ -149,6 +189,44 @@ impl GroupState {
 }
 
 impl GroupStatus {
+    /// A consumer group without offsets.
+    pub fn new(name: &str, home: Side) -> Self {
+        Self {
+            name: name.to_owned(),
+            group_type: GroupType::Consumer,
+            home,
+            has_members: [false; 2],
+            state: GroupState::Synced,
+            positions: Vec::new(),
+            standby_only: BTreeSet::new(),
+            has_conflict: false,
+            uncopied_topics: BTreeSet::new(),
+            lacks_offsets: false,
+        }
+    }
+
+    pub fn has_members_at(&self, side: Side) -> bool {
+        self.has_members[side as usize]
+    }
+
+    /// Whether its standby does not follow its home.
+    pub fn has_diverged(&self) -> bool {
+        matches!(self.state, GroupState::InUse | GroupState::Ahead)
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.positions.iter().any(|position| position.is_held)
+    }
+
+    pub fn is_shared(&self) -> bool {
+        self.positions.iter().any(|position| position.is_shared)
+    }
+
+    /// Whether it has offsets at home that concern the route, or may have some.
+    pub(super) fn is_listed(&self) -> bool {
+        !self.positions.is_empty() || self.lacks_offsets || self.failure().is_some()
+    }
+
     /// How many unread records the target lacks and will not get.
     pub fn missing(&self) -> u64 {
         self.positions.iter().map(|position| position.missing).sum()
@@ -157,20 +235,60 @@ impl GroupStatus {
     /// False if the group is used at the target, or has no offsets that the route can move.
     pub(super) fn follows_source(&self) -> bool {
         match &self.state {
+            _ if self.home == Side::Target => false,
             GroupState::InUse | GroupState::Ahead => false,
             GroupState::Failing(error) => error.kind != ErrorKind::Unsupported,
             GroupState::Synced | GroupState::Incomplete | GroupState::Copying => !self.positions.is_empty(),
         }
     }
 
-    /// Of several states that apply, a group shows the most severe one.
-    pub(super) fn escalate_state(&mut self, state: GroupState) {
-        if state.severity() > self.state.severity() {
-            self.state = state;
+    pub(super) fn failure(&self) -> Option<&Error> {
+        if let GroupState::Failing(error) = &self.state { Some(error) } else { None }
+    }
+}
+
+impl Position {
+    pub(super) fn new(source: TopicPartition, target: TopicPartition, next_at_source: i64) -> Self {
+        Self {
+            source,
+            target,
+            next_at_source,
+            is_assumed: false,
+            metadata: String::new(),
+            target_start: 0,
+            next_at_target: None,
+            purged_from: None,
+            is_copied: false,
+            is_exact: false,
+            translated_until: None,
+            committed_at_target: None,
+            missing: 0,
+            repeated_max: 0,
+            is_held: false,
+            settled_until: None,
+            is_shared: false,
+            waits_for: None,
+            reread_reason: None,
         }
     }
 
-    pub(super) fn failure(&self) -> Option<&Error> {
-        if let GroupState::Failing(error) = &self.state { Some(error) } else { None }
+    /// The partition at one cluster of the route, for a group with this home.
+    pub fn at(&self, home: Side, side: Side) -> &TopicPartition {
+        if side == home { &self.source } else { &self.target }
+    }
+
+    /// An exact translation that is committed.
+    #[cfg(test)]
+    pub fn translated(offset: i64, translated: i64) -> Self {
+        let partition =
+            |topic: &str| TopicPartition::new(topic.parse().expect("a valid name"), common::ids::Partition(0));
+        Self {
+            next_at_target: Some(translated),
+            is_copied: true,
+            is_exact: true,
+            translated_until: Some(offset),
+            committed_at_target: Some(translated),
+            ..Self::new(partition("t"), partition("copy"), offset)
+        }
     }
 }

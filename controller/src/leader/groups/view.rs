@@ -11,11 +11,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClusterConfig, Engine, NameFilter};
-use common::ids::{Partition, Revision, RouteName, RoutePartition, TopicName, TopicPartition};
+use common::ids::{ClusterName, Partition, Revision, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
+use common::reason::Side;
 
-use super::scan::Filters;
+use super::flows::Flows;
 use crate::leader::base::each_route::Incarnation;
-use crate::state::{Route, State, Topic};
+use crate::state::{HomeCause, RollingRole, Route, State, Topic};
 use crate::topology::{ClusterTopic, Flow, FlowState, Link, Relation, Topology};
 
 pub(super) struct View {
@@ -31,23 +32,40 @@ pub(super) struct View {
     /// The group filters of other routes into the same target topics. This route commits nothing for those groups, but
     /// computes how far they can advance without skipping its records. That limits the other routes' commits.
     pub other_filters: Vec<NameFilter>,
-    /// Whether offsets at the target may go back. This is false while the route is paused, or another route into its
-    /// topics is switched, because the groups may be consuming at the target then.
+    pub groups_at_target: BTreeMap<String, HomeCause>,
+    /// False while the route is paused, or another route into its topics is switched. The groups may be consuming at the
+    /// target then.
+    pub is_running: bool,
+    /// Whether it has topics, or may have some, that it is about to copy.
+    pub is_starting: bool,
+    /// Whether deletions of offsets follow. Before data format 15, the table does not know which topics were re-created.
+    pub deletes: bool,
+    /// Whether `--rewind-groups` applies now.
     pub rewinds: bool,
     /// Whether the sync also writes MirrorMaker 2 checkpoints at the target.
     pub mm2_checkpoints: bool,
     /// Whether the route's engine commits offset syncs: pairs of a source offset and its target offset.
     pub has_offset_syncs: bool,
-    /// The copied topics, and their names at the target.
-    pub topics: BTreeMap<TopicName, TopicName>,
-    /// Those of them whose target topics begin with the records of a deleted topic. Empty while the route is paused.
+    /// The topics whose groups the route syncs, by their names at the source.
+    pub topics: BTreeMap<TopicName, SyncedTopic>,
+    /// Those names, by the names at the target.
+    sources: BTreeMap<TopicName, TopicName>,
+    /// The topics whose target topics begin with the records of a deleted topic. Empty while the route is paused.
     pub recreated: BTreeMap<TopicName, Topic>,
     /// The target topics that other routes write, too.
     pub shared: BTreeMap<TopicName, SharedTarget>,
     /// The source topics that a route in the opposite direction writes.
     pub copies_of_target: BTreeSet<TopicName>,
-    /// The batches that a reverse route must not copy back, because the switched route wrote them after the switch.
-    pub batch_filters: Filters,
+    pub flows: Flows,
+}
+
+pub(super) struct SyncedTopic {
+    target: TopicName,
+    /// Indexed by `Side`.
+    ids: [TopicId; 2],
+    partitions: u32,
+    /// False if it waits, or its target has copies of a deleted topic.
+    is_intact: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -94,15 +112,18 @@ impl View {
         }
         let cluster = |name| state.clusters().get(name).cloned();
         // A topic has `facts` (topic ids and partition count) once it exists in both clusters.
-        let copied =
-            state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving && !topic.switched);
-        let copied = Vec::from_iter(copied);
+        let synced = state.topics_of(name).filter(|(topic, row)| syncs_topic(state, name, topic, row));
+        let (copied, others): (Vec<_>, Vec<_>) = synced.partition(|(_, topic)| topic.facts.is_some());
+        let has_new_topics =
+            !route.surveyed || others.iter().any(|(_, topic)| topic.waiting.is_none() && !topic.paused);
+        links.retain(|link| state.rolling_role(name, &link.own.source.topic) != Some(RollingRole::Reverse));
         let recreated = copied.iter().copied().filter(|(_, topic)| topic.follows_deleted_topic && !route.paused);
         // A group that reads `copies_of_target` is reported as `Incomplete`. That does not apply while topics are
         // switched one at a time, because each of the two routes then syncs the offsets of the topics that it copies.
         let has_switched = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
         let opposite =
             topology.opposite_routes(settings).filter(|&(other, _)| !has_switched(name) && !has_switched(other));
+        let opposite = opposite.filter(|&(other, _)| state.rolling_partner(name) != Some(other));
         let copies_of_target = opposite.flat_map(|(_, other)| other.sources.keys().cloned()).collect();
         let may_consume_at_target = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
         Some(Self {
@@ -113,20 +134,79 @@ impl View {
             route_group: settings.group.clone(),
             filter: settings.groups.clone(),
             other_filters,
+            groups_at_target: route.groups_at_target.clone(),
+            is_running: !may_consume_at_target,
+            is_starting: has_new_topics && !route.paused,
+            deletes: state.keeps_target_state() && !may_consume_at_target,
             rewinds: settings.options.rewind_groups && !may_consume_at_target,
             mm2_checkpoints: settings.options.mm2_checkpoints,
             has_offset_syncs: settings.engine == Engine::Batches,
             recreated: recreated.map(|(name, topic)| (name.clone(), topic.clone())).collect(),
-            topics: copied.into_iter().map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
+            sources: copied.iter().map(|&(name, topic)| (topic.target.clone(), name.clone())).collect(),
+            topics: copied.iter().filter_map(|&(name, topic)| Some((name.clone(), SyncedTopic::of(topic)?))).collect(),
             shared: shared_targets(state, links),
-            batch_filters: state.late_copies_of(name),
+            flows: Flows::of(state, name),
             copies_of_target,
         })
     }
 
+    /// Whether offsets still go in the directions that this view has.
+    pub fn is_current(&self, state: &State, incarnation: &Incarnation) -> bool {
+        let is_given_up = |(topic, row): (&TopicName, &Topic)| {
+            self.topics.contains_key(topic) && !syncs_topic(state, &self.route, topic, row)
+        };
+        current_route(state, incarnation).is_some_and(|route| route.groups_at_target == self.groups_at_target)
+            && (state.revision() == self.revision || !state.topics_of(&self.route).any(is_given_up))
+    }
+
+    pub fn cluster(&self, side: Side) -> &ClusterName {
+        match side {
+            Side::Source => &self.source.name,
+            Side::Target => &self.target.name,
+        }
+    }
+
+    pub fn home(&self, group: &str) -> Side {
+        if self.groups_at_target.contains_key(group) { Side::Target } else { Side::Source }
+    }
+
+    fn topic(&self, side: Side, name: &TopicName) -> Option<&SyncedTopic> {
+        self.topics.get(if side == Side::Source { name } else { self.sources.get(name)? })
+    }
+
+    pub fn has_topic(&self, side: Side, name: &TopicName) -> bool {
+        self.topic(side, name).is_some()
+    }
+
+    pub fn topic_id(&self, side: Side, name: &TopicName) -> TopicId {
+        self.topic(side, name).map_or(TopicId::NONE, |topic| topic.ids[side as usize])
+    }
+
+    /// What a partition of this cluster is called at the other one.
+    pub fn counterpart(&self, side: Side, partition: &TopicPartition) -> Option<TopicPartition> {
+        let topic = match side {
+            Side::Source => &self.topics.get(&partition.topic)?.target,
+            Side::Target => self.sources.get(&partition.topic)?,
+        };
+        Some(TopicPartition::new(topic.clone(), partition.partition))
+    }
+
+    pub fn is_beyond_copy(&self, target: &TopicPartition) -> bool {
+        self.topic(Side::Target, &target.topic).is_some_and(|topic| target.partition.0 >= topic.partitions)
+    }
+
+    /// Whether a group with an offset in this partition should have one at the other cluster, too. Applications are at
+    /// home in both clusters if independent routes run in both directions.
+    pub fn is_plain(&self, side: Side, partition: &TopicPartition) -> bool {
+        self.copies_of_target.is_empty()
+            && self.topic(side, &partition.topic).is_some_and(|topic| {
+                topic.is_intact && partition.partition.0 < topic.partitions && !self.shared.contains_key(&topic.target)
+            })
+    }
+
     /// The target of a copied partition.
     pub fn at_target(&self, source: &TopicPartition) -> TopicPartition {
-        TopicPartition::new(self.topics[&source.topic].clone(), source.partition)
+        TopicPartition::new(self.topics[&source.topic].target.clone(), source.partition)
     }
 
     pub fn other_writers(&self, target: &TopicPartition) -> &[OtherWriter] {
@@ -146,6 +226,23 @@ impl View {
         }
         sources
     }
+}
+
+impl SyncedTopic {
+    fn of(topic: &Topic) -> Option<Self> {
+        let facts = topic.facts?;
+        Some(Self {
+            target: topic.target.clone(),
+            ids: [facts.source_topic_id, facts.target_topic_id],
+            partitions: facts.partitions,
+            is_intact: topic.waiting.is_none() && !topic.follows_deleted_topic,
+        })
+    }
+}
+
+/// Whether a route syncs the groups of one of its topics. In a rolling switch, the forward route does that alone.
+pub(crate) fn syncs_topic(state: &State, route: &RouteName, name: &TopicName, topic: &Topic) -> bool {
+    !topic.leaving && !topic.switched && state.rolling_role(route, name) != Some(RollingRole::Reverse)
 }
 
 /// Returns the route, or `None` if it is being removed, was switched, or was replaced by a route with the same name.

@@ -1,0 +1,211 @@
+//! What the leader remembers about each group from one sync to the next. Pure.
+//!
+//! Kafka does not tell who has committed an offset. So the leader keeps the last offsets that were equivalent in both
+//! clusters, and a difference shows a commit by someone else. They outlast a `route update`, but no election.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::time::{Duration, Instant};
+
+use common::ids::TopicPartition;
+use common::offsets::NextOffset;
+use common::reason::Side;
+use kafka::client::admin::GroupType;
+use kafka::client::offsets::GroupOffset;
+
+use super::status::Position;
+
+/// How long a group without members must not commit before it counts as stopped: at least one sync, and at most a little
+/// more than the default of `auto.commit.interval.ms`.
+const QUIET_MIN: Duration = Duration::from_secs(2);
+const QUIET_MAX: Duration = Duration::from_millis(5_500);
+/// Commits that are further apart are no sign of a running consumer.
+const COMMIT_GAP_MAX: Duration = Duration::from_secs(10);
+
+pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
+
+/// The groups of a route's last sync.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    pub groups: BTreeMap<String, GroupMemory>,
+    pub has_synced: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct GroupMemory {
+    pub group_type: GroupType,
+    home: Side,
+    pub synced: SyncedOffsets,
+    /// A commit at the standby that has failed, and may have been applied.
+    pub unconfirmed: Offsets,
+    /// Indexed by `Side`, as of the last ListGroups response.
+    pub has_members: [bool; 2],
+    /// Whether it has had members at the standby since the route last changed its offsets there.
+    pub has_run_at_standby: bool,
+    /// Whether it has committed at home since someone else began to use it at the standby.
+    pub has_conflict: bool,
+    /// See `CommitPlan::doubted`.
+    pub doubted: BTreeSet<TopicPartition>,
+    /// The offsets of the standby before which an operator has given up the records of other producers.
+    pub passed: BTreeMap<TopicPartition, i64>,
+    /// From when on the offsets that only the standby has may be deleted.
+    pub deletion_due: Option<Instant>,
+    pub recommitted_at: Option<Instant>,
+    pub activity: Activity,
+}
+
+/// The last offsets that were equivalent, by the names of the partitions in each cluster.
+#[derive(Debug, Default)]
+pub(super) struct SyncedOffsets {
+    pub at_home: Offsets,
+    pub at_standby: Offsets,
+}
+
+/// Who has committed an offset at the standby.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Author {
+    /// The route, or the group itself while that cluster was its home.
+    Known,
+    Other,
+    Unknown,
+}
+
+/// Finds consumers that commit without being members, as after `assign()`.
+#[derive(Debug)]
+pub(super) struct Activity {
+    /// The sum of the offsets at home, and whether the group had members then.
+    last: Option<(i64, bool)>,
+    committed_at: Option<Instant>,
+    quiet_at: Instant,
+}
+
+impl Memory {
+    /// Takes a group out for one sync. If its home has changed, the two clusters exchange their roles.
+    pub fn take(&mut self, name: &str, home: Side, now: Instant) -> GroupMemory {
+        match self.groups.remove(name) {
+            Some(known) if known.home == home => known,
+            Some(GroupMemory { mut synced, has_members, .. }) => {
+                mem::swap(&mut synced.at_home, &mut synced.at_standby);
+                GroupMemory { synced, has_members, ..GroupMemory::new(home, now) }
+            }
+            None if self.has_synced => GroupMemory::new(home, now + QUIET_MIN),
+            None => GroupMemory::new(home, now + QUIET_MAX),
+        }
+    }
+}
+
+impl GroupMemory {
+    fn new(home: Side, quiet_at: Instant) -> Self {
+        Self {
+            group_type: GroupType::Consumer,
+            home,
+            synced: SyncedOffsets::default(),
+            unconfirmed: Offsets::new(),
+            has_members: [false; 2],
+            has_run_at_standby: false,
+            has_conflict: false,
+            doubted: BTreeSet::new(),
+            passed: BTreeMap::new(),
+            deletion_due: None,
+            recommitted_at: None,
+            activity: Activity { last: None, committed_at: None, quiet_at },
+        }
+    }
+
+    /// Takes the offsets that the standby has now.
+    pub fn on_standby_offsets(&mut self, current: &Offsets) {
+        let next_offset = |partition: &TopicPartition| current.get(partition).map(|offset| offset.next_offset);
+        for (partition, offset) in &self.unconfirmed {
+            if next_offset(partition) == Some(offset.next_offset) {
+                self.synced.at_standby.insert(partition.clone(), offset.clone());
+            }
+        }
+        self.passed.retain(|partition, _| current.contains_key(partition));
+    }
+}
+
+impl SyncedOffsets {
+    /// Notes that these offsets of the standby stand for their positions.
+    pub fn record(&mut self, positions: &[Position], at_standby: &Offsets) {
+        for position in positions {
+            let Some(offset) = at_standby.get(&position.target) else { continue };
+            let next_offset = NextOffset(position.next_at_source);
+            let at_home = GroupOffset { next_offset, leader_epoch: None, metadata: position.metadata.clone() };
+            self.at_home.insert(position.source.clone(), at_home);
+            self.at_standby.insert(position.target.clone(), offset.clone());
+        }
+    }
+
+    pub fn author(&self, partition: &TopicPartition, current: &GroupOffset) -> Author {
+        match self.at_standby.get(partition) {
+            Some(synced) if synced.next_offset == current.next_offset => Author::Known,
+            Some(_) => Author::Other,
+            None => Author::Unknown,
+        }
+    }
+
+    pub fn home_offset(&self, position: &Position) -> Option<i64> {
+        self.at_home.get(&position.source).map(|offset| offset.next_offset.0)
+    }
+}
+
+impl Activity {
+    /// The members must have been listed before the offsets were read.
+    pub fn update(&mut self, offsets: impl IntoIterator<Item = i64>, has_members: bool, now: Instant) {
+        let sum = offsets.into_iter().fold(0, i64::wrapping_add);
+        let last = self.last.replace((sum, has_members));
+        if has_members {
+            self.committed_at = None;
+            self.quiet_at = now;
+        } else if last.is_some_and(|(last_sum, had_members)| last_sum != sum && !had_members) {
+            let gap = self.committed_at.map(|at| now - at).filter(|gap| *gap <= COMMIT_GAP_MAX).unwrap_or_default();
+            self.committed_at = Some(now);
+            self.quiet_at = self.quiet_at.max(now + (gap * 3 / 2).clamp(QUIET_MIN, QUIET_MAX));
+        }
+    }
+
+    pub fn is_quiet(&self, now: Instant) -> bool {
+        now >= self.quiet_at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a new leader takes the group for stopped at each of these syncs, which are two seconds apart.
+    fn quiet<const N: usize>(syncs: [(i64, bool); N]) -> [bool; N] {
+        let mut now = Instant::now();
+        let mut activity = Memory::default().take("g", Side::Source, now).activity;
+        syncs.map(|(offset, has_members)| {
+            activity.update([offset], has_members, now);
+            let is_quiet = activity.is_quiet(now);
+            now += Duration::from_secs(2);
+            is_quiet
+        })
+    }
+
+    #[test]
+    fn the_last_commit_of_a_member_delays_nothing() {
+        assert!(quiet([(1, true), (2, false)])[1]);
+    }
+
+    #[test]
+    fn a_consumer_without_membership_runs_until_a_commit_is_overdue() {
+        let found = quiet([1, 2, 2, 3, 3, 3, 4, 4, 4, 4].map(|offset| (offset, false)));
+        assert_eq!(found.iter().position(|is_quiet| *is_quiet), Some(9));
+    }
+
+    #[test]
+    fn after_a_move_the_last_commit_at_the_old_home_is_known() {
+        let position = Position::translated(70, 50);
+        let offset = |next| GroupOffset { next_offset: NextOffset(next), leader_epoch: None, metadata: String::new() };
+        let mut memory = Memory::default();
+        let mut group = memory.take("g", Side::Source, Instant::now());
+        group.synced.record(std::slice::from_ref(&position), &[(position.target.clone(), offset(50))].into());
+        memory.groups.insert("g".to_owned(), group);
+        let moved = memory.take("g", Side::Target, Instant::now());
+        let authors = [70, 50].map(|next| moved.synced.author(&position.source, &offset(next)));
+        assert_eq!(authors, [Author::Known, Author::Other]);
+    }
+}
