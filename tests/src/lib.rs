@@ -50,6 +50,7 @@ pub mod replicated_cluster;
 pub mod rolling;
 pub mod schema_registry;
 pub mod scratch;
+pub mod sites;
 pub mod three_brokers;
 pub mod tiered_storage;
 pub mod wait;

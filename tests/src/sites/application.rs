@@ -1,0 +1,215 @@
+//! Producers and members of consumer groups that run at one cluster until they are stopped. They do not use the proxies.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
+use rdkafka::message::Message;
+use rdkafka::{Offset, TopicPartitionList};
+
+use super::journal::{Difference, records};
+use super::{Side, Sites};
+use crate::fleet::TIMEOUT;
+use crate::jars::Jars;
+use crate::java::Program;
+use crate::produce::Producer;
+use crate::{admin, wait};
+
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
+const RECORDS_PER_SEND: usize = 6;
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+const COMMIT_INTERVAL: Duration = Duration::from_millis(500);
+
+static LINE_PRODUCER: LazyLock<Program> =
+    LazyLock::new(|| Program::compile(Jars::Kafka, "LineProducer", include_str!("../../java/LineProducer.java")));
+
+/// The kinds of producers. All but `Java` use librdkafka.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Client {
+    Idempotent,
+    WithoutProducerId,
+    /// Aborts every second transaction. Its transactional id is the name of its topic.
+    Transactional,
+    Java,
+}
+
+/// Stops when dropped.
+pub struct Application {
+    name: String,
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// What an application has written or read.
+#[derive(Default)]
+pub struct Progress {
+    pub ids: Vec<String>,
+    /// The longest time between two records.
+    pub gap_max: Duration,
+    last_record_at: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Shared {
+    has_joined: AtomicBool,
+    must_stop: AtomicBool,
+    progress: Mutex<Progress>,
+}
+
+/// Returns when the records with these ids are acknowledged.
+type Sender = Box<dyn FnMut(&[String])>;
+
+impl Sites {
+    /// Returns after the first acknowledgement.
+    #[track_caller]
+    pub fn start_producer(&self, side: Side, topic: &str, client: Client) -> Application {
+        let bootstrap = self.bootstrap(side).to_owned();
+        let name = self.topic_at(side, topic);
+        let partitions = self.admin(side).partitions(&name);
+        let journal = self.journal.clone();
+        let topic = topic.to_owned();
+        let producer = Application::spawn(format!("producer of {topic} at {side}"), move |shared| {
+            let mut send = client.connect(&bootstrap, name, partitions);
+            while !shared.must_stop.load(Ordering::Relaxed) {
+                let ids = journal.new_ids(side.name(), RECORDS_PER_SEND);
+                send(&ids);
+                journal.acknowledge(&topic, &ids);
+                shared.progress().add(ids);
+                wait::pass(SEND_INTERVAL);
+            }
+        });
+        producer.wait_for_more_than(0);
+        producer
+    }
+
+    /// Returns when the member has its partitions. Its client id is `GROUP-client`.
+    #[track_caller]
+    pub fn start_member(&self, side: Side, group: &str, topic: &str) -> Application {
+        let mut config = admin::client_config(self.bootstrap(side));
+        config.set("group.id", group).set("client.id", format!("{group}-client"));
+        config.set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
+        config.set("isolation.level", "read_committed");
+        let consumer: BaseConsumer = config.create().expect("create a consumer");
+        let topic = self.topic_at(side, topic);
+        let member = Application::spawn(format!("member of {group} at {side}"), move |shared| {
+            consume(&consumer, &topic, shared)
+        });
+        member.wait_until("has joined", || member.shared.has_joined.load(Ordering::Relaxed));
+        member
+    }
+}
+
+impl Application {
+    fn spawn(name: String, run: impl FnOnce(&Shared) + Send + 'static) -> Self {
+        let shared = Arc::new(Shared::default());
+        Self { name, shared: shared.clone(), thread: Some(thread::spawn(move || run(&shared))) }
+    }
+
+    /// The number of records so far.
+    pub fn count(&self) -> usize {
+        self.shared.progress().ids.len()
+    }
+
+    #[track_caller]
+    pub fn wait_for_more_than(&self, count: usize) {
+        self.wait_until(&format!("has more than {count} records"), || self.count() > count);
+    }
+
+    #[track_caller]
+    pub fn wait_for(&self, ids: &[String]) {
+        let what = format!("has {} records, up to {:?}", ids.len(), ids.last());
+        self.wait_until(&what, || Difference::between(ids, &self.shared.progress().ids).missing.is_empty());
+    }
+
+    /// A member commits what it has read, and leaves its group.
+    #[track_caller]
+    pub fn stop(mut self) -> Progress {
+        assert!(self.join().is_ok(), "the {} has failed", self.name);
+        std::mem::take(&mut *self.shared.progress())
+    }
+
+    #[track_caller]
+    fn wait_until(&self, what: &str, is_done: impl Fn() -> bool) {
+        wait::until_true(&format!("the {} {what}", self.name), TIMEOUT, || {
+            assert!(!self.thread.as_ref().is_some_and(JoinHandle::is_finished), "the {} has failed", self.name);
+            is_done()
+        });
+    }
+
+    fn join(&mut self) -> thread::Result<()> {
+        self.shared.must_stop.store(true, Ordering::Relaxed);
+        self.thread.take().map_or(Ok(()), JoinHandle::join)
+    }
+}
+
+impl Drop for Application {
+    fn drop(&mut self) {
+        assert!(self.join().is_ok() || thread::panicking(), "the {} has failed", self.name);
+    }
+}
+
+impl Shared {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Progress {
+    fn add(&mut self, ids: impl IntoIterator<Item = String>) {
+        if let Some(previous) = self.last_record_at {
+            self.gap_max = self.gap_max.max(previous.elapsed());
+        }
+        self.last_record_at = Some(Instant::now());
+        self.ids.extend(ids);
+    }
+}
+
+impl Client {
+    fn connect(self, bootstrap: &str, topic: String, partitions: i32) -> Sender {
+        match self {
+            Self::Idempotent | Self::WithoutProducerId => {
+                let is_idempotent = (self == Self::Idempotent).to_string();
+                let producer = Producer::with(bootstrap, &[("enable.idempotence", &is_idempotent)]);
+                Box::new(move |ids: &[String]| producer.send_all(&topic, &records(ids, partitions)))
+            }
+            Self::Transactional => {
+                let producer = Producer::transactional(bootstrap, &topic);
+                let aborted = records(&vec!["aborted".to_owned(); RECORDS_PER_SEND], partitions);
+                Box::new(move |ids: &[String]| {
+                    producer.try_transaction(&topic, &aborted, false).expect("abort a transaction");
+                    producer.try_transaction(&topic, &records(ids, partitions), true).expect("commit a transaction");
+                })
+            }
+            Self::Java => {
+                let mut producer = LINE_PRODUCER.start(&[bootstrap, &topic]);
+                Box::new(move |ids: &[String]| producer.request(&ids.join(" "), "acknowledged"))
+            }
+        }
+    }
+}
+
+/// Commits by hand, because a consumer that closes can store the offsets of records that it has not returned.
+fn consume(consumer: &BaseConsumer, topic: &str, shared: &Shared) {
+    consumer.subscribe(&[topic]).expect("subscribe");
+    while !shared.must_stop.load(Ordering::Relaxed) {
+        let started = Instant::now();
+        let mut positions = BTreeMap::new();
+        while started.elapsed() < COMMIT_INTERVAL && !shared.must_stop.load(Ordering::Relaxed) {
+            if let Some(Ok(message)) = consumer.poll(POLL_TIMEOUT) {
+                positions.insert(message.partition(), message.offset() + 1);
+                shared.progress().add([String::from_utf8_lossy(message.payload().unwrap_or_default()).into_owned()]);
+            }
+        }
+        let mut offsets = TopicPartitionList::new();
+        for (partition, offset) in positions {
+            offsets.add_partition_offset(topic, partition, Offset::Offset(offset)).expect("a valid offset");
+        }
+        if offsets.count() > 0 {
+            consumer.commit(&offsets, CommitMode::Sync).expect("commit offsets");
+        }
+        shared.has_joined.store(consumer.assignment().is_ok_and(|assigned| assigned.count() > 0), Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,89 @@
+//! The records of applications, and which of them are acknowledged. The id of a record, such as `west-17`, names the cluster
+//! that it was written to. Its key, value and headers follow from the id.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::contents::Record;
+use crate::produce::NewRecord;
+
+#[derive(Default)]
+pub(super) struct Journal {
+    next_number: AtomicU64,
+    /// By topic.
+    acknowledged: Mutex<BTreeMap<String, Vec<String>>>,
+}
+
+impl Journal {
+    pub fn new_ids(&self, origin: &str, count: usize) -> Vec<String> {
+        (0..count).map(|_| format!("{origin}-{}", self.next_number.fetch_add(1, Ordering::Relaxed))).collect()
+    }
+
+    pub fn acknowledge(&self, topic: &str, ids: &[String]) {
+        self.lock().entry(topic.to_owned()).or_default().extend_from_slice(ids);
+    }
+
+    pub fn acknowledged(&self, topic: &str) -> Vec<String> {
+        self.lock().get(topic).cloned().unwrap_or_default()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<String>>> {
+        self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Records for the partitions in turn.
+pub(super) fn records(ids: &[String], partitions: i32) -> Vec<NewRecord> {
+    ids.iter().zip((0..partitions).cycle()).map(|(id, partition)| record(id, partition)).collect()
+}
+
+fn record(id: &str, partition: i32) -> NewRecord {
+    let headers = vec![("trace".to_owned(), Some(id.into())), ("trace".to_owned(), None)];
+    NewRecord { headers, ..NewRecord::new(partition, id, id) }
+}
+
+/// # Panics
+/// If the record has changed.
+pub(super) fn id_of(found: &Record) -> String {
+    let id = String::from_utf8_lossy(found.value.as_deref().unwrap_or_default()).into_owned();
+    let written = record(&id, found.partition);
+    assert!(found.key == written.key && found.headers == written.headers, "record {id} has changed: {found:?}");
+    id
+}
+
+/// How the ids that somebody has read differ from the expected ones.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Difference {
+    pub missing: Vec<String>,
+    pub repeated: Vec<String>,
+    pub unexpected: Vec<String>,
+}
+
+impl Difference {
+    pub fn between(expected: &[String], found: &[String]) -> Self {
+        let known = BTreeSet::from_iter(expected);
+        let mut seen = BTreeSet::new();
+        let repeated = found.iter().filter(|id| !seen.insert(*id)).cloned().collect();
+        Self {
+            repeated,
+            missing: expected.iter().filter(|id| !seen.contains(id)).cloned().collect(),
+            unexpected: found.iter().filter(|id| !known.contains(id)).cloned().collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ids(text: &str) -> Vec<String> {
+        text.split(' ').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_repeated_record_does_not_hide_a_missing_one() {
+        let expected = Difference { missing: ids("b"), repeated: ids("a"), unexpected: ids("x") };
+        assert_eq!(Difference::between(&ids("a b c"), &ids("c a a x")), expected);
+    }
+}
