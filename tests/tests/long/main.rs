@@ -29,6 +29,7 @@ mod old_brokers;
 mod other_targets;
 mod previous_release;
 mod rebuilt_cluster;
+mod rolling;
 mod schema_evolution;
 mod stalls;
 mod three_brokers;
