@@ -62,6 +62,17 @@ named_enums! {
         Failing = "failing",
     }
 
+    /// What a request to move a consumer group has done.
+    MoveState {
+        Moved = "moved",
+        Repaired = "repaired",
+        Unchanged = "unchanged",
+        Ready = "ready",
+        Waiting = "waiting",
+        Refused = "refused",
+        Unknown = "unknown",
+    }
+
     /// The offsets of a partition whose route keeps them identical.
     OffsetsState {
         Identical = "identical",

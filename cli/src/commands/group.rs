@@ -1,4 +1,4 @@
-//! `replisome group …`: consumer groups whose offsets routes keep at their targets.
+//! `replisome group …`: consumer groups whose offsets routes keep in both their clusters.
 
 use std::time::{Duration, Instant};
 
@@ -8,6 +8,7 @@ use proto::v1::{Group, GroupOffset, ListGroupsRequest};
 use serde::Serialize;
 use tokio::time::sleep;
 
+use super::group_move::{self, MoveArgs};
 use crate::client::{Fleet, FleetArgs};
 use crate::output::failure::Failure;
 use crate::output::print::{self, Column, Row};
@@ -17,7 +18,7 @@ use crate::output::units;
 const FIRST_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Show consumer groups whose offsets are kept at the target of a route
+/// Show and move consumer groups whose offsets a route syncs
 ///
 /// `replisome route add --groups` and `route update --groups` select them.
 #[derive(clap::Args)]
@@ -45,6 +46,11 @@ enum Verb {
         /// The group
         group: String,
     },
+    /// Move groups to the other cluster of a route, or back
+    ///
+    /// Stop the consumers, run this, and start them at the new home. Offsets then go from there to the other cluster.
+    /// With the present home for both --to and --offsets-from, it discards what others have committed at the other cluster.
+    Move(MoveArgs),
 }
 
 impl GroupCommand {
@@ -53,6 +59,7 @@ impl GroupCommand {
         match self.verb {
             Verb::List { route } => self.fleet.run(async |fleet| list(fleet, route).await),
             Verb::Describe { route, group } => self.fleet.run(async |fleet| describe(fleet, route, group).await),
+            Verb::Move(args) => group_move::run(self.fleet, &args),
         }
     }
 }
@@ -65,6 +72,11 @@ struct GroupRow {
     #[serde(rename = "type")]
     group_type: String,
     state: String,
+    /// The cluster at which its consumers belong. Older leaders name none.
+    home: Option<String>,
+    has_members_at_source: bool,
+    has_members_at_target: bool,
+    remedy: Option<String>,
     /// The seconds of committed work that a failover would repeat.
     age_seconds: Option<f64>,
     trouble: Option<String>,
@@ -90,7 +102,8 @@ struct OffsetRow {
 }
 
 impl From<Group> for GroupRow {
-    fn from(Group { route, name, state, trouble, offsets, left_out, group_type, age_seconds, .. }: Group) -> Self {
+    fn from(group: Group) -> Self {
+        let Group { route, name, state, trouble, offsets, left_out, group_type, age_seconds, .. } = group;
         // Older leaders list only consumer groups.
         let group_type = units::given(group_type).unwrap_or_else(|| "consumer".to_owned());
         let missing_records = offsets.iter().map(|offset| offset.missing_records).sum();
@@ -100,6 +113,10 @@ impl From<Group> for GroupRow {
             group: name,
             group_type,
             state,
+            home: units::given(group.home),
+            has_members_at_source: group.has_members_at_source,
+            has_members_at_target: group.has_members_at_target,
+            remedy: units::given(group.remedy),
             age_seconds,
             trouble: units::given(trouble),
             missing_records,
@@ -120,6 +137,7 @@ impl From<GroupOffset> for OffsetRow {
             stored_offset,
             missing_records,
             repeats,
+            ..
         } = offset;
         let repeats = units::given(repeats);
         Self { topic, partition, target_topic, source_offset, target_offset, stored_offset, missing_records, repeats }
@@ -131,6 +149,7 @@ impl Row for GroupRow {
         Column::text("ROUTE"),
         Column::text("GROUP"),
         Column::text("STATE"),
+        Column::text("HOME"),
         Column::number("PARTITIONS"),
         Column::number("AGE"),
         Column::prose("TROUBLE"),
@@ -141,6 +160,7 @@ impl Row for GroupRow {
             self.route.clone(),
             self.group.clone(),
             self.state.clone(),
+            self.home.clone().unwrap_or_default(),
             self.offsets.len().to_string(),
             units::behind(self.age_seconds),
             self.trouble.clone().unwrap_or_default(),
@@ -163,7 +183,7 @@ impl Row for OffsetRow {
         vec![
             self.topic.clone(),
             self.partition.to_string(),
-            self.source_offset.to_string(),
+            if self.source_offset < 0 { String::new() } else { self.source_offset.to_string() },
             self.target_offset.map(|offset| offset.to_string()).unwrap_or_default(),
             self.stored_offset.map(|offset| offset.to_string()).unwrap_or_default(),
             self.missing_records.to_string(),
@@ -210,8 +230,10 @@ async fn describe(fleet: Fleet, route: RouteName, group: String) -> Result<(), F
             ("Group", row.group.clone()),
             ("Type", row.group_type.clone()),
             ("State", row.state.clone()),
+            ("Home", row.home.clone().unwrap_or_default()),
             ("Age", units::behind(row.age_seconds)),
             ("Trouble", row.trouble.clone().unwrap_or_default()),
+            ("Remedy", row.remedy.clone().unwrap_or_default()),
             ("Not copied", row.left_out.join(", ")),
         ]);
         print::page_above(page, &row.offsets)

@@ -14,6 +14,7 @@ pub mod console;
 pub mod controller;
 pub mod event;
 pub mod group;
+mod group_move;
 pub mod import;
 pub mod man_pages;
 pub mod offset;

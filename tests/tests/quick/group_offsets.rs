@@ -93,6 +93,46 @@ fn groups_that_are_used_at_the_target_are_left_alone() {
 }
 
 #[test]
+fn the_offsets_of_a_group_follow_its_home() {
+    let (source, target) = shared();
+    let [west, east] = [source, target].map(|cluster| Admin::new(cluster.bootstrap()));
+    let topic = "homes-orders";
+    west.create_topic(topic, 1, &[]);
+    Producer::new(source.bootstrap()).send_all(topic, &records("order", 110));
+    west.delete_records(topic, 0, 10);
+    let groups = ["homes-moved", "homes-reset", "homes-deleted", "homes-drill"].map(str::to_owned);
+    let [moved, reset, deleted, drill] = &groups;
+    groups.iter().for_each(|group| west.commit(group, topic, 0, 50, ""));
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("homes", source, target, &["--include", topic, "--groups", "homes-.*"]);
+    wait_for_state(&fleet, &groups, "synced");
+    let offset = |admin: &Admin, group: &str| admin.committed(group, topic).get(&0).map(|committed| committed.offset);
+    let move_to = |group: &str, to: &str| fleet.cli(&["group", "move", group, "--route", "homes", "--to", to]);
+
+    west.commit(reset, topic, 0, 30, "");
+    west.delete_group(deleted);
+    east.commit(drill, topic, 0, 90, "");
+    west.commit(drill, topic, 0, 60, "");
+    move_to(moved, "north").expect(2, &["--to north", "west or east"]);
+    move_to("homes-unknown", "east").expect(3, &["no committed offset"]);
+    move_to(drill, "east").expect(4, &["60 at west", "90 at east", "--offsets-from"]);
+    fleet.follow_remedy("group move homes-drill --route homes --to west --offsets-from west");
+    assert_eq!(offset(&east, drill), Some(50));
+    assert_eq!(offset(&east, reset), Some(20));
+
+    for expected in ["its offsets are exact", "already"] {
+        let output = move_to(moved, "east");
+        assert!(output.stdout.contains(expected), "{output}");
+    }
+    east.commit(moved, topic, 0, 70, "");
+    wait::until_true("its offset goes back", TIMEOUT, || offset(&west, moved) == Some(80));
+    fleet.wait_for_codes(&[]);
+    move_to(moved, "west").expect(0, &[]);
+    assert_eq!(fleet.json(&["group", "describe", "--route", "homes", moved])["home"], "west");
+    wait::until_true("the deletion follows", TIMEOUT, || offset(&east, deleted).is_none());
+}
+
+#[test]
 fn renamed_topics_do_not_come_back() {
     let (source, target) = shared();
     let admins = [source, target].map(|cluster| Admin::new(cluster.bootstrap()));

@@ -92,7 +92,7 @@ impl Reads {
     pub async fn groups(&self, route: &str, window: Window) -> Result<(Part<Group>, Option<String>), Failure> {
         let (skip, limit) = (window.skip, window.limit);
         let request =
-            ListGroupsRequest { route: route.to_owned(), group: String::new(), skip, limit, without_offsets: true };
+            ListGroupsRequest { route: route.to_owned(), skip, limit, without_offsets: true, ..Default::default() };
         let mut reply = self.fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await).await?;
         Ok((window.returned(reply.groups, reply.total), reply.unread.remove(route)))
     }

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted_with, listed};
+use common::reason::Side;
 use common::states;
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 use tokio::time::Instant;
 
 use crate::api::base::errors::ApiError;
+use crate::api::base::group_homes::Homes;
 use crate::api::base::page::Page;
 use crate::api::base::{Api, lookup, parse};
 use crate::leader::groups::{GroupState, GroupStatus, Position, RereadReason, SyncResult, other_copies};
@@ -18,29 +20,42 @@ use crate::state::State;
 pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
     let wanted: Option<RouteName> = parse::filter(&asked.route)?;
     let leading = api.confirmed().await?;
-    let keeping: Vec<RouteName> = {
-        let state = leading.handle.state();
-        if let Some(route) = &wanted {
-            lookup::route(&state, route)?;
-        }
-        keepers(&state).filter(|name| wanted.as_ref().is_none_or(|wanted| wanted == *name)).cloned().collect()
-    };
-    let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
+    let syncs = leading.handle.groups();
+    let state = leading.handle.state();
+    if let Some(route) = &wanted {
+        lookup::route(&state, route)?;
+    }
+    let mut reply = v1::ListGroupsReply::default();
     let mut page = Page::new(asked.skip, asked.limit);
-    let now = Instant::now();
-    for route in keeping {
-        let sync = all.remove(&route).unwrap_or_default();
-        let groups = sync.groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
-        let groups = groups.filter(|_| page.takes_next());
-        reply.groups.extend(groups.map(|group| row(&route, group, &sync, now, asked.without_offsets)));
-        let SyncResult { started_at, list_error, failure, .. } = sync;
-        reply.age_ms =
-            started_at.filter(|_| wanted.is_some()).map(|started_at| started_at.elapsed().as_millis() as u64);
+    let not_started = SyncResult::default();
+    let mut lists = Vec::new();
+    for route in keepers(&state) {
+        let partner = state.rolling_partner(route);
+        let is_wanted_by_partner =
+            asked.for_switch && state.routes()[route].rolling.is_some() && partner == wanted.as_ref();
+        if wanted.as_ref().is_none_or(|wanted| wanted == route) || is_wanted_by_partner {
+            let homes = Homes::of(&state, &syncs, route).expect("the table has the route");
+            let sync = syncs.get(route).unwrap_or(&not_started);
+            lists.push(List {
+                route: wanted.as_ref().unwrap_or(route),
+                homes,
+                sync,
+                without_offsets: asked.without_offsets,
+            });
+        }
+    }
+    for list in &lists {
+        let groups = list.sync.groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
+        let groups = groups.filter(|group| list.has(group) && page.takes_next());
+        reply.groups.extend(groups.map(|group| list.row(group)));
+        let SyncResult { started_at, list_error, failure, .. } = list.sync;
+        if wanted.is_some() {
+            reply.age_ms = reply.age_ms.max(started_at.map(|started_at| started_at.elapsed().as_millis() as u64));
+        }
         reply.is_starting |= started_at.is_none() && failure.is_none();
         let not_yet = || started_at.is_none().then(|| "the leader has not read them yet".to_owned());
-        reply.unread.extend(
-            failure.or(list_error).map(|error| error.to_string()).or_else(not_yet).map(|why| (route.to_string(), why)),
-        );
+        let why = failure.as_ref().or(list_error.as_ref()).map(ToString::to_string).or_else(not_yet);
+        reply.unread.extend(why.map(|why| (list.route.to_string(), why)));
     }
     Ok(v1::ListGroupsReply { total: page.total, ..reply })
 }
@@ -102,23 +117,66 @@ pub fn state(group: &GroupStatus, failure: Option<&Error>) -> &'static str {
     state.name()
 }
 
-fn row(route: &RouteName, group: &GroupStatus, sync: &SyncResult, now: Instant, without_offsets: bool) -> v1::Group {
-    let failure = sync.failure.as_ref();
-    let left_out: Vec<String> = group.uncopied_topics.iter().map(ToString::to_string).collect();
-    let trouble = match (failure, &group.state) {
-        (Some(error), _) | (None, GroupState::Failing(error)) => error.to_string(),
-        (None, GroupState::Incomplete) => lacking(group.missing(), &left_out),
-        (None, GroupState::Copying) => waiting(group),
-        (None, GroupState::Synced) => {
-            let repeats = group.positions.iter().find_map(|position| position.reread_reason.as_ref());
-            repeats.map(|why| format!("can read records again: {why}")).unwrap_or_default()
+/// The groups that the route of `homes` syncs, as rows of `route`: that one, or its partner in a rolling switch.
+struct List<'a> {
+    route: &'a RouteName,
+    homes: Homes<'a>,
+    sync: &'a SyncResult,
+    without_offsets: bool,
+}
+
+impl List<'_> {
+    /// The side of the syncing route that the rows call the source.
+    fn source(&self) -> Side {
+        if self.route == self.homes.name { Side::Source } else { Side::Target }
+    }
+
+    /// The partner copies only the rolling topics.
+    fn covers(&self, group: &GroupStatus, position: &Position) -> bool {
+        let topic = &position.at(group.home, Side::Source).topic;
+        self.source() == Side::Source
+            || self.homes.route.rolling.as_ref().is_some_and(|rolling| rolling.topics.contains(topic))
+    }
+
+    fn has(&self, group: &GroupStatus) -> bool {
+        group.positions.is_empty() || group.positions.iter().any(|position| self.covers(group, position))
+    }
+
+    fn row(&self, group: &GroupStatus) -> v1::Group {
+        let failure = self.sync.failure.as_ref();
+        let left_out: Vec<String> = group.uncopied_topics.iter().map(ToString::to_string).collect();
+        let positions = Vec::from_iter(group.positions.iter().filter(|position| self.covers(group, position)));
+        let offset = if group.home == self.source() { offset_from_source } else { offset_from_target };
+        let remedy = if group.has_diverged() {
+            self.homes.remedy_if_diverged(group)
+        } else if group.is_held() {
+            self.homes.remedy_if_held(group)
+        } else {
+            String::new()
+        };
+        v1::Group {
+            route: self.route.to_string(),
+            name: group.name.clone(),
+            state: state(group, failure).to_owned(),
+            trouble: failure.map_or_else(|| trouble(group, &left_out), ToString::to_string),
+            partitions: positions.len() as u32,
+            offsets: if self.without_offsets { Vec::new() } else { positions.into_iter().map(offset).collect() },
+            left_out,
+            group_type: group.group_type.name().to_owned(),
+            age_seconds: self.sync.age(group, Instant::now()).map(|age| age.as_secs_f64()),
+            is_unsupported: failure.is_none()
+                && matches!(&group.state, GroupState::Failing(error) if error.kind == ErrorKind::Unsupported),
+            home: self.homes.cluster(group.home).to_string(),
+            has_members_at_source: group.has_members_at(self.source()),
+            has_members_at_target: group.has_members_at(self.source().other()),
+            move_refusal: self.homes.refusal(group).unwrap_or_default(),
+            remedy,
         }
-        (None, GroupState::InUse | GroupState::Ahead) => {
-            let mut reasons = group.positions.iter().filter_map(|position| position.reread_reason.as_ref());
-            reasons.find(|why| **why == RereadReason::Purged).map(ToString::to_string).unwrap_or_default()
-        }
-    };
-    let offset = |position: &Position| v1::GroupOffset {
+    }
+}
+
+fn offset_from_source(position: &Position) -> v1::GroupOffset {
+    v1::GroupOffset {
         topic: position.source.topic.to_string(),
         partition: position.source.partition.0,
         target_topic: position.target.topic.to_string(),
@@ -127,19 +185,40 @@ fn row(route: &RouteName, group: &GroupStatus, sync: &SyncResult, now: Instant, 
         stored_offset: position.committed_at_target,
         missing_records: position.missing,
         repeats: position.reread_reason.as_ref().map(ToString::to_string).unwrap_or_default(),
-    };
-    v1::Group {
-        route: route.to_string(),
-        name: group.name.clone(),
-        state: state(group, failure).to_owned(),
-        trouble,
-        offsets: if without_offsets { Vec::new() } else { group.positions.iter().map(offset).collect() },
-        partitions: group.positions.len() as u32,
-        left_out,
-        group_type: group.group_type.name().to_owned(),
-        age_seconds: sync.age(group, now).map(|age| age.as_secs_f64()),
-        is_unsupported: failure.is_none()
-            && matches!(&group.state, GroupState::Failing(error) if error.kind == ErrorKind::Unsupported),
+        to_source: None,
+        is_held: position.is_held,
+        settled_until: position.settled_until,
+    }
+}
+
+/// The source of the position is the target of the route.
+fn offset_from_target(position: &Position) -> v1::GroupOffset {
+    v1::GroupOffset {
+        topic: position.target.topic.to_string(),
+        partition: position.target.partition.0,
+        target_topic: position.source.topic.to_string(),
+        source_offset: position.committed_at_target.unwrap_or(-1),
+        target_offset: Some(position.next_at_source),
+        stored_offset: Some(position.next_at_source),
+        to_source: Some(v1::ReturnOffset {
+            translated_offset: position.next_at_target,
+            missing_records: position.missing,
+        }),
+        ..v1::GroupOffset::default()
+    }
+}
+
+fn trouble(group: &GroupStatus, left_out: &[String]) -> String {
+    let mut reasons = group.positions.iter().filter_map(|position| position.reread_reason.as_ref());
+    match &group.state {
+        GroupState::Failing(error) => error.to_string(),
+        _ if group.home == Side::Target => String::new(),
+        GroupState::Incomplete => lacking(group.missing(), left_out),
+        GroupState::Copying => waiting(group),
+        GroupState::Synced => reasons.next().map(|why| format!("can read records again: {why}")).unwrap_or_default(),
+        GroupState::InUse | GroupState::Ahead => {
+            reasons.find(|why| **why == RereadReason::Purged).map(ToString::to_string).unwrap_or_default()
+        }
     }
 }
 

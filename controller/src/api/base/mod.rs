@@ -3,6 +3,7 @@
 mod certificates;
 pub mod current_leader;
 pub mod errors;
+pub mod group_homes;
 mod history;
 pub mod lookup;
 pub mod page;
