@@ -68,17 +68,31 @@ impl Applications {
     }
 
     pub fn start(&mut self, bootstrap: &str) {
+        self.spawn(bootstrap, Duration::MAX);
+    }
+
+    /// Each run of this length writes equally many records to the same partitions.
+    pub fn run_for(&mut self, bootstrap: &str, length: Duration) {
+        self.spawn(bootstrap, length);
+        self.join();
+    }
+
+    fn spawn(&mut self, bootstrap: &str, length: Duration) {
         self.shared.is_running.store(true, Ordering::Relaxed);
         let mut writer = Writer::start(&self.shared, bootstrap);
-        self.repeat(TICK, move |_| writer.write_skewed(RECORDS_PER_TICK));
+        self.repeat(TICK, length, move |_| writer.write_skewed(RECORDS_PER_TICK));
         let client = BulkClient::connect(bootstrap);
         let shared = self.shared.clone();
         let groups = shared.options.groups;
-        self.repeat(COMMIT_INTERVAL / groups, move |turn| shared.advance(&client, turn % groups));
+        self.repeat(COMMIT_INTERVAL / groups, length, move |turn| shared.advance(&client, turn % groups));
     }
 
     pub fn stop(&mut self) {
         self.shared.is_running.store(false, Ordering::Relaxed);
+        self.join();
+    }
+
+    fn join(&mut self) {
         for thread in self.threads.drain(..) {
             thread.join().expect("the applications have not failed");
         }
@@ -92,6 +106,11 @@ impl Applications {
         }
     }
 
+    /// The offsets of a group that has read everything at the active cluster.
+    pub fn ends_of(&self, group: u32) -> PerPartition<i64> {
+        self.shared.ends_of(group)
+    }
+
     /// The ids of all written records, in ascending order.
     pub fn journal(&self) -> PerPartition<Vec<u64>> {
         self.shared.journal.lock().expect("no writer has failed").clone()
@@ -101,12 +120,12 @@ impl Applications {
         self.shared.next_id.load(Ordering::Relaxed)
     }
 
-    fn repeat(&mut self, interval: Duration, mut work: impl FnMut(u32) + Send + 'static) {
+    fn repeat(&mut self, interval: Duration, length: Duration, mut work: impl FnMut(u32) + Send + 'static) {
         let shared = self.shared.clone();
         self.threads.push(thread::spawn(move || {
             let started = Instant::now();
             let mut turn = 0_u32;
-            while shared.is_running.load(Ordering::Relaxed) {
+            while shared.is_running.load(Ordering::Relaxed) && interval * turn < length {
                 let until_due = (interval * turn).saturating_sub(started.elapsed());
                 wait::pass(until_due.min(TICK));
                 if until_due <= TICK {

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! first copy ─> healthy ─> verify ─> election ─> switch ─> switch back ─> failover ─> recover ─> failback
+//!   ─> group sync ─> group move and back ─> plain load ─> rolling start ─> rolling load ─> rolling end
 //! ```
 //!
 //! After a step has failed, the run continues with those that are still possible.
@@ -10,6 +11,7 @@ mod applications;
 mod check;
 mod operator;
 mod options;
+mod rolling;
 
 use std::fs;
 use std::path::Path;
@@ -27,6 +29,7 @@ use check::Expected;
 use operator::Operator;
 pub use options::Options;
 
+const CLUSTERS: [&str; 2] = ["west", "east"];
 /// From west, and from east.
 const ROUTES: [&str; 2] = ["main", "main-back"];
 /// How long the applications run between two switches. Each group commits twice.
@@ -72,6 +75,12 @@ pub fn measure(options: Options, folder: &Path) -> Value {
         run.operate();
         run.switch_and_back();
         run.lose_source();
+        if rolling::is_supported() {
+            run.move_group_and_back();
+            run.roll();
+        } else {
+            eprintln!("lifecycle: this binary has no `group move` and no rolling switch, so their steps are skipped");
+        }
     }
     run.operator.log_nodes();
     let results = json!({ "options": options, "steps": run.operator.steps });
@@ -86,7 +95,7 @@ pub fn has_failed_step(results: &Value) -> bool {
 impl Run<'_> {
     fn add_route(&mut self) -> bool {
         self.operator.step("add route", |operator| {
-            for (name, proxy) in ["west", "east"].into_iter().zip(&operator.proxies) {
+            for (name, proxy) in CLUSTERS.into_iter().zip(&operator.proxies) {
                 operator.run(&format!("cluster add {name} --bootstrap {}", proxy.bootstrap()))?;
             }
             operator.run("route add main --source west --target east --include topic-[0-9]+ --groups group-.*")?;
@@ -142,6 +151,7 @@ impl Run<'_> {
         wait::pass(STRANDING);
         self.applications.stop();
         if !self.switch("failover", " --now", Expected::Prefix) {
+            self.operator.proxies[lost].set_down(false);
             return;
         }
         self.start_applications();

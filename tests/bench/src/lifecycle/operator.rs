@@ -25,6 +25,9 @@ pub struct Step {
     seconds: f64,
     requests: u64,
     bytes: u64,
+    /// The part of `bytes` on the link to the distant cluster.
+    link_bytes: u64,
+    workers_cpu_seconds: f64,
     leader_cpu_seconds: f64,
     leader_rss_peak_bytes: u64,
     figures: Option<Value>,
@@ -53,12 +56,14 @@ impl Operator {
     /// Measures and prints a step. Returns whether it has succeeded.
     pub fn step(&mut self, name: &str, work: impl FnOnce(&mut Self) -> Outcome) -> bool {
         let cpu_before = Vec::from_iter(self.fleet.controllers.iter().map(Node::cpu));
+        let workers_cpu_before = self.workers_cpu();
         for proxy in &self.proxies {
             proxy.take_traffic();
         }
         let started = Instant::now();
         let outcome = work(self);
         let seconds = started.elapsed().as_secs_f64();
+        let workers_cpu = self.workers_cpu().saturating_sub(workers_cpu_before);
         let [west, east] = self.proxies.each_ref().map(Proxy::take_traffic);
         self.leader = self.fleet.leader_now().unwrap_or(self.leader);
         let leader = &mut self.fleet.controllers[self.leader];
@@ -67,6 +72,8 @@ impl Operator {
             seconds,
             requests: west.requests + east.requests,
             bytes: west.bytes + east.bytes,
+            link_bytes: west.bytes,
+            workers_cpu_seconds: workers_cpu.as_secs_f64(),
             leader_cpu_seconds: leader.cpu().saturating_sub(cpu_before[self.leader]).as_secs_f64(),
             leader_rss_peak_bytes: leader.process().rss_peak_bytes(),
             figures: outcome.clone().ok(),
@@ -78,9 +85,12 @@ impl Operator {
             Err(error) => error.clone(),
         };
         eprintln!(
-            "{name:<18} {seconds:6.1} s {:7} requests {:7.1} MB, leader {:5.1} CPU-s {:4} MiB: {result}",
+            "{name:<18} {seconds:6.1} s {:7} requests {:7.1} MB, link {:7.1} MB, workers {:5.1} CPU-s, \
+             leader {:5.1} CPU-s {:4} MiB: {result}",
             step.requests,
             step.bytes as f64 / 1e6,
+            step.link_bytes as f64 / 1e6,
+            step.workers_cpu_seconds,
             step.leader_cpu_seconds,
             step.leader_rss_peak_bytes >> 20
         );
@@ -158,8 +168,12 @@ impl Operator {
         Duration::from_secs(self.options.step_limit)
     }
 
-    fn over_limit(&self) -> String {
+    pub fn over_limit(&self) -> String {
         format!("over {} s", self.options.step_limit)
+    }
+
+    fn workers_cpu(&self) -> Duration {
+        self.fleet.workers.iter().map(Node::cpu).sum()
     }
 
     fn note(&self, text: &str) {
