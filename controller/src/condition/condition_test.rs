@@ -88,6 +88,7 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
             RecordsBehind,
             GroupsBehind,
             GroupsInUse,
+            RepeatedRecords,
             SplitGroups,
             OffsetsBeyondCopies,
             StreamsState,
@@ -104,6 +105,7 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
             RecordsFiltered,
             GroupsLeftBehind,
             GroupsRepeat,
+            GroupsUnselected,
             ExtraMarkers,
             SchemaIds,
             SubjectsNotFound,
@@ -113,8 +115,8 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
         ],
         // `status` has the topics that wait, or that keep less.
         &[SourceReplaced, TargetReplaced, CopiesExpired],
-        // The switch has the effect: ACLs or records are missing.
-        &[AclsNotSynced, ClaimsFailed, OffsetsPreparing, ClusterLost, ClusterUnreachable],
+        // The switch has the effect: ACLs or records are missing, or a group is ahead or in use.
+        &[AclsNotSynced, GroupsDiverged, ClaimsFailed, OffsetsPreparing, ClusterLost, ClusterUnreachable],
         // Not about the target of a switch.
         &[ClusterMisconfigured, OffsetsNotDeleted, SwitchInterrupted, SwitchLeftPaused, StrandedLost, TopicDeleted],
     ];

@@ -107,6 +107,8 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
         let is_about_schemas = names == [Risk::MissingSchemas.name()];
         let harm = if is_about_schemas {
             "applications can fail or misread records"
+        } else if names == [Risk::RepeatedRecords.name()] {
+            "records can be processed twice"
         } else {
             "records can be lost or skipped"
         };

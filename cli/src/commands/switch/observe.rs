@@ -79,7 +79,7 @@ async fn partitions(fleet: &Fleet, route: &str) -> Result<Vec<Assignment>, Failu
 }
 
 async fn listing_with(fleet: &Fleet, route: Route, partitions: Vec<Assignment>) -> Result<Listing, Failure> {
-    let request = ListGroupsRequest { route: route.name.clone(), ..Default::default() };
+    let request = ListGroupsRequest { route: route.name.clone(), for_switch: true, ..Default::default() };
     let groups = fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await);
     let (topics, groups) = tokio::try_join!(topics(fleet, &route.name), groups)?;
     Ok(Listing { route, topics, partitions, groups })

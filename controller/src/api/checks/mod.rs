@@ -43,3 +43,4 @@ pub mod switches;
 pub mod task_errors;
 mod task_result;
 mod tombstones;
+mod unselected_groups;

@@ -15,7 +15,7 @@ use super::deleted_records::Depth;
 use super::producer_ids::{self, ScratchTopic};
 use super::{
     deleted_records, filters, marker_check, open_transactions, own_topics, rolling_start, schema_ids, schemas,
-    settings_check, source_writes, standing, stranded, tombstones,
+    settings_check, source_writes, standing, stranded, tombstones, unselected_groups,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -68,14 +68,15 @@ pub async fn for_step(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result
 }
 
 async fn check_all(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
-    let (of_clusters, of_records, of_topics, of_plan, ()) = tokio::try_join!(
+    let (of_clusters, of_records, of_topics, of_plan, of_groups, ()) = tokio::try_join!(
         check_clusters(api, route),
         check_records(api, route, &plan.topics),
         check_topics(api, route, &plan.topics),
         check_plan(api, route, plan),
+        unselected_groups::check(api, route, plan),
         filters::running::refresh(api, route)
     )?;
-    Ok([of_clusters, of_topics, of_records, of_plan].concat())
+    Ok([of_clusters, of_topics, of_records, of_plan, of_groups].concat())
 }
 
 /// Adds what the leader's tasks have found.
@@ -165,6 +166,7 @@ fn explain_outage_once(conditions: &mut Vec<Condition>) {
         | Code::CopiesExpired
         | Code::ContentsUnreadable
         | Code::BlockingTransaction
+        | Code::GroupsUnselected
         | Code::OwnTopics => has_target,
         _ => true,
     });

@@ -8,6 +8,7 @@ use common::plural::counted;
 
 use super::{deleted_topics, groups, schema_ids, schemas, stranded, task_errors, tombstones};
 use crate::api::base::Leadership;
+use crate::api::base::group_homes::Homes;
 use crate::condition::{self, Code, Condition, ConditionState};
 use crate::leader::observed::incidents::{Kind, Subject};
 use crate::state::{Route, State};
@@ -25,9 +26,11 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     conditions.extend(schemas::standing(state, handle.schemas()));
     conditions.extend(schemas::left_imports(state, handle.import_errors()));
     conditions.extend(schema_ids::standing(state, handle.schema_ids()));
-    for (name, sync) in handle.groups() {
-        if state.routes().get(&name).is_some_and(|route| route.settings.groups.is_some() && is_active(route)) {
-            conditions.extend(groups::conditions(&name, &sync.groups));
+    let syncs = handle.groups();
+    for (name, sync) in syncs.iter().filter(|(_, sync)| !sync.groups.is_empty() || !sync.unlisted.is_empty()) {
+        let homes = Homes::of(state, &syncs, name);
+        if let Some(homes) = homes.filter(|homes| homes.route.settings.groups.is_some() && is_active(homes.route)) {
+            conditions.extend(groups::conditions(&homes, sync));
         }
     }
     conditions
@@ -44,6 +47,7 @@ pub fn for_switch(leading: &Leadership, state: &State, route: &RouteName) -> Vec
     conditions.extend(of_schemas.into_iter().filter(|one| matches!(one.code, Code::ImportMode | Code::SchemasAssumed)));
     let of_tombstones = tombstones::standing(state, &leading.handle);
     conditions.extend(of_tombstones.into_iter().filter(|one| one.code == Code::TombstonesAtRisk));
+    conditions.extend(groups::for_switch(state, &leading.handle.groups(), route));
     conditions.retain(|one| one.is_on_route(route));
     conditions
 }

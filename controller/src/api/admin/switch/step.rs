@@ -328,7 +328,7 @@ async fn read_listing(api: &Api, name: &RouteName) -> Result<Listing, ApiError> 
         assignments::list(api, v1::ListAssignmentsRequest { route: name.to_string(), ..Default::default() }).await?;
     let (RouteRows { route, topics }, groups) = tokio::try_join!(
         route_rows(api, name),
-        groups::list(api, v1::ListGroupsRequest { route: name.to_string(), ..Default::default() }),
+        groups::list(api, v1::ListGroupsRequest { route: name.to_string(), for_switch: true, ..Default::default() }),
     )?;
     Ok(Listing { route, topics, partitions: partitions.assignments, groups })
 }

@@ -11,8 +11,9 @@ use crate::faults::fleet::Member;
 use crate::faults::site::Side;
 use crate::faults::world::until;
 
-/// Stranded records take offsets at west, so the copies of the reverse route cannot have identical ones.
-const FAIL_BACK: &str = "route switch --from east --to west --accept offsets-differ";
+/// Stranded records take offsets at west, so the copies of the reverse route cannot have identical ones. A group can
+/// stop before the last of them.
+const FAIL_BACK: &str = "route switch --from east --to west --accept offsets-differ,repeated-records";
 
 pub struct Operator<'a> {
     pub sites: &'a Sites<'a>,

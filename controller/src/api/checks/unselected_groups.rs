@@ -1,0 +1,84 @@
+//! Finds the groups that a switch back would leave with old offsets, because the route does not select them.
+//!
+//! A reverse route inherits `--groups` and `--exclude-groups`. So a group that was left out after it had moved still has
+//! the offsets from before that move at its first cluster.
+
+use std::collections::BTreeSet;
+
+use common::command;
+use common::ids::{RouteName, TopicName};
+use kafka::client::admin::{ClusterAdmin, GroupType};
+use kafka::error::Error;
+
+use super::route_check::RouteView;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::TIMEOUT;
+use crate::api::base::{Api, parse};
+use crate::condition::{Code, Condition};
+use crate::leader::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
+use crate::leader::topics::NameMatcher;
+use crate::state::SwitchPlan;
+
+pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+    let name = route.clone();
+    let RouteView { settings, clusters: (source, target), mut topics, .. } =
+        api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
+    let Some(filter) = &settings.groups else { return Ok(Vec::new()) };
+    if settings.way_back_of.is_none() {
+        return Ok(Vec::new());
+    }
+    let matcher = parse::matcher(filter)?;
+    topics.retain(|topic, _| plan.covers(topic));
+    let read = |cluster, topics: BTreeSet<TopicName>| {
+        let matcher = matcher.clone();
+        api.probes.ask(cluster, TIMEOUT, move |admin| unselected_readers(admin, &matcher, &topics))
+    };
+    let found =
+        tokio::join!(read(source, topics.keys().cloned().collect()), read(target, topics.values().cloned().collect()));
+    let groups = match found {
+        (Ok(at_source), Ok(at_target)) => &at_source & &at_target,
+        // Without the source, each of those at the target may have moved on.
+        (Err(_), Ok(at_target)) => at_target,
+        (_, Err(error)) => {
+            let detail = format!("the groups that the route does not select cannot be read: {error}");
+            return Ok(vec![Condition::unknown(Code::GroupsUnselected, detail)]);
+        }
+    };
+    if groups.is_empty() {
+        return Ok(Vec::new());
+    }
+    let detail = format!(
+        "the route does not select them, so they would continue at the old offsets that cluster {} has",
+        settings.target
+    );
+    let update = if filter.exclude.is_empty() {
+        command!("replisome route update {} --groups REGEX", route)
+    } else {
+        command!("replisome route update {} --no-exclude-groups", route)
+    };
+    Ok(vec![Condition::failed(Code::GroupsUnselected, detail, format!("to take them along: {update}")).about(groups)])
+}
+
+/// The consumer groups of applications that have offsets in these topics, and that the patterns leave out.
+fn unselected_readers(
+    admin: &dyn ClusterAdmin,
+    matcher: &NameMatcher,
+    topics: &BTreeSet<TopicName>,
+) -> Result<BTreeSet<String>, Error> {
+    let consumers = admin.list_groups()?.into_iter().filter(|group| group.group_type == GroupType::Consumer);
+    let names = consumers.map(|group| group.name).filter(|name| !name.starts_with(ROUTE_GROUP_PREFIX));
+    let names = Vec::from_iter(BTreeSet::from_iter(names.filter(|name| matcher.selects(name) == Ok(false))));
+    let mut readers = BTreeSet::new();
+    for (name, offsets) in names.iter().zip(admin.offsets_of_groups(&names)?) {
+        match offsets {
+            Ok(offsets) if is_of_replisome(&offsets) => {}
+            Ok(offsets) if offsets.iter().any(|(partition, _)| topics.contains(&partition.topic)) => {
+                readers.insert(name.clone());
+            }
+            Err(error) if error.is_retryable() => return Err(error),
+            // No route can have synced a group that it must not read.
+            _ => {}
+        }
+    }
+    Ok(readers)
+}
