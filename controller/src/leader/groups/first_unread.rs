@@ -15,7 +15,6 @@
 use std::ops::Range;
 
 use common::offset_syncs::OffsetSync;
-use common::origin_tag::OriginTag;
 use common::reason::Side;
 use kafka::error::ErrorKind;
 
@@ -112,7 +111,8 @@ impl<'a> FirstUnread<'a> {
         let copied_until = copied_until?;
 
         let offset = location.offset.max(first_kept);
-        let repeated_max = self.count_repeated(Location { offset, ..location })?;
+        let repeated_max =
+            self.count_repeated(Location { offset, ..location })? + self.count_repeated_untracked(offset)?;
         let may_improve = copied_until < committed;
         let has_exact_points = location.outgoing.iter().chain(&location.incoming).all(|point| point.is_exact);
         let is_held = location.foreign_record == Some(offset) && repeated_max > 0;
@@ -179,7 +179,14 @@ impl<'a> FirstUnread<'a> {
             && offset < flow.first.target
         {
             // The outgoing flow covers the earlier records, except for copies with an earlier producer id.
-            let covered_until = if self.topic.is_two_way { 0 } else { outgoing.position };
+            // After a failover, late ones can be among the records that it has read.
+            let covered_until = if self.topic.is_two_way {
+                0
+            } else if flow.hides_sequences {
+                outgoing.position
+            } else {
+                outgoing.first.source
+            };
             offset = offset.max(covered_until).max(flow.first_copy.unwrap_or(0)).min(flow.first.target);
             if !flow.hides_sequences {
                 offset = self.first(self.home, Kind::Copy, offset..flow.first.target)?.unwrap_or(flow.first.target);
@@ -197,7 +204,10 @@ impl<'a> FirstUnread<'a> {
         if flow.first_copy == Some(flow.first.target) {
             return Ok(Translation::at(flow.first.source));
         }
-        self.incoming_point(flow, 0)
+        match self.outgoing {
+            Some(outgoing) if !self.topic.is_two_way => self.incoming_point(flow, outgoing.position),
+            _ => self.incoming_point(flow, 0),
+        }
     }
 
     /// `offsets` begin at the point of the outgoing flow.
@@ -247,9 +257,13 @@ impl<'a> FirstUnread<'a> {
         if original.is_some() || originals_end == end || self.untracked_until(self.other) <= flow.position {
             return Ok(original);
         }
-        // The last copies before a failover precede all that the outgoing flow has copied after it.
+        // The outgoing flow can lag behind the last copies of a failover. It also comes across any that arrive later.
+        let home_end = self.end(self.home).unwrap_or(i64::MAX);
+        let end_after_switch = *self.partition.ends_after_switch[self.home as usize].get_or_insert(home_end);
         let until = match self.outgoing {
-            Some(outgoing) if outgoing.newest.target > self.untracked_until(self.other) => outgoing.position,
+            Some(outgoing) if outgoing.newest.target > self.untracked_until(self.other) => {
+                outgoing.position.max(end_after_switch)
+            }
             _ => i64::MAX,
         };
         let untracked = self.first(self.home, Kind::Copy, home_offset.max(flow.newest.target)..until)?;
@@ -263,18 +277,27 @@ impl<'a> FirstUnread<'a> {
             .topic
             .flow(self.other)
             .is_some_and(|opposite| !opposite.leads_back || opposite.has_ended && self.incoming.is_none());
-        let look_like_copies =
-            self.topic.other_routes == OtherRoutes::Records || flow.hides_sequences && self.request.is_shared;
+        let look_like_copies = self.topic.other_routes == OtherRoutes::Records
+            || flow.hides_sequences && self.topic.other_routes != OtherRoutes::None;
         if self.request.passes_foreign_records || is_copied_or_stranded || look_like_copies {
             return None;
         }
-        let Some(floor) = self.request.floor else { return Some(flow.first.target) };
-        // A group that is held stays so when the producer id changes, provided that the earlier copies are recognised.
-        let recognises_earlier = !flow.table.follows_switch
-            && !flow.hides_sequences
-            && (!self.topic.is_two_way || OriginTag::of_producer(flow.producer).is_some());
-        let first_copy = if recognises_earlier { flow.first_copy } else { None };
-        Some(floor.max(first_copy.unwrap_or(flow.first.target)))
+        let first_copy = match flow.table.first_copies_since_switch.get(&self.request.source.partition) {
+            Some(&first_copy) if !flow.hides_sequences => first_copy.min(flow.first.target),
+            _ => flow.first.target,
+        };
+        Some(first_copy.max(self.request.floor.unwrap_or(0)))
+    }
+
+    /// If a removed route has copied this original to the home, and the group has read all copies of that route, returns
+    /// where the route has stopped.
+    fn end_of_removed_flow(&mut self, offset: i64) -> Result<Option<i64>, Unknown> {
+        let (Some(flow), None) = (self.outgoing, self.topic.flow(self.other)) else { return Ok(None) };
+        let copied = flow.table.copied_back.get(&self.request.source.partition);
+        let Some(copied) = copied.filter(|copied| copied.contains(&offset)) else { return Ok(None) };
+        let home_end = self.end(self.home).ok_or(Unknown::Pending)?;
+        let unread = self.request.offset..*self.partition.ends_after_switch[self.home as usize].get_or_insert(home_end);
+        Ok(self.first(self.home, Kind::Copy, unread)?.is_none().then_some(copied.end))
     }
 
     fn first_foreign(&mut self, until: i64) -> Result<Option<i64>, Unknown> {
@@ -284,6 +307,10 @@ impl<'a> FirstUnread<'a> {
             let mut stranded = self.stranded(self.other).into_iter().flat_map(|stranded| &stranded.ranges);
             if let Some(range) = stranded.find(|range| range.contains(&offset)) {
                 from = range.end;
+                continue;
+            }
+            if let Some(end) = self.end_of_removed_flow(offset)? {
+                from = end;
                 continue;
             }
             let start = self.incoming.map(|flow| self.incoming_start(flow)).transpose()?;
@@ -339,6 +366,27 @@ impl<'a> FirstUnread<'a> {
             let has_earlier = earlier.is_some() && self.outgoing.is_some();
             let from = if has_earlier { self.incoming_start(flow)?.offset.max(offset) } else { offset };
             records += self.count(self.other, Kind::Original, from..until)?;
+        }
+        Ok(records)
+    }
+
+    /// The same for the last copies before a failover, which no offset sync covers.
+    fn count_repeated_untracked(&mut self, offset: i64) -> Result<u64, Unknown> {
+        let committed = self.request.offset;
+        let mut records = 0;
+        if let Some(flow) = self.outgoing
+            && committed > flow.position
+            && self.first(self.home, Kind::Original, committed..self.untracked_until(self.home))?.is_some()
+        {
+            let copies = offset.max(flow.newest.target)..self.end(self.other).unwrap_or(i64::MAX);
+            let read = self.count(self.home, Kind::Original, flow.position..committed)?;
+            records += read.min(self.log(self.other).count_possible(Kind::Copy, copies));
+        }
+        if let Some(flow) = self.incoming {
+            let originals = offset.max(flow.position)..self.untracked_until(self.other);
+            if self.first(self.other, Kind::Original, originals)?.is_some() {
+                records += self.count(self.home, Kind::Copy, flow.newest.target..committed)?;
+            }
         }
         Ok(records)
     }

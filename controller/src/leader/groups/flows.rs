@@ -60,10 +60,12 @@ pub(super) struct TopicFlow {
     pub has_ended: bool,
     /// Whether its route is the newer one. Only then can its origin have records from before any route read it.
     pub leads_back: bool,
-    /// Whether a switch has started it, so that its target has earlier records that are no copies.
-    pub follows_switch: bool,
     /// The target offsets at which its copies begin, with any producer id.
     pub first_copies: BTreeMap<Partition, i64>,
+    /// The same, since a switch has last returned the topic to its route.
+    pub first_copies_since_switch: BTreeMap<Partition, i64>,
+    /// The target offsets from the first rolling start to the last rolling end. Before such an end, only `start` is known.
+    pub copied_back: BTreeMap<Partition, Range<i64>>,
     /// Where an ended flow has stopped.
     pub checkpoints: BTreeMap<Partition, Checkpoint>,
     /// The last rules of an ended flow.
@@ -186,6 +188,11 @@ impl TopicFlows {
         }
     }
 
+    /// Whether the table may have forgotten which late copies a flow has left out. A failback ends that rule.
+    pub fn lacks_filter(&self, origin: Side) -> bool {
+        !self.is_two_way && self.opposite.is_some() && self.flow(origin).is_some_and(|flow| flow.has_ended)
+    }
+
     /// False if the route's own flow decides alone: both clusters have all earlier records in the same order.
     pub fn needs_both_flows(&self, home: Side) -> bool {
         self.is_two_way || self.own.has_ended || home == Side::Target
@@ -197,11 +204,19 @@ impl TopicFlow {
         let mut flow = Self {
             group: route.settings.group.clone(),
             has_ended: route.switched || row.switched,
-            follows_switch: route.settings.way_back_of.is_some(),
+            first_copies_since_switch: row.first_copies_since_switch.clone(),
             first_copies: row.first_copies.clone(),
             ..Self::default()
         };
-        flow.add_stranded(route, topic, row.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id));
+        let source_topic_id = row.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id);
+        flow.add_stranded(route, topic, source_topic_id);
+        if let Some(first_rolling) = state.first_rolling(name, row) {
+            for (id, _) in state.slots_of(name, topic) {
+                let start = first_rolling.partition(id.partition.0 as usize, source_topic_id).target.start_offset;
+                let end = row.copied_back_until.get(&id.partition).copied().unwrap_or(start);
+                flow.copied_back.insert(id.partition, start..end);
+            }
+        }
         if flow.has_ended && route.settings.engine == Engine::Batches {
             flow.rules = rules_of(&route.settings.options, topic).unwrap_or_default();
             for (id, slot) in state.slots_of(name, topic) {

@@ -38,8 +38,8 @@ pub(super) struct CopyMatcher {
     pub producer: Option<i64>,
     /// What the flow that reads the log leaves out.
     pub filter: Option<BatchFilter>,
-    /// Whether each id that Replisome computes counts, because not all ids of the routes are known.
-    pub matches_computed_ids: bool,
+    /// The offsets at which each id that Replisome computes counts, because not all ids of the routes are known.
+    pub unknown_ids: Range<i64>,
 }
 
 #[derive(Default)]
@@ -61,7 +61,7 @@ pub(super) struct LogIndex {
 impl CopyMatcher {
     pub fn matches(&self, header: &Header) -> bool {
         self.producer == Some(header.producer)
-            || self.matches_computed_ids && is_computed(header.producer)
+            || self.unknown_ids.contains(&header.base_offset) && is_computed(header.producer)
             || self.filter.as_ref().is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset))
     }
 }

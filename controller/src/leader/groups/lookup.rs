@@ -23,7 +23,7 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::{Error, ErrorKind};
 
-use super::flows::{Flows, OtherRoutes, Progress};
+use super::flows::{Flows, Progress};
 use super::pair::{Connections, Pair, Request, Translated, opposite_groups};
 use super::partition_pair::LogBounds;
 use super::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
@@ -275,8 +275,7 @@ impl Lookup {
             home: Side::Source,
             offset: *offset,
             floor: None,
-            // With other routes, the result describes only the records of this one.
-            passes_foreign_records: self.flows.topic(source).other_routes != OtherRoutes::None,
+            passes_foreign_records: false,
             is_shared: false,
             is_thorough: true,
         };
@@ -323,12 +322,20 @@ impl Lookup {
                 ),
             };
             let mut found = target_offset(pair.translator(), request, fallback_reason.clone()).limit_to_log_end(end);
-            let has_later_copies = matches!(last_copy, Some(Ok(last)) if last.checkpoint.records_beyond > 0);
-            if has_later_copies && found.inexact == Some(InexactReason::NotCopied) {
+            // In a two-way log, the search can end before the last copy.
+            let may_have_later_copies = self.flows.topic(&request.source).is_two_way
+                || matches!(last_copy, Some(Ok(last)) if last.checkpoint.records_beyond > 0);
+            if may_have_later_copies && found.inexact == Some(InexactReason::NotCopied) {
                 found.inexact = Some(fallback_reason);
             }
             let lower_bound = pair.lower_bound(&self.flows, pair_request, found.offset).max(request.target_start);
-            found.limit_to(lower_bound, InexactReason::other_producers());
+            let reason = match pair.translator().first_sync(&request.source) {
+                Some(first) if lower_bound < first.target => InexactReason::Earlier(
+                    "other producers may have written before the route's producer id changed".to_owned(),
+                ),
+                _ => InexactReason::other_producers(),
+            };
+            found.limit_to(lower_bound, reason);
             found
         };
         Ok(requests.iter().zip(ends).zip(&pair_requests).map(estimate).collect())

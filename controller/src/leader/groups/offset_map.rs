@@ -25,6 +25,8 @@ pub struct OffsetMap {
     pub is_reversed: bool,
     /// Recognises the copies at the source of this map, if another map covers the records of the opposite flow.
     pub(super) copies: Option<CopyMatcher>,
+    /// Whether it is unknown which batches with computed producer ids the route has left out.
+    pub(super) lacks_filter: bool,
     /// The producer id under which the records were copied.
     pub producer: i64,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.
@@ -73,8 +75,13 @@ impl OffsetMap {
         let count_before = self.syncs.len();
         self.syncs.retain(is_valid);
         let all_were_valid = self.syncs.len() == count_before;
+        // The newest offset sync passes left-out batches. The one directly after the last copy can end a gapless range.
+        let after_last_copy = self.syncs.iter().copied().find(|existing| {
+            let OffsetSync { source, sequence, target } = self.oriented(*existing);
+            sequence == newest.sequence && target == newest.target && source < newest.source
+        });
         self.syncs.retain(|existing| existing.sequence < newest.sequence);
-        for sync in entries {
+        for sync in entries.into_iter().chain(after_last_copy) {
             self.add(sync);
         }
         is_same_producer && all_were_valid

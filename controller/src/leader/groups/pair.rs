@@ -187,7 +187,11 @@ impl Pair {
             request.home == Side::Target || flows.topic(&request.source).flow(Side::Target).is_some()
         };
         let sources = BTreeSet::from_iter(requests.iter().filter(needs_all).map(|request| &request.source));
-        self.translators.update(progress, &Vec::from_iter(sources.into_iter().map(|source| &self.partitions[source])));
+        self.translators.update(
+            flows,
+            progress,
+            &Vec::from_iter(sources.into_iter().map(|source| &self.partitions[source])),
+        );
         self.classifier.begin_round();
     }
 
@@ -272,7 +276,10 @@ impl Pair {
         shared: &SharedLogs,
         requests: &[Request],
     ) -> Result<(), Error> {
-        let with_ends = requests.iter().filter(|request| flows.topic(&request.source).needs_both_flows(request.home));
+        let with_ends = requests.iter().filter(|request| {
+            let topic = flows.topic(&request.source);
+            topic.needs_both_flows(request.home) || !topic.own.copied_back.is_empty()
+        });
         let with_ends = BTreeSet::from_iter(with_ends.map(|request| &request.source));
         for side in [Side::Target, Side::Source] {
             let cluster = &clusters[side as usize];

@@ -123,7 +123,10 @@ impl World {
         let offset_syncs = OffsetSyncs::at(producer, OffsetSync { source, sequence: 0, target });
         self.copied[origin as usize] =
             Some(CopyProgress { next_offset: source, offset_syncs, rules: self.rules.clone() });
-        self.flow(origin).has_ended = false;
+        if std::mem::take(&mut self.flow(origin).has_ended) {
+            self.flow(origin).first_copies_since_switch.clear();
+        }
+        self.flow(origin).first_copies_since_switch.entry(Partition(0)).or_insert(target);
         self.flow(origin).first_copies.entry(Partition(0)).or_insert(target);
         self.commit(origin);
     }
@@ -192,6 +195,10 @@ impl World {
             let filter = BatchFilter { origin: Some(tag), ..BatchFilter::default() };
             self.flows.filters[side as usize].entry(partition()).or_insert(filter);
         }
+        let source = self.syncs(origin).newest().source;
+        let target = self.end(origin.other());
+        self.flow(origin).copied_back.entry(Partition(0)).or_insert(target..target);
+        self.flow(origin.other()).copied_back.entry(Partition(0)).or_insert(source..source);
         let producer = self.syncs(origin).producer;
         self.flows.filters[origin.other() as usize].get_mut(&partition()).unwrap().producers.push(producer);
         self.begin(origin.other(), self.end(origin.other()));
@@ -442,6 +449,7 @@ fn a_group_is_held_before_records_of_another_producer_until_it_may_pass_them() {
     assert_eq!(world.translate(EAST, 5).missing, 10, "west lacks them");
     world.begin(WEST, 1_020);
     assert!(world.sync(&[Request { floor: Some(10), ..at_end }])[0].is_held, "with a new producer id");
+    assert!(world.translate(WEST, 1_020).is_held, "and without an offset at the target");
 }
 
 #[test]
@@ -481,12 +489,15 @@ fn copies_after_the_last_commit_of_a_failover_are_not_skipped() {
     assert_eq!(world.translate(WEST, 1_011).offset, 10);
     assert_eq!(world.translate(EAST, 11).offset, 1_010);
     assert_eq!(world.translate(WEST, 1_015).offset, 13);
+    let between = [world.translate(WEST, 1_011), world.translate(EAST, 11)];
+    assert_eq!(between.map(|found| (found.is_exact, found.repeated_max)), [(false, 1); 2]);
 }
 
 #[test]
 fn identical_offsets_stay_identical_at_markers_without_a_fetch() {
     let mut world = World::new(RuleHistory::default());
     world.cluster(EAST).skip_to("t", 0, 1_000);
+    world.cluster(EAST).delete_records("t", 0, 1_000);
     world.begin(WEST, 1_000);
     let progress = world.copied[0].as_mut().unwrap();
     progress.offset_syncs = progress.offset_syncs.with_identical_offsets(true);
@@ -499,5 +510,83 @@ fn identical_offsets_stay_identical_at_markers_without_a_fetch() {
     for offset in 1_000..=1_009 {
         assert_eq!(SIDES.map(|home| world.translate(home, offset).offset), [offset; 2]);
     }
+    assert_eq!(world.fetches(), 0);
+}
+
+#[test]
+fn a_group_that_stays_after_a_failback_skips_nothing_near_late_copies() {
+    let mut world = World::new(RuleHistory::default());
+    world.write_and_copy(WEST, 10);
+    world.write(WEST, "late", 3);
+    world.begin(EAST, 10);
+    world.write(EAST, "key", 2);
+    world.copy(WEST, 3);
+    world.switch(WEST);
+    world.write_and_copy(EAST, 4);
+    world.switch(EAST);
+    // East has the late copies at 12..15, and west has their originals at 1010..1013.
+    assert_eq!([11, 13, 16].map(|offset| world.translate(EAST, offset).offset), [1_010, 1_011, 1_016]);
+}
+
+#[test]
+fn a_mirror_holds_a_group_unless_it_can_be_another_route() {
+    let mut world = World::new(RuleHistory::default());
+    world.write_and_copy(WEST, 5);
+    world.begin(WEST, 1_005);
+    let record = world.cluster(WEST).records("t", 0).remove(0);
+    let mirror = Numbered { producer: computed_producer_id("mirror"), sequence: 0, has_append_time: false };
+    world.cluster(EAST).append_copy("t", 0, &record, mirror);
+    world.write(EAST, "key", 1);
+    world.write_and_copy(WEST, 5);
+    assert_eq!(world.translate(WEST, 1_010).offset, 5);
+    world.topic().other_routes = OtherRoutes::Batches;
+    assert_eq!(world.translate(WEST, 1_010).offset, 6, "the application still holds it");
+}
+
+#[test]
+fn records_that_a_removed_route_has_copied_hold_only_a_group_that_may_need_them() {
+    let mut world = World::new(RuleHistory::default());
+    world.roll(WEST);
+    world.write(WEST, "key", 3);
+    world.write_and_copy(EAST, 2);
+    world.write_and_copy(WEST, 5);
+    world.topic().opposite = None;
+    world.topic().is_two_way = false;
+    world.topic().own.copied_back.insert(Partition(0), 0..10);
+    world.copied[EAST as usize] = None;
+    world.committed[EAST as usize].clear();
+    world.write(EAST, "forgotten", 1);
+    world.write_and_copy(WEST, 5);
+    let found = [1_003, 1_008, 1_015].map(|offset| world.translate(WEST, offset));
+    assert_eq!(found.map(|found| (found.offset, found.is_held)), [(0, true), (8, false), (10, true)]);
+}
+
+#[test]
+fn the_last_copies_of_a_rolling_failover_count_while_the_reverse_route_is_behind_them() {
+    let mut world = World::new(RuleHistory::default());
+    world.roll(WEST);
+    world.write(EAST, "key", 10);
+    world.write(WEST, "key", 3);
+    world.copy(WEST, 3);
+    world.switch(WEST);
+    world.flow(WEST).stranded.entry(Partition(0)).or_default().untracked_until = 1_003;
+    world.copy(EAST, 5);
+    world.commit(EAST);
+    assert_eq!(world.translate(EAST, 4).offset, 1_000);
+}
+
+#[test]
+fn an_offset_sync_that_passes_left_out_batches_causes_no_fetch() {
+    let mut world = World::new(RuleHistory::default());
+    world.roll(WEST);
+    world.write_and_copy(WEST, 20);
+    world.translate(WEST, 1_000);
+    world.write_and_copy(EAST, 20);
+    let progress = world.copied[WEST as usize].as_mut().unwrap();
+    progress.next_offset = 1_040;
+    progress.offset_syncs.advance_to(OffsetSync { source: 1_040, sequence: 20, target: 20 });
+    progress.offset_syncs.set_next_copy_from(40);
+    world.commit(WEST);
+    assert_eq!([1_019, 1_030].map(|offset| world.translate(WEST, offset).offset), [19, 30]);
     assert_eq!(world.fetches(), 0);
 }

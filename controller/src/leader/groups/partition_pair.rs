@@ -19,6 +19,8 @@ pub(super) struct PartitionPair {
     pub progress: [Option<FlowProgress>; 2],
     pub logs: [LogIndex; 2],
     pub bounds: [Result<LogBounds, Error>; 2],
+    /// The first end offset of each log that was read after the flow into it had ended.
+    pub ends_after_switch: [Option<i64>; 2],
 }
 
 #[derive(Clone, Copy)]
@@ -43,6 +45,7 @@ impl PartitionPair {
             names: SIDES.map(|side| flows.name(side, source)),
             progress: [None; 2],
             logs: Default::default(),
+            ends_after_switch: [None; 2],
             bounds: SIDES.map(|_| Ok(LogBounds::default())),
         }
     }
@@ -57,10 +60,11 @@ impl PartitionPair {
         let copies = SIDES.map(|side| self.copy_matcher(flows, side, commits[side.other() as usize]));
         let has_same_copies = self.logs.iter().zip(&copies).all(|(log, copies)| log.copies == *copies);
         let mut both = self.progress.iter().zip(commits).filter_map(|(last, commit)| last.as_ref().zip(commit));
-        let is_continued = both.all(|(last, commit)| continues(last.syncs.newest(), &commit.offset_syncs));
+        let is_continued = both.all(|(last, commit)| continues(&last.syncs, &commit.offset_syncs));
         if !has_same_copies || !is_continued {
             self.logs = copies.map(LogIndex::new);
             self.progress = [None; 2];
+            self.ends_after_switch = [None; 2];
         }
         for log in &mut self.logs {
             log.begin_round();
@@ -76,6 +80,7 @@ impl PartitionPair {
                 self.add_between(origin, *from, *to);
             }
             self.logs[origin as usize].add_absent(Kind::Original, syncs.newest().source..position);
+            self.logs[origin.other() as usize].add_absent(Kind::Copy, syncs.newest().target..syncs.next_copy_from());
             for offsets in identical_ranges(&syncs, position).into_iter().flatten() {
                 self.logs[origin.other() as usize].add_absent(Kind::Original, offsets);
             }
@@ -85,6 +90,10 @@ impl PartitionPair {
     /// A log has nothing else between two offset syncs if it has grown by the number of copied records.
     fn add_between(&mut self, origin: Side, from: OffsetSync, to: OffsetSync) {
         let records = to.sequence.cast_signed() - from.sequence.cast_signed();
+        if records == 0 && from.target == to.target {
+            // The flow has only passed batches that it leaves out.
+            self.logs[origin as usize].add_absent(Kind::Original, from.source..to.source);
+        }
         let originals = (origin, Kind::Original, from.source..to.source);
         let copies = (origin.other(), Kind::Copy, from.target..to.target);
         for (side, kind, offsets) in [originals, copies] {
@@ -100,21 +109,34 @@ impl PartitionPair {
     fn copy_matcher(&self, flows: &Flows, side: Side, writer: Option<&CopyProgress>) -> CopyMatcher {
         let source = self.name(Side::Source);
         let topic = flows.topic(source);
-        let first_copy = topic.flow(side.other()).and_then(|flow| flow.first_copies.get(&source.partition).copied());
-        let has_earlier_ids = writer.is_some_and(|writer| first_copy != Some(writer.offset_syncs.first().target));
-        let has_other_routes = side == Side::Target && topic.other_routes != OtherRoutes::None;
+        let flow = topic.flow(side.other());
+        let first_copy = flow.and_then(|flow| flow.first_copies.get(&source.partition).copied()).unwrap_or(0);
+        let first_sync = writer.map_or(0, |writer| writer.offset_syncs.first().target);
+        let unknown_ids = if topic.is_two_way {
+            // From the rolling start on, the filter decides: whatever it keeps is copied like an original.
+            let copied_back = flow.and_then(|flow| flow.copied_back.get(&source.partition));
+            first_copy..first_sync.min(copied_back.map_or(0, |offsets| offsets.start))
+        } else if side == Side::Target && topic.other_routes != OtherRoutes::None {
+            0..i64::MAX
+        } else {
+            first_copy..first_sync
+        };
         CopyMatcher {
             producer: writer.map(|writer| writer.offset_syncs.producer),
             filter: flows.filters(side).get(self.name(side)).cloned(),
-            // With two directions, the filter decides: whatever it keeps is copied like an original.
-            matches_computed_ids: !topic.is_two_way && (has_earlier_ids || has_other_routes),
+            unknown_ids,
         }
     }
 }
 
-/// False if the target has lost records since the offset sync `last`.
-fn continues(last: OffsetSync, syncs: &OffsetSyncs) -> bool {
-    last.sequence <= syncs.newest().sequence && syncs.entries().iter().all(|sync| are_consistent(last, *sync))
+/// False if the target has lost records since an earlier commit.
+fn continues(earlier: &OffsetSyncs, syncs: &OffsetSyncs) -> bool {
+    let last = earlier.newest();
+    let records = syncs.newest().sequence.cast_signed() - last.sequence.cast_signed();
+    let next_copy_max = if records > 0 { syncs.newest().target - records } else { syncs.next_copy_from() };
+    earlier.next_copy_from() <= next_copy_max
+        && last.sequence <= syncs.newest().sequence
+        && syncs.entries().iter().all(|sync| are_consistent(last, *sync))
 }
 
 /// The offsets before and after the diverged range, if the flow keeps offsets identical.

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
-use common::offset_syncs::OffsetSync;
+use common::offset_syncs::{OffsetSync, is_computed};
 use common::reason::Side;
 use kafka::batch::{Batch, Damaged, Header, ProducerSequence, RawRecord};
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
@@ -59,6 +59,8 @@ pub(super) struct Scanner<'a> {
     copies: Option<CopyMatcher>,
     /// The batches at the origin that the route does not copy. Their records have no sequences, so a count skips them.
     pub filter: Option<&'a BatchFilter>,
+    /// See `OffsetMap::lacks_filter`.
+    lacks_filter: bool,
     /// The transform step of the partition that is searched. Dropped records have no sequences either.
     count_transform: Transform,
     /// The same for comparisons. Each record with unknown rules may have a copy, so that no result is too late.
@@ -83,7 +85,7 @@ pub(crate) struct RecordCount {
     pub records: u64,
     /// The offset at which the count ended. It is before the requested end if a limit on bytes or time was reached.
     pub until: i64,
-    /// Whether offsets are missing: compaction or retention has removed records.
+    /// Whether `records` can be too low: the log has lost records, or has some that may have been left out.
     pub has_gaps: bool,
     /// Whether it has skipped the requested number of records, and `until` is the offset of the next one.
     pub is_at_record: bool,
@@ -104,6 +106,7 @@ impl<'a> Scanner<'a> {
             producer: None,
             copies: None,
             filter: None,
+            lacks_filter: false,
             count_transform: Transform::default(),
             comparison_transform: Transform::default(),
         }
@@ -118,6 +121,7 @@ impl<'a> Scanner<'a> {
             self.producer = from.map(|from| (offset_map.producer, from));
             self.copies.clone_from(&offset_map.copies);
         }
+        self.lacks_filter = offset_map.lacks_filter;
         let rules = &offset_map.rules;
         self.count_transform = Transform::new(None, rules)?;
         self.comparison_transform = Transform::new(None, &rules.without_earlier_rules())?;
@@ -169,7 +173,10 @@ impl<'a> Scanner<'a> {
                 self.bytes += batch.bytes().len() as u64;
                 let header = &batch.header;
                 count.skip_gap(header.base_offset);
-                if is_visible && self.is_of_flow(side, header) {
+                if self.lacks_filter && side == self.origin && is_computed(header.producer) {
+                    // The route has copied the batch if a mirror wrote it, but not if it is a late copy.
+                    count.has_gaps = true;
+                } else if is_visible && self.is_of_flow(side, header) {
                     let transform = if side == self.origin { &self.count_transform } else { &keeps_all };
                     count.add_records(&batch, to, records_max, transform).map_err(corrupt_batch_error)?;
                     if count.is_at_record {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use common::reason::Side;
 
-use super::flows::{Progress, SIDES};
+use super::flows::{Flows, Progress, SIDES};
 use super::log_index::Unknown;
 use super::partition_pair::PartitionPair;
 use super::translate::{Translation, TranslationRequest, Translator};
@@ -30,7 +30,7 @@ impl Default for Translators {
 
 impl Translators {
     /// Begins a round. The forward translator follows all partitions, and the others only these.
-    pub fn update(&mut self, progress: &[Progress; 2], partitions: &[&PartitionPair]) {
+    pub fn update(&mut self, flows: &Flows, progress: &[Progress; 2], partitions: &[&PartitionPair]) {
         for (origin, progress) in SIDES.into_iter().zip(progress) {
             for from in SIDES {
                 let queue = self.get_mut(origin, from);
@@ -38,12 +38,17 @@ impl Translators {
                 queue.is_due = true;
                 if origin == Side::Source && from == Side::Source {
                     queue.translator.update(progress);
-                    continue;
+                } else {
+                    let selected = partitions.iter().filter_map(|partition| {
+                        Some((partition.name(from).clone(), progress.get(partition.name(Side::Source))?.clone()))
+                    });
+                    queue.translator.update(&selected.collect());
                 }
-                let selected = partitions.iter().filter_map(|partition| {
-                    Some((partition.name(from).clone(), progress.get(partition.name(Side::Source))?.clone()))
-                });
-                queue.translator.update(&selected.collect());
+                for partition in partitions {
+                    if let Some(offset_map) = queue.translator.offset_map_mut(partition.name(from)) {
+                        offset_map.lacks_filter = flows.topic(partition.name(Side::Source)).lacks_filter(origin);
+                    }
+                }
             }
         }
     }

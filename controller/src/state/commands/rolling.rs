@@ -103,6 +103,16 @@ impl State {
         Ok(Effect::Done)
     }
 
+    /// Notes in the route `back`, which continues, where `route` stops reading a rolling topic.
+    pub(super) fn note_copied_back(&mut self, route: &RouteName, back: &RouteName, name: &TopicName) {
+        let copy = self.topics[&(route.clone(), name.clone())].target.clone();
+        let offsets = self
+            .slots_of(route, name)
+            .filter_map(|(id, slot)| Some((id.partition, slot.checkpoint.as_ref()?.next_offset.0)))
+            .collect();
+        self.topics.set_copied_back_until(back, &copy, offsets);
+    }
+
     /// Makes a source topic of either route one-way. The rolling switch ends with its last topic.
     pub(super) fn end_rolling_topic(&mut self, stamp: &Stamp, route: &RouteName, name: &TopicName) {
         let original = match self.rolling_role(route, name) {

@@ -163,7 +163,8 @@ fn filter(state: &State, on: u8) -> BatchFilter {
 
 /// All from which a grant of topic 0 is made.
 fn rows(state: &State, on: u8) -> (Topic, PartitionRow, BatchFilter) {
-    (state.topics()[&(route(on), topic(0))].clone(), state.slots()[&partition(on, 0)].clone(), filter(state, on))
+    let row = Topic { copied_back_until: [].into(), ..state.topics()[&(route(on), topic(0))].clone() };
+    (row, state.slots()[&partition(on, 0)].clone(), filter(state, on))
 }
 
 #[track_caller]
@@ -466,4 +467,15 @@ fn what_is_paused_in_both_routes_can_be_removed_without_a_cluster() {
         done(&mut state, Command::RemoveRoute { route: route(on), keep_offsets: true });
     }
     assert!(state.routes().is_empty());
+}
+
+#[test]
+fn a_route_remembers_which_part_of_its_target_the_opposite_route_has_read() {
+    let row = |state: &State, on: u8| state.topics()[&(route(on), topic(0))].clone();
+    let mut state = rolling();
+    TestSwitch::whole(REVERSE, &[0, 1]).run(&mut state);
+    assert_eq!(row(&state, FORWARD).copied_back_until[&Partition(0)], checkpoint(250).next_offset.0);
+    assert_eq!(row(&state, REVERSE).first_copies_since_switch.len(), 1);
+    TestSwitch::whole(FORWARD, &[0, 1]).rolling().run(&mut state);
+    assert!(row(&state, REVERSE).first_copies_since_switch.is_empty());
 }

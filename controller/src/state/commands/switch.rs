@@ -45,6 +45,7 @@ impl State {
         self.start_reverse_route(stamp, command);
         for name in topics {
             if self.rolling_role(route, name).is_some() {
+                self.note_copied_back(route, back, name);
                 self.end_rolling_topic(stamp, route, name);
             } else {
                 self.hand_over(command, name);
@@ -178,6 +179,7 @@ impl State {
         let is_same = theirs.facts.map(|facts| (facts.target_topic_id, facts.source_topic_id)) == ids;
         self.topics.set_switched(back, &copy, false);
         self.clear_checkpoints(back, &copy);
+        self.topics.clear_offsets_since_switch(back, &copy);
         if !is_same {
             self.topics.clear_first_copies(back, &copy);
             self.topics.set_schema_ids(back, &copy, Vec::new());

@@ -68,6 +68,10 @@ pub struct Topic {
     pub may_join_rolling: bool,
     /// Set for good by its first rolling switch.
     pub first_rolling: Option<Box<FirstRolling>>,
+    /// Like `first_copies`, but they begin anew when a switch returns the topic to this route.
+    pub first_copies_since_switch: BTreeMap<Partition, i64>,
+    /// The target offsets at which the opposite route of a rolling switch has stopped reading. They outlast that route.
+    pub copied_back_until: BTreeMap<Partition, i64>,
     pub later: Later,
 }
 
@@ -141,6 +145,8 @@ impl Topic {
             untagged_copies: None,
             may_join_rolling: false,
             first_rolling: None,
+            first_copies_since_switch: BTreeMap::new(),
+            copied_back_until: BTreeMap::new(),
             later: Later::default(),
         }
     }
@@ -266,13 +272,26 @@ impl Rows<(RouteName, TopicName), Topic> {
 
     /// Keeps an offset that is already known.
     pub fn note_first_copy(&mut self, route: &RouteName, name: &TopicName, partition: Partition, target_offset: i64) {
-        self.topic(route, name).first_copies.entry(partition).or_insert(target_offset);
+        let topic = self.topic(route, name);
+        topic.first_copies.entry(partition).or_insert(target_offset);
+        topic.first_copies_since_switch.entry(partition).or_insert(target_offset);
+    }
+
+    pub fn set_copied_back_until(&mut self, route: &RouteName, name: &TopicName, offsets: BTreeMap<Partition, i64>) {
+        self.topic(route, name).copied_back_until = offsets;
+    }
+
+    pub fn clear_offsets_since_switch(&mut self, route: &RouteName, name: &TopicName) {
+        let topic = self.topic(route, name);
+        topic.first_copies_since_switch.clear();
+        topic.copied_back_until.clear();
     }
 
     pub fn clear_first_copies(&mut self, route: &RouteName, name: &TopicName) {
         let topic = self.topic(route, name);
         topic.first_copies.clear();
         topic.follows_deleted_topic = false;
+        self.clear_offsets_since_switch(route, name);
     }
 
     /// Records that a new source topic is copied behind the copies of a deleted one.
@@ -285,6 +304,7 @@ impl Rows<(RouteName, TopicName), Topic> {
         let topic = self.topic(route, name);
         topic.first_copies = first_copies;
         topic.follows_deleted_topic = true;
+        self.clear_offsets_since_switch(route, name);
     }
 
     pub fn add_former_writer(&mut self, route: &RouteName, name: &TopicName, writer: RouteName) {

@@ -151,7 +151,7 @@ frozen! {
         accepting: Option<Accepting>,
     } new {
         switched, tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
-        untagged_copies, may_join_rolling, first_rolling, later
+        untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until, later
     };
 
     struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };

@@ -33,7 +33,7 @@ messages! {
     Topic as Topic {
         target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting, switched,
         tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
-        untagged_copies, may_join_rolling, first_rolling,
+        untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until,
     } + later;
     FirstRolling as FirstRolling { source_topic_id, target_topic_id, starts };
     TwoWayStart as TwoWayStart { source_offset, target_offset, producer };
