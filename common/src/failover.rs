@@ -27,9 +27,13 @@ pub struct FailoverLoss {
 
 /// The word before a number of records that were missing when the source last responded. The number is no bound. It
 /// lacks later writes, and it counts offsets: also markers, aborted, compacted and filtered records, and copies that a
-/// lost worker has not reported.
-pub fn qualifier(records: u64) -> &'static str {
-    if records == 0 { "at least" } else { "about" }
+/// lost worker has not reported. In a rolling switch, all of them can be copies whose originals the target has.
+pub fn qualifier(records: u64, is_rolling: bool) -> &'static str {
+    match records {
+        0 => "at least",
+        _ if is_rolling => "at most",
+        _ => "about",
+    }
 }
 
 /// Follows such a number, because "about" alone suggests that the truth is near it.
@@ -100,7 +104,7 @@ impl fmt::Display for FailoverLoss {
         match self.records() {
             None => write!(f, "an unknown number of records")?,
             Some(records) if self.is_lower_bound() => {
-                write!(f, "{} {}", qualifier(records), counted(records, "record"))?;
+                write!(f, "{} {}", qualifier(records, self.is_rolling), counted(records, "record"))?;
                 if let Some(Ok(time)) = self.source_seen_ms.map(Timestamp::from_millisecond) {
                     write!(f, ", as of {time:.0}")?;
                 }
@@ -183,6 +187,10 @@ mod tests {
                  (RPO 4.2s, all groups current at the last sync, group age 30.0s)",
             ),
             (FailoverLoss { is_rolling: true, ..CURRENT }, "at most 1 record (RPO 0.5s, no groups kept)"),
+            (
+                FailoverLoss { is_rolling: true, lag: LAST_KNOWN.lag, ..UNKNOWN },
+                "at most 250 records, plus any number of later or uncounted ones (RPO unknown, groups unknown)",
+            ),
             (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
             (
                 CURRENT + LAST_KNOWN,

@@ -111,7 +111,7 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
         let detail = match observed.lag.records() {
             0 => "it is not known whether all records are at the target".to_owned(),
             missing => {
-                let bound = qualifier(missing);
+                let bound = qualifier(missing, observed.has_rolling_topics);
                 let known =
                     format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]));
                 if plan.now || observed.lag.current().is_none() { format!("{known}, {UNCOUNTED}") } else { known }

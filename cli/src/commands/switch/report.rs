@@ -188,12 +188,14 @@ impl Report {
         let reply = self.reply.as_ref().filter(|_| plan.now && self.failure().is_none())?;
         let as_of = self.source_seen_at().map(|time| format!(", as of {time}")).unwrap_or_default();
         let target = &route.target;
-        let bound = qualifier(lag_of(reply).records());
+        let is_rolling = !route.rolling_with.is_empty();
+        let bound = qualifier(lag_of(reply).records(), is_rolling);
+        let copies = if is_rolling { " and copies of its own records" } else { "" };
         let mut loss = match lag_of(reply) {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),
             lag => format!(
-                "{bound} {} missing at cluster {target}{as_of} (by offsets, so transaction markers count), {UNCOUNTED}",
+                "{bound} {} missing at cluster {target}{as_of} (by offsets, so transaction markers{copies} count), {UNCOUNTED}",
                 counted_with(grouped(lag.records()), "record", ["is", "are"])
             ),
         };

@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use common::ids::RouteName;
 use common::lag::Lag;
+use common::reason::Side;
+use tokio::time::Instant;
 
+use crate::api::base::group_homes::Syncs;
 use crate::leader::groups::SyncResult;
-use crate::state::SourceSeen;
+use crate::state::{SourceSeen, State};
 
 /// The lag in time when the source last responded. `lag_time` keeps growing after that, although a lost source accepts
 /// no writes.
@@ -21,12 +25,38 @@ pub fn rpo(lag: Lag, lag_time: Option<Duration>, seen: Option<SourceSeen>) -> Op
     }
 }
 
-/// How many groups are not current. Unknown while their sync fails although the source responds, because they move on
-/// there.
-pub fn groups_not_current(lag: Lag, sync: &SyncResult) -> Option<u32> {
+/// The groups whose home is the source of a route: each sync that has some, with its side of that cluster. Empty if
+/// they are unknown or not synced.
+pub struct GroupsAtSource<'a>(Vec<(&'a SyncResult, Side)>);
+
+impl<'a> GroupsAtSource<'a> {
+    /// In a rolling switch, the partner syncs those that have moved there.
+    pub fn of(state: &State, syncs: &'a Syncs, route: &RouteName) -> Self {
+        let partner = state.rolling_partner(route).filter(|name| !state.routes()[*name].groups_at_target.is_empty());
+        let routes = partner.map(|name| (name, Side::Target)).into_iter().chain([(route, Side::Source)]);
+        let syncing = routes.filter(|(name, _)| state.routes()[*name].settings.groups.is_some());
+        let results: Option<Vec<_>> = syncing.map(|(name, home)| Some((syncs.get(name)?, home))).collect();
+        Self(results.unwrap_or_default())
+    }
+
+    pub fn age_max(&self, now: Instant) -> Option<Duration> {
+        let ages: Option<Vec<Duration>> = self.0.iter().map(|(sync, home)| sync.age_max(*home, now)).collect();
+        ages?.into_iter().max()
+    }
+
+    pub fn not_current(&self, lag: Lag) -> Option<u32> {
+        if self.0.is_empty() {
+            return None;
+        }
+        self.0.iter().map(|(sync, home)| not_current(lag, sync, *home)).sum()
+    }
+}
+
+/// Unknown while the sync fails although the home responds, because the groups move on there.
+fn not_current(lag: Lag, sync: &SyncResult, home: Side) -> Option<u32> {
     let is_complete = sync.started_at.is_some() && sync.list_error.is_none();
     let is_outdated = sync.failure.is_some() && lag.current().is_some();
-    let not_current = sync.groups.iter().filter(|group| !sync.is_current(group));
+    let not_current = sync.groups.iter().filter(|group| group.home == home && !sync.is_current(group));
     (is_complete && !is_outdated).then(|| not_current.count() as u32)
 }
 
@@ -35,9 +65,7 @@ mod tests {
     use std::sync::Arc;
 
     use common::lag::Basis;
-    use common::reason::Side;
     use kafka::error::{Error, ErrorKind};
-    use tokio::time::Instant;
 
     use super::*;
     use crate::leader::groups::{GroupState, GroupStatus};
@@ -55,6 +83,21 @@ mod tests {
         assert_eq!(seconds(LAST_KNOWN, 0), None);
         assert_eq!(seconds(Lag::new(0, Basis::LastKnown), 4), Some(0));
         assert_eq!(seconds(Lag::UNKNOWN, 4), None);
+    }
+
+    fn groups_not_current(lag: Lag, sync: &SyncResult) -> Option<u32> {
+        not_current(lag, sync, Side::Source)
+    }
+
+    #[test]
+    fn a_moved_group_counts_for_the_loss_of_its_home() {
+        let now = Instant::now();
+        let own = SyncResult { started_at: Some(now), ..SyncResult::default() };
+        let moved = GroupStatus { state: GroupState::Copying, ..GroupStatus::new("g", Side::Target) };
+        let forward = SyncResult { groups: [moved].into(), ..own.clone() };
+        assert_eq!(groups_not_current(Lag::ZERO, &forward), Some(0));
+        let of_reverse = GroupsAtSource(vec![(&forward, Side::Target), (&own, Side::Source)]);
+        assert_eq!(of_reverse.not_current(Lag::ZERO), Some(1));
     }
 
     #[test]

@@ -146,6 +146,7 @@ impl List<'_> {
         let failure = self.sync.failure.as_ref();
         let left_out: Vec<String> = group.uncopied_topics.iter().map(ToString::to_string).collect();
         let positions = Vec::from_iter(group.positions.iter().filter(|position| self.covers(group, position)));
+        let age = if group.home == self.source() { self.sync.age(group, Instant::now()) } else { None };
         let offset = if group.home == self.source() { offset_from_source } else { offset_from_target };
         let remedy = if group.has_diverged() {
             self.homes.remedy_if_diverged(group)
@@ -163,7 +164,7 @@ impl List<'_> {
             offsets: if self.without_offsets { Vec::new() } else { positions.into_iter().map(offset).collect() },
             left_out,
             group_type: group.group_type.name().to_owned(),
-            age_seconds: self.sync.age(group, Instant::now()).map(|age| age.as_secs_f64()),
+            age_seconds: age.map(|age| age.as_secs_f64()),
             is_unsupported: failure.is_none()
                 && matches!(&group.state, GroupState::Failing(error) if error.kind == ErrorKind::Unsupported),
             home: self.homes.cluster(group.home).to_string(),

@@ -428,6 +428,7 @@ pub fn all(
         let switched = state.topics_of(name).filter(|(_, topic)| route.switched || topic.switched);
         let switched = switched.filter_map(|(topic, _)| sums.get(&(name.clone(), topic.clone())));
         let filtered = observed.filter_counts(state, name);
+        let at_source = failover_loss::GroupsAtSource::of(state, &groups, name);
         v1::Route {
             left_out,
             rolling_with: state.rolling_partner(name).map(ToString::to_string).unwrap_or_default(),
@@ -444,11 +445,8 @@ pub fn all(
             records_per_second: copied.map(|copied| copied.records),
             lag_seconds: lag_time.map(|time| time.as_secs_f64()),
             rpo_seconds: failover_loss::rpo(sum.lag, lag_time, route.source_seen).map(|time| time.as_secs_f64()),
-            group_age_seconds: groups
-                .get(name)
-                .and_then(|sync| sync.age_max(Instant::now()))
-                .map(|age| age.as_secs_f64()),
-            groups_not_current: groups.get(name).and_then(|sync| failover_loss::groups_not_current(sum.lag, sync)),
+            group_age_seconds: at_source.age_max(Instant::now()).map(|age| age.as_secs_f64()),
+            groups_not_current: at_source.not_current(sum.lag),
             pause_reason: pauses.reason(name, None, None),
             source_seen_ms: observed.source_seen_ms(state, name),
             ..row(name, route, topics, sum, troubles.get(name))

@@ -14,9 +14,9 @@ use super::status::{GroupStatus, Position};
 /// How many offsets of a group in one partition wait for the target.
 const SAMPLES_MAX: usize = 16;
 
-/// By group and source partition.
+/// By home, group and partition at home.
 #[derive(Default)]
-pub(super) struct Ages(BTreeMap<String, BTreeMap<TopicPartition, History>>);
+pub(super) struct Ages([BTreeMap<String, BTreeMap<TopicPartition, History>>; 2]);
 
 #[derive(Default)]
 struct History {
@@ -31,8 +31,8 @@ impl Ages {
     pub fn update(&mut self, groups: &[GroupStatus], read_at: Instant) -> BTreeMap<String, Instant> {
         let mut previous = std::mem::take(&mut self.0);
         let mut times = BTreeMap::new();
-        for group in groups.iter().filter(|group| group.follows_source()) {
-            let mut histories = previous.remove(&group.name).unwrap_or_default();
+        for group in groups.iter().filter(|group| group.follows_home()) {
+            let mut histories = previous[group.home as usize].remove(&group.name).unwrap_or_default();
             // A group without positions could not be read, and only gets older.
             if !group.positions.is_empty() {
                 let mut earlier = std::mem::take(&mut histories);
@@ -46,7 +46,7 @@ impl Ages {
             if let Some((time, _)) = histories.values().map(|history| history.reached).min().flatten() {
                 times.insert(group.name.clone(), time);
             }
-            self.0.insert(group.name.clone(), histories);
+            self.0[group.home as usize].insert(group.name.clone(), histories);
         }
         times
     }
@@ -143,6 +143,12 @@ mod tests {
         for changed in [GroupStatus { state: GroupState::InUse, ..group(10, 10) }, group(10, 5)] {
             assert_eq!(ages([group(10, 10), changed]), [Some(0), None]);
         }
+    }
+
+    #[test]
+    fn the_age_starts_again_at_a_new_home() {
+        let moved = |copied_until| GroupStatus { home: Side::Target, ..group(30, copied_until) };
+        assert_eq!(ages([group(10, 10), moved(20), moved(30)]), [Some(0), None, Some(0)]);
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub struct SyncResult {
     /// The groups that have offsets only at their standby. Both lists are ordered by name.
     pub unlisted: Arc<[GroupStatus]>,
     pub started_at: Option<Instant>,
-    /// When each group was last known to be no further at the source than it now is at the target.
+    /// When each group was last known to be no further at home than it now is at its standby.
     pub current_at: Arc<BTreeMap<String, Instant>>,
     /// The ListGroups error of that sync. If it is set, new groups may be missing.
     pub list_error: Option<Error>,
@@ -140,25 +140,24 @@ impl SyncResult {
             .find_map(|groups| groups.get(groups.binary_search_by(|group| group.name.as_str().cmp(name)).ok()?))
     }
 
-    /// How much of the group's work a failover would repeat. `None` if that is unknown, or the group has moved.
+    /// How much of the group's work the loss of its home would repeat. `None` if that is unknown, or it has diverged.
     pub fn age(&self, group: &GroupStatus, now: Instant) -> Option<Duration> {
         self.current_at.get(&group.name).map(|current_at| now.saturating_duration_since(*current_at))
     }
 
-    /// The greatest age of the groups that the route moves. `None` if a group or an age is unknown.
-    pub fn age_max(&self, now: Instant) -> Option<Duration> {
+    /// The greatest age of the groups with this home. `None` if a group or an age is unknown.
+    pub fn age_max(&self, home: Side, now: Instant) -> Option<Duration> {
         if self.started_at.is_none() || self.list_error.is_some() {
             return None;
         }
-        let mut groups = self.groups.iter().filter(|group| group.follows_source());
+        let mut groups = self.groups.iter().filter(|group| group.home == home && group.follows_home());
         groups.try_fold(Duration::ZERO, |max, group| Some(max.max(self.age(group, now)?)))
     }
 
-    /// Whether the target kept up with the group at the last successful sync.
+    /// Whether the standby kept up with the group at the last successful sync.
     pub fn is_current(&self, group: &GroupStatus) -> bool {
         let age = self.started_at.and_then(|started_at| self.age(group, started_at));
         match group.state {
-            _ if group.home == Side::Target => true,
             GroupState::Synced => !group.is_held(),
             GroupState::Copying => {
                 group.missing() == 0 && !group.lacks_offsets && age.is_some_and(|age| age <= CURRENT_AGE_MAX)
@@ -232,10 +231,9 @@ impl GroupStatus {
         self.positions.iter().map(|position| position.missing).sum()
     }
 
-    /// False if the group is used at the target, or has no offsets that the route can move.
-    pub(super) fn follows_source(&self) -> bool {
+    /// False if the group is used at its standby, or has no offsets that the route can move.
+    pub(super) fn follows_home(&self) -> bool {
         match &self.state {
-            _ if self.home == Side::Target => false,
             GroupState::InUse | GroupState::Ahead => false,
             GroupState::Failing(error) => error.kind != ErrorKind::Unsupported,
             GroupState::Synced | GroupState::Incomplete | GroupState::Copying => !self.positions.is_empty(),

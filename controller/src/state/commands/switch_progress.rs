@@ -149,13 +149,9 @@ impl State {
         let loss: Lag = topics.iter().map(|topic| self.checkpoint_lag(name, topic)).sum();
         if is_failover && loss.records() > 0 {
             let mut rows = topics.iter().filter_map(|topic| self.topic(name, topic).ok());
-            let text = if rows.any(|row| self.first_rolling(name, row).is_some()) {
-                let offsets = counted_with(loss.records(), "source offset", ["was", "were"]);
-                format!("route {name} fails over: {offsets} not read; copies from the target among them are no loss")
-            } else {
-                let records = counted_with(loss.records(), "record", ["is", "are"]);
-                format!("route {name} fails over: {} {records} not at the target", qualifier(loss.records()))
-            };
+            let bound = qualifier(loss.records(), rows.any(|row| self.first_rolling(name, row).is_some()));
+            let records = counted_with(loss.records(), "record", ["is", "are"]);
+            let text = format!("route {name} fails over: {bound} {records} not at the target");
             self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
         }
     }
