@@ -251,6 +251,8 @@ codes! {
     /// while that is unknown.
     ProducerIdsHidden = "producer-ids-hidden" =>
         Rule::at_switch(Clusters).refuses("producer-ids").if_unknown(Effect::Warn),
+    /// The check of producer ids could not delete its topic.
+    ScratchTopicLeft = "scratch-topic-left" => Rule::at_switch(Clusters).warns("producer-ids"),
     /// A rolling switch leaves topics out, so their producers must stay at the source until it ends.
     OneWayTopics = "one-way-topics" => Rule::at_switch(Topics).warns("one-way"),
     /// A failover moves changelog topics of Kafka Streams, which need not fit the copied offsets and input.

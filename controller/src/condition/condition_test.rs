@@ -81,7 +81,7 @@ fn a_note_is_no_problem_and_routes_share_it() {
 #[test]
 fn status_and_the_switch_show_the_same_lasting_harms() {
     use Code::*;
-    let exceptions: [&[Code]; 5] = [
+    let exceptions: [&[Code]; 7] = [
         // Traffic, and what follows from the switch itself or is one of its steps.
         &[
             RecordsInFlight,
@@ -117,6 +117,10 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
         &[SourceReplaced, TargetReplaced, CopiesExpired],
         // The switch has the effect: ACLs or records are missing, or a group is ahead or in use.
         &[AclsNotSynced, GroupsDiverged, ClaimsFailed, OffsetsPreparing, ClusterLost, ClusterUnreachable],
+        // Only the start of a rolling switch checks these.
+        &[RollingRefused, RollingLostWorkers, ProducerIdsHidden, ScratchTopicLeft, OneWayTopics],
+        // Its end has the topics that wait or are behind.
+        &[RollingLag, RollingTopicLost],
         // Not about the target of a switch.
         &[ClusterMisconfigured, OffsetsNotDeleted, SwitchInterrupted, SwitchLeftPaused, StrandedLost, TopicDeleted],
     ];

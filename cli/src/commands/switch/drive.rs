@@ -147,6 +147,9 @@ impl<'a> Switch<'a> {
             self.older_fleet = Some(OlderFleet::start(self.fleet, &self.selected).await?);
             return Ok(None);
         };
+        for note in &reply.notes {
+            output::note(format!("note: {note}"));
+        }
         if plan.rolling && !reply.rolling {
             cancel(self.fleet, &route.name, &plan.topics).await?;
             return Err(Failure::failed(

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{RouteName, SCRATCH_TOPIC, TopicName, TopicPartition};
-use kafka::check::findings::{Outcome, Probe};
+use kafka::check::findings::{Findings, Outcome, Probe};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
@@ -31,11 +31,11 @@ pub enum ScratchTopic {
     Forbidden,
 }
 
-pub async fn check(api: &Api, route: &RouteName, scratch: ScratchTopic) -> Result<[Condition; 2], ApiError> {
+pub async fn check(api: &Api, route: &RouteName, scratch: ScratchTopic) -> Result<Vec<Condition>, ApiError> {
     let route = route.clone();
     let [source, target] = api.look(move |leading| Query::of_both(&leading.handle, &route)).await??;
     let (source, target) = tokio::join!(source.run(api, scratch), target.run(api, scratch));
-    Ok([source, target])
+    Ok([source, target].concat())
 }
 
 struct Query {
@@ -63,26 +63,28 @@ impl Query {
         ])
     }
 
-    async fn run(self, api: &Api, scratch: ScratchTopic) -> Condition {
+    async fn run(self, api: &Api, scratch: ScratchTopic) -> Vec<Condition> {
         let cluster = self.cluster.clone();
         let name = &cluster.name;
         if self.is_known_to_hide {
-            return hidden(&cluster);
+            return vec![hidden(&cluster)];
         }
         let access = api.probes.access();
         let has_id = api.probes.ask(cluster.clone(), READ_TIMEOUT, move |admin| self.finds_id(&*access, admin)).await;
         let result = match (has_id, scratch) {
-            (Ok(true), _) => Ok(returned(&cluster)),
+            (Ok(true), _) => Ok(vec![returned(&cluster)]),
             (Ok(false), ScratchTopic::Allowed) => try_scratch_topic(api, cluster.clone()).await,
             (Ok(false), ScratchTopic::Forbidden) => {
                 let detail = format!("the newest records of cluster {name} have no producer ids");
-                Ok(Condition::unknown(Code::ProducerIdsHidden, detail)
-                    .with_remedy("the switch will try one on a scratch topic"))
+                Ok(vec![
+                    Condition::unknown(Code::ProducerIdsHidden, detail)
+                        .with_remedy("the switch will try one on a scratch topic"),
+                ])
             }
             (Err(error), _) => Err(error),
         };
         result.unwrap_or_else(|error| {
-            untested(&cluster, &error.to_string()).with_remedy("repeat the command when it responds")
+            vec![untested(&cluster, &error.to_string()).with_remedy("repeat the command when it responds")]
         })
     }
 
@@ -100,29 +102,36 @@ impl Query {
     }
 }
 
-async fn try_scratch_topic(api: &Api, cluster: ClusterConfig) -> Result<Condition, Error> {
+async fn try_scratch_topic(api: &Api, cluster: ClusterConfig) -> Result<Vec<Condition>, Error> {
     let topic = TopicName::new(format!("{SCRATCH_TOPIC}-{}", ulid::Ulid::generate())).expect("a short legal name");
     let access = api.probes.access();
     let response = api.probes.ask(cluster.clone(), SCRATCH_TIMEOUT, move |admin| {
         let mut client = access.batch_client(&cluster, &cluster)?;
         let findings = kafka::check::run_for_producer_ids(admin, &mut *client, &topic)?;
+        let mut conditions = vec![judge(&cluster, &findings)];
         if findings.is_topic_left {
             tracing::warn!(cluster = %cluster.name, %topic, "the scratch topic of a check was not deleted");
+            let detail = format!("the scratch topic {topic} of a check is left on cluster {}", cluster.name);
+            conditions.push(Condition::failed(Code::ScratchTopicLeft, detail, "delete it"));
         }
-        let probes = [Probe::CreateTopic, Probe::Write, Probe::IdsAccepted, Probe::IdsReturned];
-        let Some(probe) = probes.into_iter().find(|probe| findings.get(*probe).outcome != Outcome::Yes) else {
-            return Ok(returned(&cluster));
-        };
-        let finding = findings.get(probe);
-        if finding.outcome == Outcome::No && matches!(probe, Probe::IdsAccepted | Probe::IdsReturned) {
-            return Ok(hidden(&cluster));
-        }
-        Ok(untested(&cluster, &finding.detail).with_remedy(format!(
-            "grant the fleet Create, Write, Read and Delete on topics that begin with {SCRATCH_TOPIC}, or set \
-             enable.idempotence=true in a producer there"
-        )))
+        Ok(conditions)
     });
     response.await
+}
+
+fn judge(cluster: &ClusterConfig, findings: &Findings) -> Condition {
+    let probes = [Probe::CreateTopic, Probe::Write, Probe::IdsAccepted, Probe::IdsReturned];
+    let Some(probe) = probes.into_iter().find(|probe| findings.get(*probe).outcome != Outcome::Yes) else {
+        return returned(cluster);
+    };
+    let finding = findings.get(probe);
+    if finding.outcome == Outcome::No && matches!(probe, Probe::IdsAccepted | Probe::IdsReturned) {
+        return hidden(cluster);
+    }
+    untested(cluster, &finding.detail).with_remedy(format!(
+        "grant the fleet Create, Write, Read and Delete on topics that begin with {SCRATCH_TOPIC}, or set \
+         enable.idempotence=true in a producer there"
+    ))
 }
 
 fn returned(cluster: &ClusterConfig) -> Condition {

@@ -51,7 +51,7 @@ pub async fn check(api: &Api, request: v1::CheckRouteRequest) -> Result<v1::Chec
     };
     let of_dry_run = async {
         if plan.rolling {
-            producer_ids::check(api, &route, ScratchTopic::Forbidden).await.map(Vec::from)
+            producer_ids::check(api, &route, ScratchTopic::Forbidden).await
         } else {
             source_writes::check(api, &route, &plan.topics).await.map(Vec::from_iter)
         }

@@ -28,7 +28,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::producer_ids::{self, ScratchTopic};
 use crate::api::checks::route_check;
-use crate::condition::Condition;
+use crate::condition::{Code, Condition};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Rejection, Risk, SwitchPlan};
 use crate::switch::request::{self, Mismatch, Validity};
@@ -57,7 +57,11 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
     let forward = step::route_rows(api, &route).await?;
     let has_reverse = leading.handle.state().routes().get(&plan.back).is_some_and(|back| !back.leaving);
     let reverse = if has_reverse { Some(step::route_rows(api, &plan.back).await?) } else { None };
-    let reply = |state: SwitchState| v1::StartSwitchReply { state: state.to_string(), rolling: request.rolling };
+    let reply = |state: SwitchState| v1::StartSwitchReply {
+        state: state.to_string(),
+        rolling: request.rolling,
+        notes: Vec::new(),
+    };
     match request::check(&plan, &forward, reverse.as_ref()) {
         Ok(Validity::Open) => {}
         Ok(Validity::Done) if plan.rolling => return Ok(reply(SwitchState::Rolling)),
@@ -66,7 +70,7 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
         Err(Mismatch::Conflict(text)) => return Err(ApiError::Conflict(text)),
     }
     let topics = plan.topics.clone();
-    check_before_wait(api, &route, &plan).await?;
+    let notes = check_before_wait(api, &route, &plan).await?;
     api.change(context, Command::StartSwitch { route: route.clone(), plan }, Vec::new()).await?;
     let state = leading.handle.state();
     let Some(switch) = lookup::route(&state, &route)?.switch_of(&topics) else {
@@ -75,20 +79,24 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
     let run = leading.switches.of(&state, switch.id);
     run.set_failure(None);
     run.end_request();
-    Ok(reply(switch.state()))
+    Ok(v1::StartSwitchReply { notes, ..reply(switch.state()) })
 }
 
 /// Refuses what no wait can mend. For example, a source that another route feeds never gets quiet.
-async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<(), ApiError> {
-    let refuse = |conditions: &[Condition]| match obstacle_by(conditions, plan) {
-        Some(Obstacle::Refusal(why)) => Err(ApiError::Conflict(format!("{why}; nothing was changed"))),
-        _ => Ok(()),
+/// Returns notes on what the checks have left behind.
+async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<String>, ApiError> {
+    let judge = |conditions: &[Condition]| {
+        let left = conditions.iter().filter(|condition| condition.code == Code::ScratchTopicLeft);
+        let notes = Vec::from_iter(left.map(Condition::note));
+        let Some(Obstacle::Refusal(why)) = obstacle_by(conditions, plan) else { return Ok(notes) };
+        let effect = if notes.is_empty() { "nothing was changed".to_owned() } else { notes.join("; ") };
+        Err(ApiError::Conflict(format!("{why}; {effect}")))
     };
-    refuse(&route_check::check_plan(api, route, plan).await?)?;
+    let mut notes = judge(&route_check::check_plan(api, route, plan).await?)?;
     if plan.rolling {
-        refuse(&producer_ids::check(api, route, ScratchTopic::Allowed).await?)?;
+        notes.extend(judge(&producer_ids::check(api, route, ScratchTopic::Allowed).await?)?);
     }
-    Ok(())
+    Ok(notes)
 }
 
 pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
