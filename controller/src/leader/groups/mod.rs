@@ -256,7 +256,7 @@ impl RouteTask for GroupsTask {
         let announcing_syncer = syncer.clone();
         let running_syncer = syncer.clone();
         let running_orders = orders.clone();
-        let source = view.source.name.clone();
+        let homes = clusters.each_ref().map(|cluster| cluster.name.clone());
         let route_group = view.route_group.clone();
         let log = self.context.log.clone();
         let synced_route = self.incarnation.clone();
@@ -296,7 +296,7 @@ impl RouteTask for GroupsTask {
         }
         let outcome = if result.is_ok() { RoundOutcome::Complete(()) } else { RoundOutcome::Incomplete };
         let verdicts = result.as_ref().map(|synced| synced.verdicts.clone()).map_err(Clone::clone);
-        let mut groups = result.as_ref().map(|synced| synced.followed_switch.clone()).unwrap_or_default();
+        let new_homes = result.as_ref().map(|synced| synced.new_homes.clone()).unwrap_or_default();
         if self.commits_groups {
             let result = result.map(|synced| SyncResult {
                 current_at: Arc::new(self.ages.update(&synced.result.groups, started_at)),
@@ -305,11 +305,11 @@ impl RouteTask for GroupsTask {
             self.results.set(route, started_at, result);
         }
         orders.respond(route, &verdicts);
-        groups.retain(|group| !orders.moves.contains_key(group) && !orders.frozen.contains(group));
-        if !groups.is_empty() {
-            self.context
-                .propose_or_log(Command::MoveGroups { routes: [route.clone()].into(), groups, to: source })
-                .await?;
+        for (mut groups, to) in new_homes.into_iter().zip(homes) {
+            groups.retain(|group| !orders.moves.contains_key(group) && !orders.frozen.contains(group));
+            if !groups.is_empty() {
+                self.context.propose_or_log(Command::MoveGroups { routes: [route.clone()].into(), groups, to }).await?;
+            }
         }
         Ok((outcome, Next::At(self.pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX)))))
     }

@@ -68,8 +68,8 @@ pub(super) struct SyncInput<'a> {
 pub(super) struct Synced {
     pub result: SyncResult,
     pub verdicts: Verdicts,
-    /// The groups that a switch has left at the target, and that have followed it by themselves.
-    pub followed_switch: BTreeSet<String>,
+    /// The groups whose home changes without a command, indexed by the `Side` of the new one.
+    pub new_homes: [BTreeSet<String>; 2],
 }
 
 impl Syncer {
@@ -112,7 +112,10 @@ impl Syncer {
         let verdicts = self.translate_and_commit(input, &lists, &mut groups, now);
         let followed = groups.iter().filter(|group| self.has_followed_switch(view, &lists, group));
         let followed_switch = followed.map(|group| group.status.name.clone()).collect();
-        let statuses = self.remember(groups, &mut memory);
+        let begun = groups.iter().filter(|group| has_begun_at_target(view, &lists, group));
+        let begun_at_target = BTreeSet::from_iter(begun.map(|group| group.status.name.clone()));
+        let mut statuses = self.remember(groups, &mut memory);
+        statuses.retain(|status| !begun_at_target.contains(&status.name));
         memory.has_synced |= !view.is_starting;
         let Some(mut verdicts) = verdicts? else { return Ok(None) };
         if let Some(why) = lists.why_incomplete(view) {
@@ -141,7 +144,7 @@ impl Syncer {
             unmoved: self.recreated.check_unmoved(view, target)?,
             ..SyncResult::default()
         };
-        Ok(Some(Synced { result, verdicts, followed_switch }))
+        Ok(Some(Synced { result, verdicts, new_homes: [followed_switch, begun_at_target] }))
     }
 
     fn translate_and_commit(
@@ -237,4 +240,16 @@ impl Syncer {
         self.checkpoints = Some(Mm2Checkpoints { writer, written: current });
         Ok(())
     }
+}
+
+/// Whether a group reads a topic that was created at the target, and is unknown at the source. The target was its home
+/// until that topic joined the rolling switch, and must stay so.
+fn has_begun_at_target(view: &View, lists: &Lists<'_>, Group { status, memory, .. }: &Group) -> bool {
+    status.home == Side::Source
+        && status.standby_only.iter().any(|partition| view.joined_from_target.contains(&partition.topic))
+        && lists.why_incomplete(view).is_none()
+        && !status.is_listed()
+        && !status.has_members_at(Side::Source)
+        && status.uncopied_topics.is_empty()
+        && memory.synced.at_standby.is_empty()
 }

@@ -56,6 +56,8 @@ pub(super) struct View {
     pub shared: BTreeMap<TopicName, SharedTarget>,
     /// The source topics that a route in the opposite direction writes.
     pub copies_of_target: BTreeSet<TopicName>,
+    /// The rolling topics that were created at the target, by their names there.
+    pub joined_from_target: BTreeSet<TopicName>,
     pub flows: Flows,
 }
 
@@ -125,6 +127,7 @@ impl View {
             topology.opposite_routes(settings).filter(|&(other, _)| !has_switched(name) && !has_switched(other));
         let opposite = opposite.filter(|&(other, _)| state.rolling_partner(name) != Some(other));
         let copies_of_target = opposite.flat_map(|(_, other)| other.sources.keys().cloned()).collect();
+        let joined = copied.iter().filter(|(topic, row)| state.has_joined_from_target(name, topic, row));
         let may_consume_at_target = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
         Some(Self {
             route: name.clone(),
@@ -147,6 +150,7 @@ impl View {
             shared: shared_targets(state, links),
             flows: Flows::of(state, name),
             copies_of_target,
+            joined_from_target: joined.map(|(_, topic)| topic.target.clone()).collect(),
         })
     }
 

@@ -48,6 +48,14 @@ impl State {
         self.topics.get(&(self.rolling_partner(route)?.clone(), topic.target.clone()))
     }
 
+    /// Whether a topic of the forward route was created at its target, and has joined from the reverse route.
+    pub fn has_joined_from_target(&self, route: &RouteName, name: &TopicName, topic: &Topic) -> bool {
+        let Some((first, facts)) = self.first_rolling(route, topic).zip(topic.facts) else { return false };
+        self.rolling_role(route, name) == Some(RollingRole::Forward)
+            && first.starts.is_empty()
+            && first.source_topic_id == facts.target_topic_id
+    }
+
     /// Whether the table accepts `JoinRolling` now. It does not know whether the topic is compacted.
     pub fn can_join_rolling(&self, route: &RouteName, name: &TopicName) -> bool {
         let Some(partner) = self.rolling_partner(route) else { return false };
