@@ -38,7 +38,9 @@ impl Selected {
             let known = view.topics.get(topic);
             let by_name = known.is_some_and(|known| known.by_name);
             let is_handed_over = |target| view.origins.is_handed_over(&view.settings, topic, target);
-            let is_new = !by_name && known.is_none_or(|known| known.facts.is_none() && !is_handed_over(&known.target));
+            let is_new = !by_name
+                && !view.rolling.contains_key(topic)
+                && known.is_none_or(|known| known.facts.is_none() && !is_handed_over(&known.target));
             if is_new && view.origins.excludes(&view.settings, topic) {
                 returning.extend(known.map(|_| topic.clone()));
                 continue;

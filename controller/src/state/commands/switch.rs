@@ -129,9 +129,11 @@ impl State {
         if self.routes[route].rolling.is_some() {
             settings.way_back_of = Some(route.clone());
         }
+        // A switched route can have been resumed. Entries of earlier releases leave it switched.
+        let must_run_again = was_switched && settings.tags_copies;
         match self.routes.get(back) {
             None => self.routes.add(back.clone(), settings, stamp.revision),
-            Some(known) if known.settings == settings && !known.paused && !was_switched => {}
+            Some(known) if known.settings == settings && !known.paused && !must_run_again => {}
             Some(_) => {
                 self.leave_imports_for(back, &settings);
                 self.routes.update(back, settings, stamp.revision);
