@@ -19,11 +19,17 @@ pub const WAVE: u64 = 20;
 const NEW_PAIRS_MAX: usize = 3;
 
 pub const COMPACTED: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallRetention];
+pub const COMPACTING: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallRetention, EnableCompaction];
 pub const OLD_METADATA: &[Choice] = &[Redpanda, EventHubs];
 /// The copy continues at another offset than where the target ends, so offsets are no longer identical.
 pub const SHIFTING: &[Choice] = &[RecreateTarget, PurgeUncopied];
 pub const FAILOVERS: &[Choice] = &[Failover, Failback];
 pub const PURGES: &[Choice] = &[Purge, PurgeUncopied];
+pub const TWO_WRITERS: &[Choice] = &[Rolling, EarlyProducer];
+
+/// So much excludes a rolling switch that chance would rarely give one. The first seeds of each wave begin with these.
+const ROLLING_ENDS: [[Choice; 2]; 4] =
+    [[Switch, StayingGroup], [Stay, MovingGroup], [Failover, MovingGroup], [SwitchBack, MovingGroup]];
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Choice {
@@ -170,6 +176,27 @@ pub enum Choice {
     /// West has one when the applications are about to leave. It is committed later.
     OpenTransaction,
 
+    OneGroup,
+    /// With this and the following ones, a second group moves by itself, and returns.
+    MovingGroup,
+    /// It keeps running at west during the switch.
+    StayingGroup,
+    /// It is set back for a replay.
+    ResetGroup,
+    /// It is deleted, and starts anew.
+    DeletedGroup,
+    /// A tester reads with it at east.
+    Drill,
+
+    /// The producers move at the switch.
+    OneWriter,
+    /// Two producers move and return during a rolling switch. With `Stay`, it is cancelled.
+    Rolling,
+    /// A second producer starts at east too early, without a rolling switch.
+    EarlyProducer,
+    /// The operator tries a rolling switch and a group move, where the other choices rule them out.
+    TryUnsupported,
+
     /// The fleet sees east as this or one of the following services.
     ApacheKafka,
     Redpanda,
@@ -217,6 +244,8 @@ const DIMENSIONS: &[&[Choice]] = &[
     &[NoPause, Pause, PauseOther, Backlog],
     &[NoChange, ShortenRetention, EnableCompaction, AddPartitions, CutTarget, RecreateTarget, Purge, PurgeUncopied],
     &[NoOpenTransaction, OpenTransaction],
+    &[OneGroup, MovingGroup, StayingGroup, ResetGroup, DeletedGroup, Drill],
+    &[OneWriter, Rolling, EarlyProducer, TryUnsupported],
     &[ApacheKafka, Redpanda, MskServerless, ConfluentCloud, EventHubs],
     &[NoElection, Election],
     &[NoKill, Kill],
@@ -231,7 +260,11 @@ impl Choice {
             // Their switch accepts that the clusters differ from then on.
             ChainTail | Aggregate => &[SwitchBack, Failback],
             BothDirections => &[Translated, Identical, EngineRecords, NewTarget, DefaultTarget, NarrowTarget],
-            Stay => &[PauseOther],
+            Stay => &[PauseOther, StayingGroup, EarlyProducer],
+            Failover | Failback => &[StayingGroup, EarlyProducer],
+            FanOut | SwitchBack => &[EarlyProducer],
+            // It undoes a drill by itself.
+            RewindGroups => &[Drill],
             NoOutage => &[Failover, Failback],
             // Only identical offsets tell a new route where another one has stopped.
             SwitchAndReplaceRoute => {
@@ -280,8 +313,50 @@ impl Choice {
             FollowPurge => &[Provenance, EngineRecords],
             Backlog => &[Stay, Switch, SwitchBack, SwitchAndReplaceRoute, NoOutage],
             OpenTransaction => &[Stay, ChainTail],
+            MovingGroup | StayingGroup | ResetGroup | DeletedGroup | Drill => {
+                &[ChainTail, Aggregate, BothDirections, WiderTarget, NoGroups, Provenance, EngineRecords, EarlyProducer]
+            }
+            Rolling | EarlyProducer => &[
+                // A rolling switch refuses these.
+                ChainTail,
+                Aggregate,
+                BothDirections,
+                SwitchAndReplaceRoute,
+                Compacted,
+                Changelog,
+                ShortTombstones,
+                SmallRetention,
+                WiderTarget,
+                Identical,
+                Provenance,
+                EngineRecords,
+                KeepHeader,
+                DropHeader,
+                KeepKey,
+                DropKey,
+                DropTombstones,
+                CopySchemas,
+                CopyIntoContext,
+                TranslateValues,
+                TranslateKeys,
+                OtherSubject,
+                Schemaless,
+                IgnoreId,
+                EnableCompaction,
+                Purge,
+                PurgeUncopied,
+                Redpanda,
+                EventHubs,
+                // The steps and remedies of these assume that only one site has producers.
+                LogAppendTime,
+                NoGroups,
+                CutTarget,
+                OpenTransaction,
+            ],
+            // The second topic could roll.
+            TryUnsupported => &[DeletedTopic],
             // They take no transaction markers, and have no topic ids that would show a re-created topic.
-            Redpanda | EventHubs => &[Identical, RecreateTarget],
+            Redpanda | EventHubs => &[Identical, RecreateTarget, DeletedGroup],
             // Identical offsets need DeleteRecords.
             MskServerless => &[Identical],
             ConfluentCloud => &[SourceReplicas],
@@ -293,7 +368,7 @@ impl Choice {
     fn weight(self) -> usize {
         match self {
             BothDirections | Stay | WiderTarget | StartLatest | OpenTransaction => 1,
-            NewTarget | NoTopicOption => 9,
+            NewTarget | NoTopicOption | OneGroup => 9,
             // Routes without these options take another path, which half of the migrations must test.
             NoFilter => 15,
             NoSchemas => 24,
@@ -324,7 +399,7 @@ impl Choices {
                 uncovered.clone_from(&feasible);
             }
             let mut random = Random::new(seed);
-            let chosen = with_new_pairs(of_wave(seed / WAVE), &uncovered, &mut random);
+            let chosen = with_new_pairs(fixed(seed), &uncovered, &mut random);
             let all = complete(&chosen, &mut random).expect("these choices are feasible");
             let choices = Self { seed, all };
             for pair in choices.pairs() {
@@ -368,6 +443,19 @@ impl Choices {
     }
 }
 
+/// The choices of the wave, and those of a rolling switch if the seed has one and the wave allows it.
+fn fixed(seed: u64) -> Vec<Choice> {
+    let mut chosen = of_wave(seed / WAVE).to_vec();
+    if let Some(end) = ROLLING_ENDS.get((seed % WAVE) as usize)
+        && Rolling.fits(&chosen)
+        && end.iter().all(|choice| choice.fits(&chosen))
+    {
+        chosen.push(Rolling);
+        chosen.extend(end);
+    }
+    chosen
+}
+
 /// The service and the faults. The waves take turns with all combinations of faults, and the first one has all. The two
 /// waves of a service have opposite faults.
 fn of_wave(wave: u64) -> [Choice; 4] {
@@ -383,12 +471,11 @@ fn of_wave(wave: u64) -> [Choice; 4] {
     [service, [Outage, NoOutage][bit(0)], [Kill, NoKill][bit(1)], [Election, NoElection][bit(2)]]
 }
 
-/// Adds uncovered pairs to the choices of a wave. Those with its service come first, because few waves can cover them.
-fn with_new_pairs(of_wave: [Choice; 4], uncovered: &BTreeSet<[Choice; 2]>, random: &mut Random) -> Vec<Choice> {
+/// Adds uncovered pairs to the fixed choices. Those with the service come first, because few waves can cover them.
+fn with_new_pairs(mut chosen: Vec<Choice>, uncovered: &BTreeSet<[Choice; 2]>, random: &mut Random) -> Vec<Choice> {
     let mut pairs = Vec::from_iter(uncovered);
     pairs.rotate_left(random.below(uncovered.len().max(1) as u64) as usize);
-    pairs.sort_by_key(|pair| !pair.contains(&of_wave[0]));
-    let mut chosen = of_wave.to_vec();
+    pairs.sort_by_key(|pair| !pair.contains(&chosen[0]));
     let mut pairs = pairs.into_iter();
     for _ in 0..NEW_PAIRS_MAX {
         let pair = pairs.find(|pair| complete(&[&chosen, &pair[..]].concat(), random).is_some());
@@ -453,6 +540,14 @@ mod tests {
         assert!(covered.contains(&[Aggregate, Identical]));
         // Both directions need provenance, which excludes groups.
         assert!(!covered.contains(&[BothDirections, Groups]));
+    }
+
+    #[test]
+    fn the_first_wave_ends_a_rolling_switch_in_each_way() {
+        let wave = Choices::of_seeds(0..WAVE);
+        for end in [Stay, Switch, SwitchBack, Failover] {
+            assert!(wave.iter().any(|choices| choices.has(Rolling) && choices.has(end)), "{end:?}");
+        }
     }
 
     #[test]

@@ -27,6 +27,7 @@ mod site;
 mod steps;
 mod transcript;
 mod unavoidable;
+mod unsupported;
 mod verdict;
 mod wave;
 
@@ -73,6 +74,7 @@ pub fn run(seeds: Range<u64>, fleets: u8) -> Result<Vec<Outcome>, String> {
             "no migration uses {option}: add it to choices.rs and setup.rs in tests/chaos/src/migrations"
         ));
     }
+    let help = help + &run_cli(&["route", "switch", "--help"], &[]).stdout;
     let mut migrations = Choices::of_seeds(seeds);
     migrations.retain(|choices| {
         let lacking = choices.lacking_option(&help);

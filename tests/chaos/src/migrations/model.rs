@@ -57,6 +57,10 @@ pub enum Harm {
     OtherClock,
     Skipped(Consumer),
     Repeated(Consumer),
+    /// It gets a record again which follows an unread one of a producer at another site. No offset separates the two.
+    Interleaved(Consumer),
+    /// A group gets a stranded record that the owners have processed from the recovered topic.
+    GotRecovered(Consumer),
     /// It gets a record that was purged before it had read it.
     GotPurged(Consumer),
 }
@@ -75,7 +79,10 @@ pub enum Quantity {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Consumer {
+    /// It moves with the switch.
     Group,
+    /// A group that also moves by itself.
+    Mover,
     /// It keeps its offsets outside Kafka.
     External,
 }
@@ -96,6 +103,8 @@ pub struct Write {
     /// Where its producer has started.
     pub origin: Site,
     pub site: Site,
+    /// The records of one origin and one run have an order. A producer that moves without a pause begins a new run.
+    pub run: u32,
     pub key_hash: i32,
     pub has_broker_time: bool,
     /// The sites behind a filter that drops it.
@@ -121,8 +130,8 @@ pub struct Model {
     consumed: BTreeSet<(Consumer, RecordId)>,
     /// They no longer count as stranded.
     recovered: BTreeSet<RecordId>,
-    /// What a consumer has missed at an earlier move.
-    missed: BTreeSet<(Consumer, RecordId)>,
+    /// What a consumer has missed or repeated at an earlier move. A later one may pass it.
+    passable: BTreeSet<(Consumer, RecordId)>,
     harms: Harms,
 }
 
@@ -189,6 +198,11 @@ impl Model {
         self.consumed.insert((consumer, id));
     }
 
+    /// The owner of a consumer wants it to get this record again.
+    pub fn on_reset(&mut self, consumer: Consumer, id: RecordId) {
+        self.consumed.remove(&(consumer, id));
+    }
+
     /// Whether the topic of its producer must still have this record.
     pub fn is_retained(&self, id: RecordId) -> bool {
         let Some(Write { origin, record, .. }) = self.journal.get(&id) else { return false };
@@ -206,13 +220,13 @@ impl Model {
         let mut table = BTreeMap::new();
         for (index, record) in log.iter().enumerate() {
             let write = self.journal.get(&record.id).filter(|write| self.is_for(write, site));
-            let Some(Write { origin, record: original, .. }) = write else {
+            let Some(Write { origin, run, record: original, .. }) = write else {
                 found.push((Harm::Foreign, record.id));
                 continue;
             };
             if !seen.insert(record.id) {
                 found.push((Harm::Duplicated, record.id));
-            } else if let Some(before) = previous.insert((origin, record.partition), record.id)
+            } else if let Some(before) = previous.insert((origin, run, record.partition), record.id)
                 && before > record.id
             {
                 // Compaction can remove the first copies of only some repeated records. The others then follow again.
@@ -254,7 +268,7 @@ impl Model {
         }
     }
 
-    /// A consumer of the producers from `origins` continues at these offsets of another site.
+    /// A consumer of the producers from `origins` continues at these offsets of another site. Returns the new harms.
     pub fn check_consumer(
         &mut self,
         consumer: Consumer,
@@ -262,29 +276,61 @@ impl Model {
         site: Site,
         offsets: &Offsets,
         log: &[Record],
-    ) {
+    ) -> Vec<(Harm, RecordId)> {
         let is_ahead = |record: &&Record| offsets.get(&record.partition).is_none_or(|next| record.offset >= *next);
-        let ahead: BTreeSet<RecordId> = log.iter().filter(is_ahead).map(|record| record.id).collect();
-        let writes = self.journal.values().filter(|write| origins.contains(&write.origin));
-        for id in Vec::from_iter(writes.map(|write| write.record.id)) {
-            if ahead.contains(&id) {
-                if self.consumed.remove(&(consumer, id)) {
-                    self.add(site, Harm::Repeated(consumer), id);
-                } else if self.is_purged(id) {
-                    self.add(site, Harm::GotPurged(consumer), id);
-                }
+        let ahead = Vec::from_iter(log.iter().filter(is_ahead).filter_map(|record| self.journal.get(&record.id)));
+        let mut found = Vec::new();
+        for (&id, write) in self.journal.iter().filter(|(_, write)| origins.contains(&write.origin)) {
+            if let Some(index) = ahead.iter().position(|other| other.record.id == id) {
+                found.extend(self.harm_of_reading(consumer, write, &ahead[..index]).map(|harm| (harm, id)));
                 continue;
             }
-            if self.consumed.contains(&(consumer, id)) || !self.is_retained(id) {
-                continue;
-            }
-            let is_new = self.missed.insert((consumer, id));
-            // `check_log` finds absent records. Only for a group can others know that they were unread.
             let is_present = log.iter().any(|record| record.id == id);
-            if is_new && (is_present || consumer == Consumer::Group && self.has_arrived(site, id)) {
-                self.add(site, Harm::Skipped(consumer), id);
+            let is_on_its_way = !is_present && self.is_on_its_way(write, site);
+            // It can have been behind the filter when the record was written.
+            let is_filtered = consumer == Consumer::Mover && !write.dropped_for.is_empty();
+            if self.consumed.contains(&(consumer, id)) || !self.is_retained(id) || is_on_its_way || is_filtered {
+                continue;
+            }
+            let is_new = self.passable.insert((consumer, id));
+            // `check_log` finds absent records. Only for a group can others know that they were unread.
+            if is_new && (is_present || consumer != Consumer::External && self.has_arrived(site, id)) {
+                found.push((Harm::Skipped(consumer), id));
             }
         }
+        for &(harm, id) in &found {
+            if self.consumed.remove(&(consumer, id)) {
+                self.passable.insert((consumer, id));
+            }
+            self.add(site, harm, id);
+        }
+        found
+    }
+
+    /// The consumer gets this record after the `earlier` ones.
+    fn harm_of_reading(&self, consumer: Consumer, write: &Write, earlier: &[&Write]) -> Option<Harm> {
+        let Record { id, partition, .. } = write.record;
+        if consumer != Consumer::External && self.recovered.contains(&id) {
+            return Some(Harm::GotRecovered(consumer));
+        }
+        if !self.consumed.contains(&(consumer, id)) {
+            return self.is_purged(id).then_some(Harm::GotPurged(consumer));
+        }
+        let is_interleaved = earlier.iter().any(|other| {
+            let is_concurrent = other.site != write.site && other.run != write.run;
+            is_concurrent
+                && other.record.partition == partition
+                && !self.consumed.contains(&(consumer, other.record.id))
+        });
+        Some(if is_interleaved { Harm::Interleaved(consumer) } else { Harm::Repeated(consumer) })
+    }
+
+    /// Whether a consumer would neither skip nor repeat a record of this log, in the partitions with an offset.
+    pub fn are_exact(&self, consumer: Consumer, offsets: &Offsets, log: &[Record]) -> bool {
+        log.iter().filter(|record| self.is_retained(record.id)).all(|record| {
+            let is_read = self.consumed.contains(&(consumer, record.id));
+            offsets.get(&record.partition).is_none_or(|next| is_read == (record.offset < *next))
+        })
     }
 
     /// The owners of the applications look for the uncopied records of a site in this log.
@@ -345,8 +391,16 @@ impl Model {
 
     /// A record that a move has left behind stays there, whatever is copied later.
     fn has_arrived(&self, site: Site, id: RecordId) -> bool {
-        let was_uncopied = self.harms.get(&(site, Harm::Uncopied)).is_some_and(|ids| ids.contains(&id));
-        self.arrived.contains(&(site, id)) && !was_uncopied
+        self.arrived.contains(&(site, id)) && !self.was_uncopied(site, id)
+    }
+
+    fn is_on_its_way(&self, write: &Write, site: Site) -> bool {
+        let id = write.record.id;
+        self.is_for(write, site) && !self.arrived.contains(&(site, id)) && !self.was_uncopied(site, id)
+    }
+
+    fn was_uncopied(&self, site: Site, id: RecordId) -> bool {
+        self.harms.get(&(site, Harm::Uncopied)).is_some_and(|ids| ids.contains(&id))
     }
 
     fn arrived_at(&self, site: Site) -> Vec<RecordId> {

@@ -1,3 +1,4 @@
+use super::Consumer::Mover;
 use super::Site::{East, North, West};
 use super::*;
 
@@ -8,7 +9,15 @@ fn record(id: RecordId) -> Record {
 }
 
 fn write(id: RecordId) -> Write {
-    Write { origin: West, site: West, key_hash: 2, has_broker_time: false, dropped_for: Vec::new(), record: record(id) }
+    Write {
+        origin: West,
+        site: West,
+        run: 0,
+        key_hash: 2,
+        has_broker_time: false,
+        dropped_for: Vec::new(),
+        record: record(id),
+    }
 }
 
 fn log(ids: &[RecordId]) -> Vec<Record> {
@@ -153,6 +162,70 @@ fn a_group_must_not_get_purged_records() {
     model.on_purge(West);
     model.check_consumer(Consumer::Group, &[West], East, &[(0, 3)].into(), &log(&[0, 1, 2, 3]));
     assert_eq!(harms(&model), [(Harm::GotPurged(Consumer::Group), 3)]);
+}
+
+/// West has written 0 to 3, and east then 4.
+fn with_second_site(run: u32) -> Model {
+    let mut model = copied(Topic::default());
+    model.on_write(Write { site: East, run, ..write(4) });
+    model
+}
+
+fn move_to(model: &mut Model, site: Site, offset: i64, ids: &[RecordId]) -> Vec<(Harm, RecordId)> {
+    model.check_consumer(Mover, &[West], site, &[(0, offset)].into(), &log(ids))
+}
+
+#[test]
+fn a_producer_keeps_its_order_only_if_it_has_waited() {
+    let check = |run| harms_of_log(with_second_site(run), &[0, 1, 2, 4, 3]);
+    assert_eq!(check(0), [(Harm::Reordered, 3)]);
+    assert_eq!(check(1), []);
+}
+
+#[test]
+fn two_writers_excuse_only_the_repeats_after_an_unread_record() {
+    let check = |offset| {
+        let mut model = with_second_site(1);
+        for id in 0..4 {
+            model.on_consumed(Mover, id);
+        }
+        move_to(&mut model, East, offset, &[0, 1, 2, 4, 3])
+    };
+    assert_eq!(check(2), [(Harm::Repeated(Mover), 2), (Harm::Interleaved(Mover), 3)]);
+    assert_eq!(check(3), [(Harm::Interleaved(Mover), 3)]);
+    assert_eq!(check(5), [(Harm::Skipped(Mover), 4)]);
+}
+
+#[test]
+fn a_rollback_must_not_skip_what_was_in_flight_at_the_move() {
+    let mut model = written(Topic::default());
+    assert_eq!(move_to(&mut model, East, 0, &[]), []);
+    assert_eq!(move_to(&mut model, West, 1, &[0, 1, 2, 3]), [(Harm::Skipped(Mover), 0)]);
+}
+
+#[test]
+fn a_rollback_may_pass_what_the_move_would_have_repeated() {
+    let mut model = copied(Topic::default());
+    model.on_consumed(Mover, 0);
+    assert_eq!(move_to(&mut model, East, 0, &[0, 1, 2, 3]), [(Harm::Repeated(Mover), 0)]);
+    assert_eq!(move_to(&mut model, West, 1, &[0, 1, 2, 3]), []);
+}
+
+#[test]
+fn a_group_must_not_get_recovered_records_after_a_failback() {
+    let mut model = written(Topic::default());
+    model.check_recovered(East, &log(&[3]));
+    assert_eq!(move_to(&mut model, West, 0, &[0, 1, 2, 3]), [(Harm::GotRecovered(Mover), 3)]);
+}
+
+#[test]
+fn a_reset_makes_an_earlier_offset_the_exact_one() {
+    let exact = |model: &Model| [0, 1, 2].map(|offset| model.are_exact(Mover, &[(0, offset)].into(), &log(&[0, 1])));
+    let mut model = copied(Topic::default());
+    model.on_consumed(Mover, 0);
+    assert_eq!(exact(&model), [false, true, false]);
+    model.on_reset(Mover, 0);
+    assert_eq!(exact(&model), [true, false, false]);
 }
 
 #[test]

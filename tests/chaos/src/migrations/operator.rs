@@ -8,17 +8,19 @@ use replisome_tests::process::binary;
 use replisome_tests::wait;
 use serde_json::Value;
 
-use super::choices::Choices;
+use super::choices::{COMPACTING, Choices};
 use super::model::Offsets;
 use super::reports::Report;
 use super::sentences;
-use super::site::Route;
+use super::site::{Route, Site};
+use super::steps::Mode;
 use super::transcript::Transcript;
 
 /// For anything that a healthy fleet does, on an overloaded machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 const FAILED: i32 = 1;
+const NOT_FOUND: i32 = 3;
 const CONFLICT: i32 = 4;
 const TIMED_OUT: i32 = 7;
 
@@ -142,11 +144,16 @@ impl Operator<'_> {
         Ok(findings(route, items(&result["checks"]), false))
     }
 
-    /// Switches, and accepts each risk that a refusal names. Returns the checks that are not `ok`.
-    pub fn switch(&mut self, route: Route, now: bool) -> Result<Vec<Report>> {
+    /// Switches, and accepts each risk that a refusal names. Returns the checks that are not `ok`, or `None` if groups
+    /// must first read on.
+    pub fn switch(&mut self, route: Route, mode: Mode) -> Result<Option<Vec<Report>>> {
         let [name, back] = [route, route.reverse()].map(|route| self.choices.route_name(route));
-        let when = if now { "--now".to_owned() } else { format!("--wait {TIMEOUT:?}") };
-        let mut command = format!("route switch {name} --back {back} {when}");
+        let mut command = match mode {
+            Mode::Planned => format!("route switch {name} --back {back} --wait {TIMEOUT:?}"),
+            Mode::Now => format!("route switch {name} --back {back} --now"),
+            Mode::Rolling => format!("route switch {name} --back {back} --rolling --wait {TIMEOUT:?}"),
+            Mode::Cancel => format!("route switch {back} --cancel --wait {TIMEOUT:?}"),
+        };
         let mut refusal = None;
         let switched = loop {
             let output = self.run(&command, &[CONFLICT])?;
@@ -156,6 +163,9 @@ impl Operator<'_> {
             let risks =
                 output.stderr.rsplit_once("--accept ").and_then(|(_, rest)| rest.split([';', ' ', '\n']).next());
             let risks = risks.filter(|risks| !command.contains(risks)).ok_or_else(|| output.to_string())?;
+            if risks.contains("repeated-records") {
+                return Ok(None);
+            }
             command += &format!(" --accept {risks}");
             refusal = Some(output.stderr);
         };
@@ -163,7 +173,29 @@ impl Operator<'_> {
         if let Some(refusal) = refusal.filter(|_| !checks.iter().any(|check| check["result"] == "accepted")) {
             return Err(format!("the switch was refused, and then had nothing to accept:\n{refusal}"));
         }
-        Ok(findings(route, checks, now))
+        Ok(Some(findings(route, checks, mode == Mode::Now)))
+    }
+
+    /// Returns how many records the group is said to repeat at most. It names the main route, also if that is switched.
+    pub fn move_group(&mut self, group: &str, site: Site) -> Result<usize> {
+        let mut command = format!("group move {group} --route {} --to {site}", self.choices.route_name(Route::MAIN));
+        if site == Site::West && self.choices.has_any(COMPACTING) {
+            // See `returns_to_compacted_originals`. A skipped record still fails the migration.
+            command += " --accept unread-records";
+        }
+        let output = self.run(&command, &[])?;
+        let rows = output.json();
+        let row = &rows[0];
+        match row["repeated_records_max"].as_u64() {
+            Some(records) if row["state"] == "moved" && row["exact"] == (records == 0) => Ok(records as usize),
+            _ => Err(format!("the group has not moved with translated offsets:\n{output}")),
+        }
+    }
+
+    /// Runs a command that must be refused, and returns its message.
+    pub fn refusal(&mut self, command: &str) -> Result<String> {
+        let output = self.run(command, &[NOT_FOUND, CONFLICT])?;
+        if output.code == 0 { Err(format!("`{command}` was not refused")) } else { Ok(output.stderr) }
     }
 
     /// Returns the offsets at the target, and the reasons why some are not exact.

@@ -4,6 +4,7 @@
 
 use super::choices::Choice::{self, *};
 use super::choices::{Choices, PURGES};
+use super::model::Offsets;
 use super::reports::Report;
 use super::site::Site;
 
@@ -59,7 +60,25 @@ pub fn for_settings<'a>(choices: &Choices, report: &'a Report) -> Option<Remedy<
 
 /// For a topic or a partition that waits for a decision. The operator takes the first offer.
 pub fn for_stop<'a>(_: &Choices, report: &'a Report) -> Option<Remedy<'a>> {
-    arguments(report, "replisome", "topic resume").map(Remedy::Run)
+    if report.code == "copying-failed" { arguments(report, "replisome", "topic resume").map(Remedy::Run) } else { None }
+}
+
+/// The operator discards what a tester has committed at east.
+pub fn for_drill<'a>(_: &Choices, report: &'a Report) -> Option<Remedy<'a>> {
+    if report.code == "groups-diverged" { arguments(report, "replisome", "--to west").map(Remedy::Run) } else { None }
+}
+
+/// How far a group must read before a failback, if this check stops it for that group.
+pub fn offsets_to_reach(check: &Report, group: &str) -> Option<Offsets> {
+    if check.code != "repeated-records" || !check.text.contains(group) {
+        return None;
+    }
+    let words = Vec::from_iter(check.text.split([' ', ',', '/']));
+    let offset = |words: &[&str]| match words {
+        ["offset", offset, "of", _, partition] => partition.parse::<i32>().ok().zip(offset.parse::<i64>().ok()),
+        _ => None,
+    };
+    Some(words.windows(5).filter_map(offset).collect())
 }
 
 /// For the checks of a switch, before the producers start.
@@ -104,6 +123,14 @@ fn value<'a>(arguments: &'a str, flag: &str) -> Option<&'a str> {
 mod tests {
     use super::super::site::Route;
     use super::*;
+
+    #[test]
+    fn the_offsets_for_a_failback_come_from_its_check() {
+        let text = r#"groups: first reads up to offset 12 of t/0, offset 9 of t/2 at the source ["billing"]"#;
+        let check = Report::new(Route::MAIN, "repeated-records", text);
+        assert_eq!(offsets_to_reach(&check, "billing"), Some([(0, 12), (2, 9)].into()));
+        assert_eq!(offsets_to_reach(&check, "search"), None);
+    }
 
     #[test]
     fn the_settings_come_from_the_printed_command() {

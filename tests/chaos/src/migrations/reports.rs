@@ -5,8 +5,8 @@
 use std::fmt;
 
 use super::choices::Choice::*;
-use super::choices::{Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING};
-use super::model::Consumer::{External, Group};
+use super::choices::{COMPACTING, Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING, TWO_WRITERS};
+use super::model::Consumer::{External, Group, Mover};
 use super::model::Harm::{self, *};
 use super::site::{Route, Site};
 
@@ -41,8 +41,9 @@ pub struct Meaning {
 const ANY_CODE: &str = "";
 /// Once the cleaner has removed the first copies, the second ones are out of order.
 const COPIED_TWICE: &[Harm] = &[Duplicated, Reordered, Repeated(Group), Repeated(External)];
-const GROUP_TOO_EARLY: &[Harm] = &[Repeated(Group), GotPurged(Group)];
-const EXTERNAL_TOO_EARLY: &[Harm] = &[Repeated(External), GotPurged(External)];
+const GROUP_TOO_EARLY: &[Harm] =
+    &[Repeated(Group), Repeated(Mover), Interleaved(Group), Interleaved(Mover), GotPurged(Group)];
+const EXTERNAL_TOO_EARLY: &[Harm] = &[Repeated(External), Interleaved(External), GotPurged(External)];
 
 /// The first row that fits counts.
 const MEANINGS: &[Meaning] = &[
@@ -57,12 +58,27 @@ const MEANINGS: &[Meaning] = &[
     failed("stranded-records", strands_records),
     failed("offsets-differ", |choices, report| strands_records(choices, report) && !report.is_failover),
     failed("offsets-beyond-copies", is_failover),
+    failed("repeated-records", |choices, report| choices.has(Failback) && report.route == Route::MAIN.reverse()),
+    // A group has read on at west after its last sync, and has not come as far at east yet.
+    says("groups-diverged", "ahead at cluster west", |choices, _| choices.has_any(FAILOVERS)),
+    // Applications that move one by one.
+    failed("groups-stayed", |choices, report| {
+        choices.has(StayingGroup) && report.route == Route::MAIN && !report.text.contains(&choices.group(Group))
+    }),
+    says("groups-diverged", "ahead at cluster east", |choices, _| choices.has(Drill)),
+    says("groups-repeat", "in different orders", |choices, _| choices.has(Rolling))
+        .may(&[Interleaved(Group), Interleaved(Mover)]),
+    failed("groups-held", has_early_producer).may(&[Interleaved(Group)]),
+    failed("other-producer", has_early_producer).may_at_source(&[Lost]),
+    says("inexact", "other producers have written", |choices, _| choices.has_any(TWO_WRITERS))
+        .may(&[Interleaved(External)]),
     // Options.
     says("note", "at the offsets of group", |choices, _| choices.has(TakeOverGroup)),
     failed("groups-left-behind", |choices, _| choices.has(NoGroups)).may(&[
         Repeated(Group),
         Skipped(Group),
         GotPurged(Group),
+        GotRecovered(Group),
     ]),
     failed("unread-records", lacks_first_records).may(&[Skipped(Group)]),
     failed("unread-records", returns_to_compacted_originals),
@@ -253,7 +269,11 @@ fn strands_records(choices: &Choices, _: &Report) -> bool {
 }
 
 fn compacts(choices: &Choices) -> bool {
-    choices.is_compacted() || choices.has(EnableCompaction)
+    choices.has_any(COMPACTING)
+}
+
+fn has_early_producer(choices: &Choices, report: &Report) -> bool {
+    choices.has(EarlyProducer) && report.route == Route::MAIN
 }
 
 fn is_aggregate(choices: &Choices, _: &Report) -> bool {

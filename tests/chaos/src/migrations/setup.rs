@@ -7,6 +7,7 @@ use replisome_tests::proxy::Profile;
 use super::choices::Choice::*;
 use super::choices::{BLOCK, Choices, PURGES};
 use super::filter;
+use super::model::Consumer;
 use super::schemas::UNKNOWN_ID;
 use super::site::Site::{East, North, West};
 use super::site::{Route, Site};
@@ -58,8 +59,8 @@ impl Choices {
         (site == East && self.has(CopyIntoContext)).then(|| format!(".mig{}", self.seed))
     }
 
-    pub fn group(&self) -> String {
-        self.prefix() + "billing"
+    pub fn group(&self, consumer: Consumer) -> String {
+        self.prefix() + if consumer == Consumer::Mover { "search" } else { "billing" }
     }
 
     /// The group of an earlier replicator, which has copied nothing.
@@ -224,9 +225,13 @@ impl Choices {
         flags
     }
 
-    /// An option of this migration that the help of `route add` lacks, as that of an earlier release can.
+    /// An option of this migration that the help of `route add` and `route switch` lacks, as in an earlier release.
     pub fn lacking_option(&self, help: &str) -> Option<String> {
-        let flags = self.route_flags(Route::MAIN).join(" ");
+        let mut flags = self.route_flags(Route::MAIN).join(" ");
+        // A release without it also lacks `group move`.
+        if !self.has(OneGroup) || !self.has(OneWriter) {
+            flags += " --rolling";
+        }
         flags.split(' ').find(|word| word.starts_with("--") && !help.contains(word)).map(str::to_owned)
     }
 }

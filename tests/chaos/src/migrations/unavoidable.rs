@@ -4,31 +4,41 @@
 //! makes impossible. A harm that a default or a printed remedy can prevent does not belong here.
 
 use super::choices::Choice::{self, *};
-use super::choices::{COMPACTED, Choices, FAILOVERS, PURGES, SHIFTING};
-use super::model::Consumer::{External, Group};
+use super::choices::{COMPACTED, COMPACTING, Choices, FAILOVERS, PURGES, SHIFTING, TWO_WRITERS};
+use super::model::Consumer::{External, Group, Mover};
 use super::model::Harm::{self, *};
 use super::remedies::{EAST_IN_USE, EAST_MIXED, KEEPING_PURGED};
 
 /// The cause, the choices and their harms. The migration has one choice of each list.
 type Row = (&'static str, &'static [&'static [Choice]], &'static [Harm]);
 
-const COMPACTING: &[Choice] = &[Compacted, Changelog, ShortTombstones, SmallRetention, EnableCompaction];
 const INTERRUPTIONS: &[Choice] = &[Kill, Outage];
 
 /// A harm counts for the first row that fits.
 const UNAVOIDABLE: &[Row] = &[
     // The operator's options.
-    ("the route has no --groups", &[&[NoGroups]], &[Repeated(Group), Skipped(Group), GotPurged(Group)]),
+    (
+        "the route has no --groups",
+        &[&[NoGroups]],
+        &[Repeated(Group), Skipped(Group), GotPurged(Group), GotRecovered(Group)],
+    ),
     ("--start latest leaves out records", &[&[StartLatest]], &[Skipped(Group), MissingKey]),
     ("the target is meant to keep less", &[&[ShorterTarget]], &[Skipped(Group)]),
     ("the route does not follow purges", &[PURGES, KEEPING_PURGED], &[Unpurged]),
     ("the engine records is interrupted", &[&[EngineRecords], INTERRUPTIONS], &[Duplicated, Repeated(External)]),
     ("the markers of identical offsets exceed retention.bytes", &[&[Identical], &[SmallRetention]], &[Uncopied]),
+    // Producers at two sites.
+    (
+        "two sites have their records in different orders",
+        &[TWO_WRITERS],
+        &[Interleaved(Group), Interleaved(Mover), Interleaved(External)],
+    ),
+    ("a producer starts at the target before the reverse route", &[&[EarlyProducer]], &[Lost]),
     // A lost site.
     (
         "a failover lacks the last records and offsets",
         &[FAILOVERS],
-        &[Uncopied, Repeated(Group), Repeated(External), GotPurged(Group), GotPurged(External)],
+        &[Uncopied, Repeated(Group), Repeated(Mover), Repeated(External), GotPurged(Group), GotPurged(External)],
     ),
     ("a failover strands tombstones", &[&[Failback], COMPACTED], &[StaleKey]),
     (

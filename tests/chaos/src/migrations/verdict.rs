@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::choices::Choices;
+use super::choices::{Choice, Choices};
 use super::model::{Harm, Harms, RecordId};
 use super::reports::{Meaning, Report};
 use super::site::{Route, Site};
@@ -41,6 +41,18 @@ impl Verdict {
     /// The harm that a report has stated is undone.
     pub fn on_remedy(&mut self, report: &Report) {
         self.claims.remove(&report.text);
+    }
+
+    /// Each move of a group must keep its own promise, whatever was announced before. `harms` are those of this move.
+    pub fn on_group_move(&mut self, choices: &Choices, site: Site, repeated_max: usize, harms: &[(Harm, RecordId)]) {
+        if harms.len() > repeated_max || harms.iter().any(|(harm, _)| !matches!(harm, Harm::Interleaved(_))) {
+            self.fail(format!("a group move to {site} with at most {repeated_max} repeats has done harm: {harms:?}"));
+        } else if repeated_max > 0 && !choices.has(Choice::Rolling) {
+            self.fail(format!(
+                "a group move to {site} is not exact, although only one site has had producers at a time"
+            ));
+        }
+        self.announced.extend(harms.iter().map(|(harm, _)| (site, *harm)));
     }
 
     pub fn is_announced(&self, site: Site, harm: Harm) -> bool {
@@ -88,8 +100,8 @@ fn describe(site: Site, harm: Harm, ids: &BTreeSet<RecordId>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::choices::Choice::{self, ChainHead, CutTarget, NoGroups};
-    use super::super::model::Consumer::Group;
+    use super::super::choices::Choice::{self, ChainHead, CutTarget, NoGroups, OneWriter, Rolling};
+    use super::super::model::Consumer::{Group, Mover};
     use super::Site::{East, West};
     use super::*;
 
@@ -124,6 +136,21 @@ mod tests {
     #[test]
     fn a_true_report_does_not_excuse_a_harm_that_has_a_remedy() {
         assert_eq!(judge(&[CutTarget], &[DELETED], &[LOST], &[]), ["avoidable harm at east"]);
+    }
+
+    #[test]
+    fn a_group_move_may_repeat_only_the_interleaved_records_that_it_has_announced() {
+        let passes = |choice, repeated_max, harms: &[(Harm, RecordId)]| {
+            let mut verdict = Verdict::default();
+            verdict.on_group_move(&Choices { seed: 0, all: vec![choice] }, East, repeated_max, harms);
+            verdict.failures.is_empty()
+        };
+        assert!(passes(OneWriter, 0, &[]));
+        assert!(!passes(OneWriter, 1, &[]));
+        assert!(passes(Rolling, 1, &[(Harm::Interleaved(Mover), 7)]));
+        assert!(!passes(Rolling, 0, &[(Harm::Interleaved(Mover), 7)]));
+        assert!(!passes(Rolling, 1, &[(Harm::Repeated(Mover), 7)]));
+        assert!(!passes(Rolling, 1, &[(Harm::Skipped(Mover), 7)]));
     }
 
     #[test]

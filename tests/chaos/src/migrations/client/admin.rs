@@ -1,4 +1,4 @@
-//! Requests about topics and groups.
+//! Requests about topics and the whole cluster.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,9 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
-    FindCoordinatorRequest, IncrementalAlterConfigsRequest, ListGroupsRequest, MetadataRequest, OffsetCommitRequest,
-    OffsetFetchRequest,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest, ListGroupsRequest, MetadataRequest,
 };
 use replisome_tests::wait;
 
@@ -93,29 +91,6 @@ impl Client {
             let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
             self.call(1, &request, |response| response.topics[0].partitions[0].error_code);
         }
-    }
-
-    pub fn commit(&self, group: &str, topic: &str, offsets: &Offsets) {
-        let partitions = offsets.iter().map(|(partition, offset)| {
-            OffsetCommitRequestPartition::default().with_partition_index(*partition).with_committed_offset(*offset)
-        });
-        let topic = OffsetCommitRequestTopic::default().with_name(text(topic)).with_partitions(partitions.collect());
-        let request = OffsetCommitRequest::default().with_group_id(text(group)).with_topics(vec![topic]);
-        self.call(7, &request, |response| {
-            response.topics[0]
-                .partitions
-                .iter()
-                .map(|partition| partition.error_code)
-                .find(|code| *code != 0)
-                .unwrap_or(0)
-        });
-    }
-
-    pub fn committed(&self, group: &str, topic: &str) -> Offsets {
-        let request = OffsetFetchRequest::default().with_group_id(text(group)).with_topics(None);
-        let topics = self.call(5, &request, |response| response.error_code).topics;
-        let partitions = topics.iter().filter(|found| found.name.as_str() == topic).flat_map(|found| &found.partitions);
-        partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect()
     }
 
     /// Deletes topics and groups, so that later fleets need not list them. A failure only costs that time.

@@ -3,6 +3,7 @@
 
 mod admin;
 mod fetch;
+mod groups;
 mod produce;
 
 use std::any::type_name;
@@ -13,6 +14,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::{Request, StrBytes};
 use replisome_tests::{bulk_client, wait};
 
+pub use groups::Member;
 pub use produce::{Producer, Transaction};
 
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -1,13 +1,16 @@
 //! Turns the choices of a migration into its steps. Pure.
 //!
 //! ```text
-//! fill topics ─> add routes ─> pause, change and kill in any order ─> rehearse ─> move ─> check ─> back ─> check
+//! fill topics ─> add routes ─> pause, change and kill in any order ─> rehearse ─> single moves ─> switch ─> back
 //! ```
+
+mod moves;
 
 use replisome_tests::random::Random;
 
 use super::choices::Choice::*;
-use super::choices::{Choices, FAILOVERS, WAVE};
+use super::choices::{COMPACTING, Choices, FAILOVERS, WAVE};
+use super::model::Consumer;
 use super::setup::PARTITIONS;
 use super::site::Site::{East, North, West};
 use super::site::{Route, Site};
@@ -35,10 +38,13 @@ pub enum Step {
     /// A dry run of the main route must wait for the open transaction.
     RehearseTooEarly,
     /// Switches the route, accepts the risks that it names, and moves the applications.
-    Switch {
-        route: Route,
-        now: bool,
-    },
+    Switch(Route, Mode),
+    /// Stops the second group, moves it to this site, and starts it there.
+    MoveGroup(Site),
+    /// `status` must name the group of the drill. Follows its remedy.
+    UndoDrill,
+    /// Runs the commands that must be refused.
+    TryUnsupported,
     /// Recovers the stranded records of the main route.
     Recover,
     /// Each harm at this site must have been reported by now, so before the applications have moved there.
@@ -46,6 +52,16 @@ pub enum Step {
     /// Each harm at any site must be reported, and each problem must have a cause.
     CheckSites,
     Verify(Route),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mode {
+    Planned,
+    Now,
+    /// No application moves yet.
+    Rolling,
+    /// The planned switch of the reverse route, by `--cancel` of a rolling switch.
+    Cancel,
 }
 
 /// What applications and their owners do in Kafka.
@@ -69,10 +85,25 @@ pub enum Action {
     EvolveSchema,
     /// Each producer writes one key very often.
     Overwrite,
-    /// Each consumer reads, and commits.
-    Consume {
-        to_end: bool,
+    /// The application of west gets a second producer.
+    AddProducer(Site),
+    MoveProducer {
+        index: usize,
+        site: Site,
+        /// Whether its earlier records are known to be copied.
+        has_waited: bool,
     },
+    /// Each consumer reads some records, and commits.
+    Consume,
+    /// One consumer reads all records.
+    CatchUp(Consumer, Site),
+    KeepMoverRunning,
+    /// For this and the next three, the second group must be at home at west.
+    ResetMover,
+    DeleteMover,
+    Drill,
+    /// Waits until the group has exact offsets at east, or none if it is deleted.
+    AwaitStandby,
     CommitMirrorGroup,
     /// Waits until the producers' topics are compacted.
     AwaitCleaner,
@@ -106,25 +137,33 @@ impl Step {
 }
 
 pub fn of(choices: &Choices) -> Vec<Step> {
-    let mut random = Random::new(!choices.seed);
     let mut script = Script {
         choices,
         steps: Vec::new(),
         running: choices.routes(),
         is_old: choices.has_any(&[ShortenRetention, OldRecords]),
+        random: Random::new(!choices.seed),
+        mover_site: None,
+        rolling_sites: None,
+        has_late_kill: false,
     };
     script.fill_topics();
-    script.add_routes(random.one_in(2));
-    let mut episodes = [Script::pause, Script::change, Script::kill];
-    if random.one_in(2) {
-        episodes.swap(0, 1);
+    script.add_routes();
+    // The migrations of a wave wait for each other at a kill, so they have it at about the same position.
+    let is_kill_first = (choices.seed / WAVE) % 3 == 1;
+    if is_kill_first {
+        script.kill();
     }
-    // The migrations of a wave wait for each other at a kill, so they have it at the same position.
-    if (choices.seed / WAVE) % 3 == 1 {
-        episodes.rotate_right(1);
+    let mut episodes = [Script::pause, Script::change];
+    if script.random.one_in(2) {
+        episodes.reverse();
     }
     for episode in episodes {
         episode(&mut script);
+    }
+    script.has_late_kill = !is_kill_first && script.has_faults_between_moves();
+    if !is_kill_first && !script.has_late_kill {
+        script.kill();
     }
     script.end();
     script.steps
@@ -137,6 +176,13 @@ struct Script<'a> {
     running: Vec<Route>,
     /// Whether records get timestamps that a short retention does not keep.
     is_old: bool,
+    random: Random,
+    /// The home of the second group, once it runs.
+    mover_site: Option<Site>,
+    /// The sites of the two producers, during a rolling switch.
+    rolling_sites: Option<[Site; 2]>,
+    /// Whether the kills follow the first single moves.
+    has_late_kill: bool,
 }
 
 impl Script<'_> {
@@ -179,7 +225,8 @@ impl Script<'_> {
         self.act(Action::Overwrite);
     }
 
-    fn add_routes(&mut self, is_reversed: bool) {
+    fn add_routes(&mut self) {
+        let is_reversed = self.random.one_in(2);
         // Such a start depends on what west has at that moment.
         let needs_source = self.choices.has(ChainTail) && !self.choices.has(StartEarliest);
         // Only the main route makes east fit for other routes.
@@ -209,7 +256,7 @@ impl Script<'_> {
             self.produce();
             self.wait();
         }
-        self.act(Action::Consume { to_end: false });
+        self.act(Action::Consume);
     }
 
     fn pause(&mut self) {
@@ -263,6 +310,22 @@ impl Script<'_> {
         ));
     }
 
+    /// An outage that needs no failover.
+    fn interrupt_west(&mut self) {
+        if self.choices.has(Outage) && !self.choices.has_any(FAILOVERS) {
+            self.inject(&[Fault::LoseWest, Fault::RestoreWest]);
+        }
+    }
+
+    fn has_single_moves(&self) -> bool {
+        self.choices.has(Rolling) || !self.choices.has(OneGroup)
+    }
+
+    /// In a compacted topic, a fault can duplicate records, and then no move is exact.
+    fn has_faults_between_moves(&self) -> bool {
+        self.has_single_moves() && !self.choices.has_any(COMPACTING)
+    }
+
     fn inject(&mut self, faults: &[Fault]) {
         for fault in faults {
             self.produce();
@@ -275,30 +338,51 @@ impl Script<'_> {
 
     fn end(&mut self) {
         let choices = self.choices;
-        let is_lost = choices.has_any(FAILOVERS);
-        if choices.has(Outage) && !is_lost {
-            self.inject(&[Fault::LoseWest, Fault::RestoreWest]);
+        if !self.has_faults_between_moves() {
+            self.interrupt_west();
         }
         if !choices.has(Provenance) {
             self.steps.push(Step::Rehearse);
         }
-        if choices.has(Stay) {
-            self.check();
-            return;
+        if choices.has(TryUnsupported) {
+            self.steps.push(Step::TryUnsupported);
         }
+        if self.has_single_moves() {
+            self.move_before_switch();
+        }
+        if !choices.has(Stay) {
+            self.leave_west();
+        } else if choices.has(Rolling) {
+            self.switch(Route::MAIN.reverse(), Mode::Cancel);
+            self.check_move(West);
+            self.move_after_switch();
+        } else {
+            self.check();
+        }
+        if choices.has_any(&[SwitchBack, Failback]) {
+            self.return_to_west();
+        }
+    }
+
+    fn leave_west(&mut self) {
+        let choices = self.choices;
+        let is_lost = choices.has_any(FAILOVERS);
         self.steps.push(Step::Verify(Route::MAIN));
+        if choices.has(EarlyProducer) {
+            self.start_early_producer();
+        }
         if choices.has(OpenTransaction) && !is_lost {
             self.act(Action::BeginTransaction);
             self.steps.extend([Step::AwaitLag, Step::RehearseTooEarly]);
             self.act(Action::CommitTransaction);
         }
-        let paused = self.running.iter().copied().find(|route| *route != Route::MAIN && choices.has(PauseOther));
+        let paused = choices.routes().into_iter().find(|route| *route != Route::MAIN && choices.has(PauseOther));
 
         self.steps.extend(paused.map(Step::Pause));
         if is_lost {
             self.fail_over();
         } else {
-            self.switch(Route::MAIN);
+            self.switch(Route::MAIN, Mode::Planned);
         }
         self.steps.extend(paused.map(Step::Resume));
         if choices.has(OpenTransaction) && is_lost {
@@ -316,13 +400,20 @@ impl Script<'_> {
         if is_lost && !choices.has(ChainTail) {
             self.steps.push(Step::Recover);
         }
-        if choices.has(Failback) {
-            self.act(Action::Consume { to_end: true });
+        if !is_lost {
+            self.move_after_switch();
         }
-        if choices.has_any(&[SwitchBack, Failback]) {
-            self.switch(Route::MAIN.reverse());
-            self.check_move(West);
+    }
+
+    fn return_to_west(&mut self) {
+        if self.choices.has(Failback) {
+            // The failback stops for a group that has not read far enough, but it cannot know this consumer.
+            self.act(Action::CatchUp(Consumer::External, East));
+        } else if self.choices.has(Rolling) {
+            self.start_rolling(Route::MAIN.reverse());
         }
+        self.switch(Route::MAIN.reverse(), Mode::Planned);
+        self.check_move(West);
     }
 
     fn fail_over(&mut self) {
@@ -337,23 +428,28 @@ impl Script<'_> {
             self.steps.push(Step::Fleet(Fault::LoseWest));
             self.produce();
         }
-        self.act(Action::Consume { to_end: false });
+        self.act(Action::Consume);
         if self.choices.has(OpenTransaction) {
             self.act(Action::BeginTransaction);
         }
-        self.move_along(Route::MAIN, true);
+        self.move_along(Route::MAIN, Mode::Now);
         self.steps.push(Step::Fleet(Fault::RestoreWest));
     }
 
-    fn switch(&mut self, route: Route) {
+    fn switch(&mut self, route: Route, mode: Mode) {
         self.produce();
-        self.act(Action::Consume { to_end: false });
-        self.move_along(route, false);
+        self.act(Action::Consume);
+        self.move_along(route, mode);
     }
 
-    fn move_along(&mut self, route: Route, now: bool) {
-        self.steps.push(Step::Switch { route, now });
-        self.running.retain(|other| *other != route);
+    fn move_along(&mut self, route: Route, mode: Mode) {
+        self.steps.push(Step::Switch(route, mode));
+        self.rolling_sites = None;
+        let is_mover_staying = self.choices.has(StayingGroup) && route == Route::MAIN;
+        if self.mover_site.is_some() && !is_mover_staying {
+            self.mover_site = Some(route.target);
+        }
+        self.running.retain(|other| *other != route && *other != route.reverse());
         let feeders = self.running.iter().filter(|other| other.target == route.target).count();
         self.running.insert(feeders, route.reverse());
         self.evolve_schema();
@@ -397,5 +493,21 @@ impl Script<'_> {
 
     fn act(&mut self, action: Action) {
         self.steps.push(Step::Kafka(action));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::choices::BLOCK;
+    use super::*;
+
+    #[test]
+    fn the_migrations_of_a_wave_meet_at_the_same_faults() {
+        let faults = |choices: &Choices| Vec::from_iter(of(choices).iter().filter_map(Step::fault));
+        for wave in Choices::of_seeds(0..BLOCK).chunks(WAVE as usize) {
+            for choices in wave {
+                assert_eq!(faults(choices), faults(&wave[0]), "{choices:?}");
+            }
+        }
     }
 }

@@ -1,6 +1,8 @@
 //! The producers and consumers of one migration, on real Kafka. They tell the model what they write and read, and
 //! never use Replisome.
 
+mod consumers;
+
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::{Duration, UNIX_EPOCH};
@@ -9,13 +11,15 @@ use replisome_tests::random::Random;
 use replisome_tests::wait;
 
 use super::choices::{Choice, Choices};
-use super::client::{Client, Producer, Transaction};
+use super::client::{Client, Member, Producer, Transaction};
 use super::filter;
 use super::model::{Consumer, Harm, Model, Offsets, Quantity, Record, RecordId, Topic, Write};
 use super::schemas::{Registries, Serializers};
 use super::setup::{COMPACTION, LARGE_RECORD_BYTES, OLD_RECORD_AGE_MS, PARTITIONS, SHORT_RETENTION, Setting};
 use super::site::{Route, Site};
 use super::steps::Action;
+
+pub use consumers::Until;
 
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(180);
 const CLEANUP_POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,18 +36,28 @@ const OVERWRITES: usize = 300;
 
 pub struct Applications<'a> {
     pub model: Model,
+    /// Whether the second group keeps running at the source of a switch.
+    pub is_mover_staying: bool,
     choices: &'a Choices,
     clients: [Client; 3],
     serializers: Serializers<'a>,
     random: Random,
-    /// The current site of each producer, by its origin.
-    producers: BTreeMap<Site, Site>,
+    producers: Vec<Instance>,
     consumers: BTreeMap<(Consumer, Site), Offsets>,
+    members: BTreeMap<(Consumer, Site), Member>,
     is_group_resting: bool,
     /// The open transaction at west. The model gets its records at the commit.
     open_transaction: Option<(Producer, Vec<Write>)>,
     next_id: RecordId,
     next_key: i32,
+}
+
+/// A running producer. `Write` explains the fields.
+#[derive(Clone, Copy)]
+struct Instance {
+    origin: Site,
+    site: Site,
+    run: u32,
 }
 
 #[derive(Clone, Copy)]
@@ -61,12 +75,14 @@ impl<'a> Applications<'a> {
         }
         Self {
             model: Model::default(),
+            is_mover_staying: false,
             choices,
             clients: brokers.map(Client::connect),
             serializers: Serializers::new(choices, registries),
             random: Random::new(choices.seed),
-            producers: choices.origins().iter().map(|origin| (*origin, *origin)).collect(),
+            producers: choices.origins().iter().map(|&origin| Instance { origin, site: origin, run: 0 }).collect(),
             consumers: consumers.into_iter().map(|consumer| (consumer, Offsets::new())).collect(),
+            members: BTreeMap::new(),
             is_group_resting: false,
             open_transaction: None,
             next_id: 0,
@@ -89,7 +105,8 @@ impl<'a> Applications<'a> {
                 format!("produce large {}", self.write(&[Update::PutLarge(LARGE_KEY)], 0, Transaction::None))
             }
             Action::BeginTransaction => {
-                let written = self.write_as(Site::West, &TRANSACTION_KEYS.map(Update::Put), 0, Transaction::LeaveOpen);
+                let written =
+                    self.write_as(self.producers[0], &TRANSACTION_KEYS.map(Update::Put), 0, Transaction::LeaveOpen);
                 format!("produce {written} in an open transaction")
             }
             Action::CommitTransaction => self.commit_transaction(),
@@ -100,10 +117,33 @@ impl<'a> Applications<'a> {
                     self.write(&[Update::Put(HOT_KEY); OVERWRITES], 0, Transaction::None)
                 )
             }
-            Action::Consume { to_end } => self.consume(to_end),
+            Action::AddProducer(site) => {
+                self.producers.push(Instance { origin: Site::West, site, run: self.new_run() });
+                format!("start producer 1 at {site}")
+            }
+            Action::MoveProducer { index, site, has_waited } => {
+                self.producers[index].site = site;
+                if !has_waited {
+                    self.producers[index].run = self.new_run();
+                }
+                format!("move producer {index} to {site}")
+            }
+            Action::Consume => self.consume_all(),
+            Action::CatchUp(consumer, site) => {
+                self.consume(consumer, site, Until::End);
+                format!("consume all: {}", self.position(consumer, site))
+            }
+            Action::KeepMoverRunning => {
+                self.is_mover_staying = true;
+                "keep Mover running during the switch".to_owned()
+            }
+            Action::ResetMover => self.reset_mover(),
+            Action::DeleteMover => self.delete_mover(),
+            Action::Drill => self.drill(),
+            Action::AwaitStandby => self.await_standby(),
             Action::CommitMirrorGroup => {
                 let (client, topic) = self.at(Site::West);
-                client.commit(&self.choices.mirror_group(), &topic, &client.start_offsets(&topic));
+                client.commit(&self.choices.mirror_group(), None, &topic, &client.start_offsets(&topic));
                 format!("commit the start offsets at west for group {}", self.choices.mirror_group())
             }
             Action::AwaitCleaner => self.await_cleaner(),
@@ -171,28 +211,23 @@ impl<'a> Applications<'a> {
         format!("delete {topic} at {site}, and create it again")
     }
 
-    /// The offsets of the consumer that keeps them outside Kafka.
-    pub fn external_offsets(&self, site: Site) -> &Offsets {
-        &self.consumers[&(Consumer::External, site)]
+    /// Moves the applications of the route's source to its target. `external` has the new offsets outside Kafka.
+    pub fn move_along(&mut self, route: Route, external: Option<Offsets>) -> String {
+        for producer in self.producers.iter_mut().filter(|producer| producer.site == route.source) {
+            producer.site = route.target;
+        }
+        let mut done = vec![format!("move to {}", route.target)];
+        for group in self.leaving_groups(route) {
+            done.push(self.move_group(group, route.target));
+        }
+        if let Some(offsets) = external {
+            done.push(self.move_consumer(Consumer::External, route.target, offsets));
+        }
+        done.join("; ")
     }
 
-    /// Moves the producer of the route's source and all consumers to its target.
-    pub fn move_along(&mut self, route: Route, external: Offsets) -> String {
-        let target = route.target;
-        self.is_group_resting = false;
-        for site in self.producers.values_mut().filter(|site| **site == route.source) {
-            *site = target;
-        }
-        let (client, topic) = self.at(target);
-        let committed = client.committed(&self.choices.group(), &topic);
-        let ends = client.end_offsets(&topic);
-        let text = format!("move to {target}: Group at {committed:?}, External at {external:?}, end at {ends:?}");
-        self.consumers = [((Consumer::Group, target), committed), ((Consumer::External, target), external)].into();
-        // An offset that is out of range is reset.
-        for offsets in self.consumers.values_mut() {
-            offsets.retain(|partition, offset| ends.get(partition).is_some_and(|end| *offset <= *end));
-        }
-        text
+    fn new_run(&self) -> u32 {
+        self.producers.iter().map(|producer| producer.run + 1).max().unwrap_or(0)
     }
 
     pub fn check_log(&mut self, site: Site) {
@@ -221,16 +256,6 @@ impl<'a> Applications<'a> {
         self.model.count(quantity, route, &self.read(route.target))
     }
 
-    /// Checks what the consumers get from their offsets on.
-    pub fn check_consumers(&mut self) {
-        for (&(consumer, site), offsets) in &self.consumers {
-            let origins = self.choices.origins();
-            let origins = if consumer == Consumer::Group { origins } else { &origins[..1] };
-            let log = self.read(site);
-            self.model.check_consumer(consumer, origins, site, offsets, &log);
-        }
-    }
-
     pub fn check_recovered(&mut self, site: Site, topic: &str) {
         let log = self.clients[site as usize].read(topic, &mut self.serializers.deserializer(site, topic));
         self.model.check_recovered(site, &log);
@@ -245,7 +270,7 @@ impl<'a> Applications<'a> {
         let settings = self.choices.first_settings(site);
         let (client, name) = self.at(site);
         client.create_topic(&name, partitions, &settings);
-        if self.producers.contains_key(&site) {
+        if self.choices.origins().contains(&site) {
             let routes = self.choices.routes();
             let outgoing = routes.iter().filter(|route| route.source == site);
             let topic = Topic {
@@ -294,7 +319,7 @@ impl<'a> Applications<'a> {
 
     fn evolve_schemas(&mut self) -> String {
         let mut registered = Vec::new();
-        for (&origin, &site) in &self.producers {
+        for &Instance { origin, site, .. } in &self.producers {
             registered.push(self.serializers.evolve(origin, site));
         }
         format!("register {}", registered.join(" and "))
@@ -316,14 +341,14 @@ impl<'a> Applications<'a> {
         format!("abort {aborted}, commit {}{age}", self.write(&updates, age_ms, Transaction::Commit))
     }
 
-    /// Each producer writes these updates, with keys of its own. Returns the ids of the records as text.
+    /// Each producer writes these updates, with the keys of its origin. Returns the ids of the records as text.
     fn write(&mut self, updates: &[Update], age_ms: i64, transaction: Transaction) -> String {
-        let origins = self.choices.origins().iter();
-        Vec::from_iter(origins.map(|origin| self.write_as(*origin, updates, age_ms, transaction))).join(" and ")
+        let producers = self.producers.clone().into_iter();
+        Vec::from_iter(producers.map(|instance| self.write_as(instance, updates, age_ms, transaction))).join(" and ")
     }
 
-    fn write_as(&mut self, origin: Site, updates: &[Update], age_ms: i64, transaction: Transaction) -> String {
-        let site = self.producers[&origin];
+    fn write_as(&mut self, instance: Instance, updates: &[Update], age_ms: i64, transaction: Transaction) -> String {
+        let Instance { origin, site, run } = instance;
         let ids = self.next_id..self.next_id + updates.len() as RecordId;
         self.next_id = ids.end;
         let (client, topic) = self.at(site);
@@ -341,7 +366,7 @@ impl<'a> Applications<'a> {
         let has_broker_time = client.produce(&topic, &mut records, &serialize, producer.as_ref());
         let writes = Vec::from_iter(records.into_iter().zip(updates).map(|(record, update)| {
             let dropped_for = filter::dropped_for(self.choices, site, &record);
-            Write { origin, site, key_hash: update.key(), has_broker_time, dropped_for, record }
+            Write { origin, site, run, key_hash: update.key(), has_broker_time, dropped_for, record }
         }));
         match (producer, transaction) {
             (None, _) => self.on_writes(writes),
@@ -387,36 +412,6 @@ impl<'a> Applications<'a> {
             })
         });
         format!("produce records {:?} until the earlier ones are compacted", earlier.end..self.next_id)
-    }
-
-    fn consume(&mut self, to_end: bool) -> String {
-        let mut positions = Vec::new();
-        for ((consumer, site), mut offsets) in self.consumers.clone() {
-            // Nobody may move a group that is ahead of its paused route.
-            let is_route_paused = site == Site::North && self.choices.has(Choice::PauseOther) && !offsets.is_empty();
-            if is_route_paused || (consumer, site) == (Consumer::Group, Site::West) && self.is_group_resting {
-                continue;
-            }
-            let log = self.read(site);
-            let (client, topic) = self.at(site);
-            for (partition, start) in client.start_offsets(&topic) {
-                let next = offsets.entry(partition).or_default();
-                *next = start.max(*next);
-                let unread =
-                    Vec::from_iter(log.iter().filter(|record| record.partition == partition && record.offset >= *next));
-                let count = if to_end { unread.len() } else { self.random.below(unread.len() as u64 + 1) as usize };
-                for record in &unread[..count] {
-                    self.model.on_consumed(consumer, record.id);
-                    *next = record.offset + 1;
-                }
-            }
-            if consumer == Consumer::Group {
-                self.clients[site as usize].commit(&self.choices.group(), &topic, &offsets);
-            }
-            positions.push(format!("{consumer:?} at {site} to {offsets:?}"));
-            self.consumers.insert((consumer, site), offsets);
-        }
-        format!("consume: {}", positions.join(", "))
     }
 
     /// The client of a site, and the name of the topic there.

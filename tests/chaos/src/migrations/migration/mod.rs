@@ -5,6 +5,8 @@
 //!    └────── a route is refused, or a step fails ──> ended
 //! ```
 
+mod moves;
+
 use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
 use std::time::{Duration, Instant};
@@ -14,7 +16,7 @@ use replisome_tests::{scratch, wait};
 
 use super::applications::Applications;
 use super::choices::{Choice, Choices, SHIFTING};
-use super::model::Harm;
+use super::model::{Consumer, Harm};
 use super::numbers;
 use super::operator::{Operator, Result, TIMEOUT};
 use super::outcome::{Ending, Outcome};
@@ -79,7 +81,10 @@ impl<'a> Migration<'a> {
         }
     }
 
-    pub fn into_outcome(self) -> Outcome {
+    pub fn into_outcome(mut self) -> Outcome {
+        // The wave can delete only groups without members.
+        self.applications.stop(Consumer::Group);
+        self.applications.stop(Consumer::Mover);
         let harms = self.applications.model.harms();
         let failures = self.verdict.into_failures(self.choices, harms);
         let ending = if !failures.is_empty() {
@@ -118,7 +123,8 @@ impl<'a> Migration<'a> {
             Step::Pause(route) => self.operator.pause(route)?,
             Step::Resume(route) => self.operator.change("resume", route)?,
             Step::Wait(route) => self.wait(route)?,
-            Step::Mend => self.mend()?,
+            Step::Mend => self.mend(remedies::for_stop)?,
+            Step::UndoDrill => self.mend(remedies::for_drill)?,
             Step::AwaitPurge => self.await_purge()?,
             Step::AwaitLag => self.operator.await_lag(Route::MAIN)?,
             Step::AwaitDeletion => self.operator.await_deletion(Route::MAIN)?,
@@ -131,7 +137,9 @@ impl<'a> Migration<'a> {
                     self.verdict.fail("a switch would leave an open transaction behind".to_owned());
                 }
             }
-            Step::Switch { route, now } => self.switch(route, now)?,
+            Step::Switch(route, mode) => self.switch(route, mode)?,
+            Step::MoveGroup(site) => self.move_group(site)?,
+            Step::TryUnsupported => self.try_unsupported()?,
             Step::Recover => self.recover()?,
             Step::CheckMove(site) => {
                 self.applications.check_log(site);
@@ -179,7 +187,7 @@ impl<'a> Migration<'a> {
                         self.choices.route_name(route)
                     ));
                 }
-                self.mend()?;
+                self.mend(remedies::for_stop)?;
             }
             timeout *= 2;
             if timeout >= TIMEOUT {
@@ -191,12 +199,11 @@ impl<'a> Migration<'a> {
     }
 
     /// `status` has one example of similar problems, so the migrations of a fleet get their remedies in turn.
-    fn mend(&mut self) -> Result<()> {
+    fn mend(&mut self, select: remedies::Select) -> Result<()> {
         let started = Instant::now();
         while started.elapsed() < TIMEOUT {
-            let mut problems = self.operator.problems(&self.verdict.routes)?;
-            problems.retain(|problem| problem.code == "copying-failed");
-            if self.follow_remedies(&problems, remedies::for_stop)? {
+            let problems = self.operator.problems(&self.verdict.routes)?;
+            if self.follow_remedies(&problems, select)? {
                 return Ok(());
             }
             wait::pass(STATUS_POLL_INTERVAL / 2);
@@ -283,31 +290,6 @@ impl<'a> Migration<'a> {
         self.wait(route)
     }
 
-    fn switch(&mut self, route: Route, now: bool) -> Result<()> {
-        let checks = self.operator.switch(route, now)?;
-        let offsets_differ = checks.iter().any(|check| check.code.starts_with("offsets-"));
-        if !now {
-            self.applications.model.on_copied(route);
-        }
-        self.on_reports(checks.clone());
-        self.note_route(route.reverse());
-        if self.follow_remedies(&checks, remedies::after_switch)? && !now {
-            // The manual says that the old source must then lose its timestamp settings.
-            let rows = self.operator.plan(route.reverse(), &[])?;
-            self.follow_remedies(&rows, remedies::at_once)?;
-        }
-        let mut offsets = self.applications.external_offsets(route.source).clone();
-        if offsets_differ || !self.choices.has(Choice::Identical) {
-            let (translated, inexact) = self.operator.translate(route, &offsets, now)?;
-            offsets = translated;
-            self.on_reports(inexact);
-        }
-        let done = self.applications.move_along(route, offsets);
-        self.comment(&done);
-        self.has_moved = true;
-        Ok(())
-    }
-
     /// Behind an open transaction, the command must recover the earlier records, and say that it is not done.
     fn recover(&mut self) -> Result<()> {
         let topic = self.choices.topic(Site::West) + "-recovered";
@@ -345,6 +327,8 @@ impl<'a> Migration<'a> {
                     harm,
                     Harm::Skipped(_)
                         | Harm::Repeated(_)
+                        | Harm::Interleaved(_)
+                        | Harm::GotRecovered(_)
                         | Harm::GotPurged(_)
                         | Harm::Unpurged
                         | Harm::KeyMoved

@@ -1,0 +1,145 @@
+//! The steps in which a group and two producers move one by one, and return. Pure.
+
+use super::{Action, Mode, Script, Step};
+use crate::migrations::choices::Choice::*;
+use crate::migrations::choices::FAILOVERS;
+use crate::migrations::model::Consumer::{Group, Mover};
+use crate::migrations::site::Site::{East, West};
+use crate::migrations::site::{Route, Site};
+
+impl Script<'_> {
+    /// Ends with all records copied.
+    pub(super) fn move_before_switch(&mut self) {
+        let choices = self.choices;
+        if !choices.has(OneGroup) {
+            self.start_mover();
+            // With a rolling switch, the consumers need not be the first to move.
+            let rounds = u64::from(!choices.has(Rolling)) + self.random.below(2);
+            self.move_at_random(rounds);
+        }
+        if choices.has(Rolling) {
+            self.act(Action::AddProducer(West));
+            self.start_rolling(Route::MAIN);
+            self.move_at_random(1);
+        }
+        if self.has_late_kill {
+            self.kill();
+        }
+        // All migrations of the wave would wait for further moves before a failover.
+        if self.has_faults_between_moves() && !choices.has_any(FAILOVERS) {
+            self.interrupt_west();
+            let rounds = 1 + self.random.below(2);
+            self.move_at_random(rounds);
+        }
+        self.prepare_switch();
+    }
+
+    fn prepare_switch(&mut self) {
+        if self.choices.has(StayingGroup) {
+            if self.mover_site == Some(East) {
+                self.move_group();
+            }
+            self.act(Action::KeepMoverRunning);
+        }
+        // A failover needs a producer whose records it can strand.
+        if self.choices.has_any(FAILOVERS) && self.rolling_sites == Some([East, East]) {
+            self.move_producer(0);
+        }
+        if !matches!(self.steps.last(), Some(Step::Wait(_))) {
+            self.wait();
+        }
+        if self.choices.has(Rolling) {
+            self.steps.push(Step::CheckSites);
+        }
+    }
+
+    /// The group that has stayed follows, and one that has moved returns.
+    pub(super) fn move_after_switch(&mut self) {
+        if self.mover_site.is_some() {
+            self.act(Action::Consume);
+            self.move_group();
+        }
+    }
+
+    /// It starts late and reads all records, so that those which the copy has left out do not concern it.
+    fn start_mover(&mut self) {
+        self.produce();
+        self.act(Action::CatchUp(Mover, West));
+        self.mover_site = Some(West);
+        let choices = self.choices;
+        for choice in &choices.all {
+            let action = match choice {
+                ResetGroup => Action::ResetMover,
+                DeletedGroup => Action::DeleteMover,
+                Drill => Action::Drill,
+                _ => continue,
+            };
+            if *choice == Drill {
+                self.produce();
+            }
+            self.steps.push(Step::Wait(Route::MAIN));
+            self.act(Action::AwaitStandby);
+            self.act(action);
+            if *choice == Drill {
+                self.steps.push(Step::UndoDrill);
+            }
+            self.act(Action::AwaitStandby);
+            if *choice == DeletedGroup {
+                self.act(Action::CatchUp(Mover, West));
+            }
+        }
+    }
+
+    /// Records are in flight at the start. Then one of the two producers moves.
+    pub(super) fn start_rolling(&mut self, route: Route) {
+        self.produce();
+        self.steps.push(Step::Switch(route, Mode::Rolling));
+        self.running.insert(0, route.reverse());
+        self.rolling_sites = Some([route.source; 2]);
+        self.move_producer(1);
+        self.produce();
+    }
+
+    /// The group reads records at west whose copies follow those of the new producer.
+    pub(super) fn start_early_producer(&mut self) {
+        self.act(Action::AddProducer(East));
+        self.produce();
+        self.produce();
+        self.act(Action::CatchUp(Group, West));
+    }
+
+    fn move_at_random(&mut self, rounds: u64) {
+        for _ in 0..rounds {
+            for producer in 0..2 {
+                if self.random.one_in(2) {
+                    self.move_producer(producer);
+                }
+            }
+            self.produce();
+            self.act(Action::Consume);
+            self.move_group();
+        }
+    }
+
+    /// Does nothing without a second group.
+    fn move_group(&mut self) {
+        self.mover_site = self.mover_site.map(opposite);
+        self.steps.extend(self.mover_site.map(Step::MoveGroup));
+    }
+
+    /// Does nothing outside a rolling switch.
+    fn move_producer(&mut self, index: usize) {
+        let Some(sites) = &mut self.rolling_sites else { return };
+        let route = sites[index].to(opposite(sites[index]));
+        sites[index] = route.target;
+        let has_waited = self.random.one_in(3);
+        if has_waited {
+            self.steps.push(Step::Wait(route));
+        }
+        self.act(Action::MoveProducer { index, site: route.target, has_waited });
+    }
+}
+
+fn opposite(site: Site) -> Site {
+    if site == West { East } else { West }
+}
