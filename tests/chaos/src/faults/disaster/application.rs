@@ -106,6 +106,26 @@ impl<'a> Application<'a> {
         });
     }
 
+    /// Waits until each group has processed the current records. The producers must be running.
+    pub fn wait_for_groups(&self) {
+        let admin = self.sites.admin(self.stay.side);
+        each(&ROUTES, |route| {
+            let ends = self.end_offsets(&topics_of(route));
+            for group in groups::names(route) {
+                until(&format!("{group} has processed the records"), || {
+                    let has_reached = |topic: &String| {
+                        let committed = admin.committed(&group, topic);
+                        (0..PARTITIONS).all(|partition| {
+                            let end = ends[&(topic.clone(), partition)];
+                            committed.get(&partition).is_some_and(|commit| commit.offset >= end)
+                        })
+                    };
+                    topics_of(route).iter().all(has_reached).then_some(())
+                });
+            }
+        });
+    }
+
     /// Waits until the other cluster has the current records, and an offset of each group in each partition.
     pub fn wait_until_replicated(&self) {
         let other = self.sites.admin(self.stay.side.other());

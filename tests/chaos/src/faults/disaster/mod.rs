@@ -103,6 +103,8 @@ impl Disaster {
         at_east.wait_until_replicated();
         let listed = operator.recover();
 
+        // Otherwise the failback stops, because they would read the recovered records at west.
+        at_east.wait_for_groups();
         at_east.wait_for_records();
         at_east.stop_groups();
         at_east.stop_producers();

@@ -73,8 +73,12 @@ impl Operator<'_> {
         listed
     }
 
+    /// The groups have caught up and stopped, so none may stay behind or cause a warning.
     pub fn fail_back(&self) {
-        self.ok(FAIL_BACK);
+        let routes = self.ok(&format!("{FAIL_BACK} -o json")).json();
+        for check in items(&routes).iter().flat_map(|route| items(&route["checks"])) {
+            assert!(check["check"] != "groups" || check["result"] == "ok", "{check:#}");
+        }
     }
 
     pub fn expect_nothing_stranded(&self) {
