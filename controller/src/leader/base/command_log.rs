@@ -23,6 +23,11 @@ pub trait CommandLog: Send + Sync + 'static {
     /// The revision of the table. Receivers wake up only for changes that may need a reaction (`Command::is_news`).
     fn revisions(&self) -> watch::Receiver<Revision>;
 
+    /// Whether no other leader can act now. It reads the clock, so it is also right just after the process was frozen.
+    fn has_lease(&self) -> bool {
+        true
+    }
+
     /// The addresses of all controllers; empty for a local log.
     fn controllers(&self) -> Vec<String> {
         Vec::new()

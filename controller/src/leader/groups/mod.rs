@@ -282,13 +282,16 @@ impl RouteTask for GroupsTask {
                     clusters,
                     orders: &running_orders,
                     cancellation: &cancellation,
-                    is_current: &|| view.is_current(&log.read(), &synced_route),
+                    is_current: &|| {
+                        log.has_lease() && !cancellation.is_cancelled() && view.is_current(&log.read(), &synced_route)
+                    },
                 })
             },
         );
         let Some(result) = result.await.transpose() else {
             self.cached_syncer = Some((clusters, syncer));
-            return Ok((RoundOutcome::Incomplete, Next::now()));
+            let next = if self.context.log.has_lease() { Next::now() } else { Next::At(Instant::now() + PAUSE_MAX) };
+            return Ok((RoundOutcome::Incomplete, next));
         };
         // After an authentication error, the syncer is dropped. The next one's clients read the secrets again.
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {

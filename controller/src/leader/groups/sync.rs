@@ -61,7 +61,7 @@ pub(super) struct SyncInput<'a> {
     pub clusters: &'a [Cluster; 2],
     pub orders: &'a RouteOrders,
     pub cancellation: &'a Cancellation,
-    /// Whether the table still has the homes and topics of the view.
+    /// Whether this controller still leads, and the table still has the homes and topics of the view.
     pub is_current: &'a dyn Fn() -> bool,
 }
 

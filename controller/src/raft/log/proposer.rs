@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use common::ids::Revision;
 use openraft::error::{ClientWriteError, RaftError};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::table::Table;
 use crate::leader::command_log::{BoxFuture, CommandLog, ProposeError};
@@ -41,6 +42,8 @@ pub(crate) struct RaftLog {
     /// The term of the last entry that this process proposed and that was committed; 0 before the first one.
     written_term: Arc<AtomicU64>,
     shown: watch::Receiver<Metrics>,
+    /// `None` unless this node leads.
+    lease_end: Mutex<Option<Instant>>,
 }
 
 impl RaftLog {
@@ -49,7 +52,11 @@ impl RaftLog {
         let (queue, proposals) = mpsc::channel(QUEUE);
         let (written_term, shown) = (Arc::new(AtomicU64::new(0)), raft.metrics());
         tokio::spawn(propose_all(raft, proposals, written_term.clone()));
-        Self { table, queue, written_term, shown }
+        Self { table, queue, written_term, shown, lease_end: Mutex::default() }
+    }
+
+    pub fn set_lease_end(&self, end: Option<Instant>) {
+        *self.lease_end.lock() = end;
     }
 
     /// The term of the last entry that this process proposed and that was committed; 0 before the first one.
@@ -92,6 +99,10 @@ impl CommandLog for RaftLog {
 
     fn revisions(&self) -> watch::Receiver<Revision> {
         self.table.revisions()
+    }
+
+    fn has_lease(&self) -> bool {
+        self.lease_end.lock().is_some_and(|end| Instant::now() < end)
     }
 
     fn controllers(&self) -> Vec<String> {

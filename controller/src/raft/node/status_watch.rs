@@ -27,6 +27,7 @@ impl Inner {
                 followers.borrow_and_update().quorum_acked_at(membership, metrics.id, metrics.current_term, now);
             let lease_end = acked_at.map(|at| at + self.acts_for).filter(|end| *end > now);
             let status = decide(&metrics, lease_end.is_some(), self.heard.recent_leader(), self.absence());
+            self.log.set_lease_end(status.leads.and(lease_end));
             self.announce(status);
             tokio::select! {
                 // Wake up exactly then, because another leader may act immediately afterwards.
