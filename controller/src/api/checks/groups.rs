@@ -52,7 +52,8 @@ fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Option<Cond
     let groups =
         listed.chain(sync.unlisted.iter()).filter(|group| group.home == home && !group.standby_only.is_empty());
     let detail = format!(
-        "groups have offsets at cluster {} that they lack at their home {}, where those were deleted or never committed",
+        "groups have offsets at cluster {} that they lack at their home {}, where those have expired, or were \
+         deleted or never committed",
         homes.cluster(home.other()),
         homes.cluster(home)
     );

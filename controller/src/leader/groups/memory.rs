@@ -21,6 +21,13 @@ const QUIET_MIN: Duration = Duration::from_secs(2);
 const QUIET_MAX: Duration = Duration::from_millis(5_500);
 /// Commits that are further apart are no sign of a running consumer.
 const COMMIT_GAP_MAX: Duration = Duration::from_secs(10);
+/// Kafka does not tell whether offsets were deleted or have expired. After this time without a member or a commit, they
+/// may have expired, and the group may be meant to run at the standby.
+const IDLE_MAX: Duration = Duration::from_secs(3_600);
+/// A longer time between two syncs is an outage, during which the group may have been started at the standby.
+const SYNC_GAP_MAX: Duration = Duration::from_secs(30);
+/// How long an offset must be absent at home. If it was deleted with its topic, all brokers know that by then.
+const DELETION_DELAY: Duration = Duration::from_secs(3);
 
 pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
 
@@ -48,8 +55,7 @@ pub(super) struct GroupMemory {
     pub doubted: BTreeSet<TopicPartition>,
     /// The offsets of the standby before which an operator has given up the records of other producers.
     pub passed: BTreeMap<TopicPartition, i64>,
-    /// From when on the offsets that only the standby has may be deleted.
-    pub deletion_due: Option<Instant>,
+    pub deletion: Deletion,
     pub recommitted_at: Option<Instant>,
     pub activity: Activity,
 }
@@ -68,6 +74,15 @@ pub(super) enum Author {
     Known,
     Other,
     Unknown,
+}
+
+/// Whether offsets that the home lacks are deleted at the standby.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Deletion {
+    Uncertain,
+    /// The home had all offsets at this time. Those that the next sync misses were deleted.
+    Watched(Instant),
+    Due(Instant),
 }
 
 /// Finds consumers that commit without being members, as after `assign()`.
@@ -106,10 +121,21 @@ impl GroupMemory {
             has_conflict: false,
             doubted: BTreeSet::new(),
             passed: BTreeMap::new(),
-            deletion_due: None,
+            deletion: Deletion::Uncertain,
             recommitted_at: None,
             activity: Activity { last: None, committed_at: None, quiet_at },
         }
+    }
+
+    /// For a sync of a running route that has read the group in both clusters.
+    pub fn watch_deletion(&mut self, has_all_at_home: bool, now: Instant) {
+        self.deletion = match self.deletion {
+            _ if has_all_at_home && now < self.activity.quiet_at + IDLE_MAX => Deletion::Watched(now),
+            _ if has_all_at_home => Deletion::Uncertain,
+            Deletion::Watched(at) if now <= at + SYNC_GAP_MAX => Deletion::Due(now + DELETION_DELAY),
+            Deletion::Due(at) if now <= at + SYNC_GAP_MAX => Deletion::Due(at),
+            _ => Deletion::Uncertain,
+        };
     }
 
     /// Takes the offsets that the standby has now.
@@ -194,6 +220,19 @@ mod tests {
     fn a_consumer_without_membership_runs_until_a_commit_is_overdue() {
         let found = quiet([1, 2, 2, 3, 3, 3, 4, 4, 4, 4].map(|offset| (offset, false)));
         assert_eq!(found.iter().position(|is_quiet| *is_quiet), Some(9));
+    }
+
+    #[test]
+    fn offsets_that_vanish_in_an_outage_or_after_a_long_rest_are_not_deleted() {
+        for (last_seen, missed, is_due) in [(10, 12, true), (10, 100, false), (86_400, 86_402, false)] {
+            let start = Instant::now();
+            let mut group = Memory::default().take("g", Side::Source, start);
+            group.watch_deletion(true, start + Duration::from_secs(last_seen));
+            for seconds in [missed, missed + 2] {
+                group.watch_deletion(false, start + Duration::from_secs(seconds));
+                assert_eq!(matches!(group.deletion, Deletion::Due(_)), is_due, "{seconds}");
+            }
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use tracing::{info, warn};
 
 use super::commits::{self, CommitPlan, Commits, Rules, Standby};
 use super::group_types;
-use super::memory::Offsets;
+use super::memory::{Deletion, Offsets};
 use super::moves::{Move, Situation, Verdict};
 use super::orders::{RouteOrders, Verdicts};
 use super::read::{Group, Lists, reread_standby};
@@ -28,8 +28,6 @@ use crate::leader::clusters::Cluster;
 /// How often unchanged offsets are committed again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
 const RECOMMIT_INTERVAL: Duration = Duration::from_secs(3_600);
-/// How long an offset must be absent at home. If it was deleted with its topic, all brokers know that by then.
-const DELETION_DELAY: Duration = Duration::from_secs(3);
 /// The route may lack the permission to delete.
 const DELETION_BACKOFF: Duration = Duration::from_secs(60);
 const NAMED_MEMBERS_MAX: usize = 3;
@@ -55,6 +53,13 @@ impl Writer<'_> {
     pub fn plan<'g>(&self, groups: &'g mut [Group], shared: &mut LockedTopics<'_>) -> Result<Vec<Planned<'g>>, Error> {
         let is_meant = |group: &&mut Group| group.is_synced_by_route && group.standby_side() == self.standby;
         let mut groups = Vec::from_iter(groups.iter_mut().filter(is_meant));
+        for group in &mut groups {
+            if self.view.deletes && group.standby.is_some() {
+                group.memory.watch_deletion(group.status.standby_only.is_empty(), self.now);
+            } else {
+                group.memory.deletion = Deletion::Uncertain;
+            }
+        }
         // A commit must not replace a newer offset, and another route may have committed during this round.
         let may_change = |group: &Group| {
             group.status.is_shared()
@@ -102,7 +107,7 @@ impl Writer<'_> {
         } else if follows_home && (self.view.is_running || !status.is_shared()) {
             rules.rewinds = Commits::Known;
         }
-        if follows_home && self.view.deletes && memory.deletion_due.is_some_and(|due| due <= self.now) {
+        if follows_home && matches!(memory.deletion, Deletion::Due(at) if at <= self.now) {
             rules.deletes = Commits::Known;
         }
         // The start offsets of a share group do not expire, and setting one drops the acknowledgements after it.
@@ -119,7 +124,7 @@ impl Writer<'_> {
             rules.rewinds = rules.rewinds.min(Commits::Known);
         }
         let mut planned = Planned { plan: plan(group, rules), group, rules, verdict: None };
-        planned.remember(self.now);
+        planned.remember();
         if self.orders.frozen.contains(&planned.group.status.name) {
             planned.plan.cancel_changes();
         }
@@ -127,7 +132,8 @@ impl Writer<'_> {
         let verdict = self.decide(request, &planned);
         if matches!(verdict, Verdict::Translated { .. }) && !request.is_dry_run {
             let commits = if request.offsets_from.is_some() { Commits::All } else { Commits::Presumed };
-            planned.replan(Rules { rewinds: commits, deletes: commits, ..rules });
+            let deletes = if keeps_extra_offsets(request, planned.group) { Commits::None } else { commits };
+            planned.replan(Rules { rewinds: commits, deletes, ..rules });
         } else if request.takes_offsets_from(self.view.cluster(self.standby)) && verdict != Verdict::Unchanged {
             // Only the partitions without an offset get one.
             let mut commits = std::mem::take(&mut planned.plan.commits);
@@ -176,7 +182,7 @@ impl Writer<'_> {
                 })
             };
             if !topics_of(one).iter().all(is_same) {
-                one.group.memory.deletion_due = Some(self.now + DELETION_BACKOFF);
+                one.group.memory.deletion = Deletion::Uncertain;
                 one.replan(Rules { rewinds: Commits::None, deletes: Commits::None, ..one.rules });
             }
         }
@@ -246,12 +252,12 @@ impl Writer<'_> {
                 Ok(()) => {
                     info!(%route, group = %status.name, %cluster, "offsets that a group lacks at its home deleted");
                     memory.synced.at_standby.retain(|partition, _| !status.standby_only.contains(partition));
-                    memory.deletion_due = None;
+                    memory.deletion = Deletion::Watched(self.now);
                     status.standby_only.clear();
                 }
                 Err(error) => {
                     warn!(%route, group = %status.name, %cluster, %error, "offsets of a group not deleted");
-                    memory.deletion_due = Some(self.now + DELETION_BACKOFF);
+                    memory.deletion = Deletion::Due(self.now + DELETION_BACKOFF);
                     one.revoke(&error);
                 }
             }
@@ -266,11 +272,14 @@ impl Writer<'_> {
         let groups = committed.iter_mut().map(|one| &mut *one.group).collect();
         reread_standby(self.view, self.cluster(self.standby), self.standby, groups)?;
         for one in committed {
+            let keeps_extra = keeps_extra_offsets(self.request(one), one.group);
             let Group { status, memory, standby, .. } = &mut *one.group;
             let are_equal =
                 status.positions.iter().all(|position| position.committed_at_target == position.next_at_target);
             if standby.is_some() && are_equal && status.standby_only.is_empty() {
                 memory.has_run_at_standby = false;
+            } else if standby.is_some() && are_equal && keeps_extra {
+                one.verdict = Some(Verdict::Kept);
             } else {
                 let cluster = self.view.cluster(self.standby);
                 one.verdict =
@@ -327,7 +336,7 @@ impl Planned<'_> {
         self.plan = plan(self.group, rules);
     }
 
-    fn remember(&mut self, now: Instant) {
+    fn remember(&mut self) {
         let Group { status, memory, standby, .. } = &mut *self.group;
         if standby.is_none() {
             return;
@@ -343,11 +352,6 @@ impl Planned<'_> {
             memory.has_conflict = false;
         }
         status.has_conflict = memory.has_conflict;
-        if status.standby_only.is_empty() {
-            memory.deletion_due = None;
-        } else {
-            memory.deletion_due.get_or_insert(now + DELETION_DELAY);
-        }
     }
 
     fn is_ready(&self) -> bool {
@@ -399,6 +403,11 @@ fn plan(group: &Group, rules: Rules) -> CommitPlan {
     let has_members = group.status.has_members_at(group.standby_side());
     let standby = Standby { current, synced: &group.memory.synced, leads: &group.leads, has_members };
     commits::plan(&group.status.positions, &standby, rules)
+}
+
+/// Offsets that may just have expired at the old home are still needed at the new one.
+fn keeps_extra_offsets(request: &Move, group: &Group) -> bool {
+    request.offsets_from.is_none() && !matches!(group.memory.deletion, Deletion::Due(_))
 }
 
 fn clients(members: &[GroupMember]) -> String {
