@@ -210,11 +210,16 @@ impl Syncer {
             let first = self.pair.translator().first_sync(&position.target);
             first.is_some_and(|first| position.next_at_source <= first.target)
         };
+        // A consumer can also come and go between two syncs.
+        let has_advanced = |position: &Position| {
+            let synced = memory.synced.at_standby.get(&position.target);
+            synced.is_some_and(|synced| position.committed_at_target > Some(synced.next_offset.0))
+        };
         view.groups_at_target.get(&status.name) == Some(&HomeCause::Stayed)
             && lists.why_incomplete(view).is_none()
             && status.failure().is_none()
             && !status.has_members_at(Side::Target)
-            && memory.has_run_at_standby
+            && (memory.has_run_at_standby || !status.has_conflict && status.positions.iter().any(has_advanced))
             && status.positions.iter().all(is_before_copies)
     }
 
