@@ -205,7 +205,7 @@ fn decide_greater(
     let is_reliable = position.translated_until.is_some() || position.is_held;
     let needed = match (standby.synced.author(&position.target, current), standby.leads.get(&position.target)) {
         (Author::Other, _) => Commits::All,
-        (Author::Known, _) if was_reset_at_home => Commits::Known,
+        (Author::Known, _) if was_reset_at_home || position.has_unread_late_copy => Commits::Known,
         (_, None) => return Step::Undecided,
         (Author::Unknown, Some(Lead::No)) if rewinds == Commits::Presumed => Commits::Presumed,
         (_, Some(Lead::No)) => return Step::Keep(GroupOffset { leader_epoch: None, ..current.clone() }),

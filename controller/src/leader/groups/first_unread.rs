@@ -106,13 +106,24 @@ impl<'a> FirstUnread<'a> {
         let first_kept = if readable == committed { location.clone() } else { self.locate(committed) };
         let copied_until = self.copied_until();
         let uncopied = self.count_uncopied(readable);
+        let late = self.unread_late_originals(readable)?;
         let location = location?;
         let first_kept = first_kept?.offset;
         let copied_until = copied_until?;
 
-        let offset = location.offset.max(first_kept);
-        let repeated_max =
+        let mut offset = location.offset.max(first_kept);
+        let mut repeated_max = 0;
+        let late = late.filter(|late| late.start < offset);
+        if let Some(late) = &late {
+            repeated_max = length(late.start..late.end.min(offset));
+            offset = late.start;
+        }
+        repeated_max +=
             self.count_repeated(Location { offset, ..location })? + self.count_repeated_untracked(offset)?;
+        let mut settled_until = self.offset_after_settled(offset)?;
+        if late.is_some() && settled_until.is_some() {
+            settled_until = settled_until.max(self.end(self.home));
+        }
         let may_improve = copied_until < committed;
         let has_exact_points = location.outgoing.iter().chain(&location.incoming).all(|point| point.is_exact);
         let is_held = location.foreign_record == Some(offset) && repeated_max > 0;
@@ -129,7 +140,8 @@ impl<'a> FirstUnread<'a> {
                 || self.incoming.is_some_and(|flow| offset < flow.newest.source),
             is_held,
             foreign_record: location.foreign_record,
-            settled_until: self.offset_after_settled(offset)?,
+            has_unread_late_copy: late.is_some(),
+            settled_until,
         })
     }
 
@@ -268,6 +280,22 @@ impl<'a> FirstUnread<'a> {
         };
         let untracked = self.first(self.home, Kind::Copy, home_offset.max(flow.newest.target)..until)?;
         Ok(untracked.map(|_| start.max(originals_end)))
+    }
+
+    /// The originals of the copies that have reached the home after a failover, if the group has not read all of those.
+    /// They precede all copies of the reverse route, which otherwise decides alone.
+    fn unread_late_originals(&mut self, home_offset: i64) -> Result<Option<Range<i64>>, Unknown> {
+        let (Some(flow), None) = (self.topic.flow(self.other), self.incoming) else { return Ok(None) };
+        let Some((checkpoint, until)) = flow.late_originals(self.request.source.partition) else { return Ok(None) };
+        let Some(newest) = checkpoint.offset_syncs.map(|syncs| syncs.newest) else { return Ok(None) };
+        let originals = checkpoint.copied_until().0.max(self.start(self.other))..until;
+        let copied = or_if_denied(self.count(self.other, Kind::Original, newest.source..until), 0)?;
+        if originals.is_empty() || copied <= checkpoint.records_beyond {
+            return Ok(None);
+        }
+        let from = newest.target.saturating_add_unsigned(checkpoint.records_beyond).max(home_offset);
+        let end = self.end(self.home).unwrap_or(i64::MAX);
+        Ok(self.first(self.home, Kind::Copy, from..end)?.map(|_| originals))
     }
 
     /// The offset from which foreign records count. `None` if there can be none, or if they are passed.

@@ -200,6 +200,16 @@ impl TopicFlows {
 }
 
 impl TopicFlow {
+    /// Set if more records can have been copied than a failover has found: its checkpoint, and the end of those records.
+    pub fn late_originals(&self, partition: Partition) -> Option<(&Checkpoint, i64)> {
+        let checkpoint = self.checkpoints.get(&partition)?;
+        let stranded = self.stranded.get(&partition)?;
+        let found_until = checkpoint.copied_until().0;
+        let later = stranded.ranges.iter().filter(|range| range.end > found_until);
+        let until = later.map(|range| range.start).fold(stranded.untracked_until, i64::min);
+        (found_until < until).then_some((checkpoint, until))
+    }
+
     fn of(state: &State, (name, route): (&RouteName, &Route), (topic, row): (&TopicName, &Topic)) -> Self {
         let mut flow = Self {
             group: route.settings.group.clone(),

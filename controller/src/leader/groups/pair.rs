@@ -92,6 +92,8 @@ pub(super) struct Translated {
     pub has_later_copies: bool,
     /// Whether an unread record of another producer, at `offset`, keeps the group before records that it has read.
     pub is_held: bool,
+    /// Whether the group has not read a copy that has reached its home after a failover.
+    pub has_unread_late_copy: bool,
     /// The first unread record of another producer, as far as it was searched.
     pub foreign_record: Option<i64>,
     /// Set if recovered or dismissed records follow `offset`: the home offset that the group must reach to be past them.
@@ -278,7 +280,8 @@ impl Pair {
     ) -> Result<(), Error> {
         let with_ends = requests.iter().filter(|request| {
             let topic = flows.topic(&request.source);
-            topic.needs_both_flows(request.home) || !topic.own.copied_back.is_empty()
+            let late = topic.opposite.as_ref().and_then(|flow| flow.late_originals(request.source.partition));
+            topic.needs_both_flows(request.home) || !topic.own.copied_back.is_empty() || late.is_some()
         });
         let with_ends = BTreeSet::from_iter(with_ends.map(|request| &request.source));
         for side in [Side::Target, Side::Source] {

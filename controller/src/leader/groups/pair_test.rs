@@ -4,6 +4,7 @@ use common::batch_filter::BatchFilter;
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{ClusterName, Partition, TopicName};
 use common::offset_syncs::{OffsetSync, OffsetSyncs, computed_producer_id};
+use common::offsets::{NextOffset, OptionalOffset};
 use common::origin_tag::OriginTag;
 use common::record_rules::{RecordFilter, RecordRules, RuleHistory};
 use kafka::client::Clients;
@@ -15,6 +16,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use super::*;
 use crate::leader::groups::flows::{OtherRoutes, TopicFlow, TopicFlows};
 use crate::leader::groups::translate::CopyProgress;
+use crate::state::Checkpoint;
 
 const WEST: Side = Side::Source;
 const EAST: Side = Side::Target;
@@ -526,6 +528,34 @@ fn a_group_that_stays_after_a_failback_skips_nothing_near_late_copies() {
     world.switch(EAST);
     // East has the late copies at 12..15, and west has their originals at 1010..1013.
     assert_eq!([11, 13, 16].map(|offset| world.translate(EAST, offset).offset), [1_010, 1_011, 1_016]);
+}
+
+#[test]
+fn a_group_fails_back_to_the_originals_of_unread_late_copies() {
+    // The route is the reverse one, so east has failed.
+    let mut world = World::new(RuleHistory::default());
+    world.switch(WEST);
+    world.write_and_copy(EAST, 10);
+    let syncs = world.syncs(EAST);
+    world.write(EAST, "late", 3);
+    world.begin(WEST, 1_010);
+    world.write(WEST, "key", 2);
+    world.copy(EAST, 3);
+    world.switch(EAST);
+    let filter = BatchFilter { producers: vec![syncs.producer], from_offset: 1_010, ..BatchFilter::default() };
+    world.flows.filters[WEST as usize].insert(partition(), filter);
+    let checkpoint = Checkpoint {
+        next_offset: NextOffset(10),
+        source_end: OptionalOffset::NONE,
+        offset_syncs: Some(syncs.into()),
+        records_beyond: 0,
+    };
+    world.flow(EAST).checkpoints.insert(Partition(0), checkpoint);
+    world.flow(EAST).stranded.entry(Partition(0)).or_default().untracked_until = 13;
+    world.write_and_copy(WEST, 4);
+    world.committed[EAST as usize].clear();
+    let found = [1_011, 1_014, 1_016].map(|offset| world.translate(WEST, offset));
+    assert_eq!(found.map(|found| (found.offset, found.is_exact)), [(10, false), (10, false), (16, true)]);
 }
 
 #[test]

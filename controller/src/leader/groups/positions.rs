@@ -158,6 +158,7 @@ fn set_translation(position: &mut Position, translated: Translated) {
     position.missing = translated.missing;
     position.repeated_max = translated.repeated_max;
     position.is_held = translated.is_held;
+    position.has_unread_late_copy = translated.has_unread_late_copy;
     position.settled_until = translated.settled_until;
     if translated.is_held {
         position.reread_reason = Some(RereadReason::OtherProducer);

@@ -107,6 +107,8 @@ pub struct Position {
     pub repeated_max: u64,
     /// Whether that is because another producer has written an unread record at `next_at_target`.
     pub is_held: bool,
+    /// Whether an unread copy has reached the home after a failover. Earlier translations can be past its original.
+    pub has_unread_late_copy: bool,
     /// Set if recovered or dismissed records follow `next_at_target`: the source offset from which they no longer would.
     pub settled_until: Option<i64>,
     /// Whether other routes write the target partition.
@@ -263,6 +265,7 @@ impl Position {
             missing: 0,
             repeated_max: 0,
             is_held: false,
+            has_unread_late_copy: false,
             settled_until: None,
             is_shared: false,
             waits_for: None,

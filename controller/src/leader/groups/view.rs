@@ -292,9 +292,16 @@ fn shared_targets(state: &State, links: Vec<Link>) -> BTreeMap<TopicName, Shared
 }
 
 /// Returns the target offset of the newest offset sync in the partition's slot (its entry in `State`). Returns `None`
-/// if the target has copies after that offset sync (`records_beyond`).
+/// if the target can have copies after that offset sync.
 fn copies_end(state: &State, flow: &Flow, partition: Partition) -> Option<i64> {
     let id = RoutePartition { route: flow.route.clone(), topic: flow.source.topic.clone(), partition };
     let checkpoint = state.slots().get(&id)?.checkpoint.as_deref()?;
-    checkpoint.offset_syncs.filter(|_| checkpoint.records_beyond == 0).map(|offset_syncs| offset_syncs.newest.target)
+    let route = state.routes().get(&flow.route)?;
+    let cursor = route.handed_over(&id.topic).and_then(|topic| topic.cursors.get(partition.0 as usize));
+    // In a two-way log, the search of a failover can end before the last copy.
+    let is_end_unknown = route.settings.tags_copies && cursor.is_some_and(|cursor| cursor.late_copies.is_some());
+    if is_end_unknown || checkpoint.records_beyond > 0 {
+        return None;
+    }
+    Some(checkpoint.offset_syncs?.newest.target)
 }
