@@ -43,7 +43,6 @@ pub(super) struct FirstUnread<'a> {
 struct Flow<'a> {
     table: &'a TopicFlow,
     position: i64,
-    producer: i64,
     first: OffsetSync,
     newest: OffsetSync,
     /// Where its copies begin, including those with earlier producer ids.
@@ -78,7 +77,6 @@ impl<'a> FirstUnread<'a> {
             Some(Flow {
                 table,
                 position,
-                producer: syncs.producer,
                 first: syncs.first(),
                 newest: syncs.newest(),
                 first_copy: table.first_copies.get(&request.source.partition).copied(),

@@ -144,7 +144,7 @@ impl GroupReader {
                 Err(error) => group.status.state = GroupState::Failing(error),
             }
             if group.status.is_listed() || !group.status.standby_only.is_empty() {
-                self.apply_own_filter(view, &mut group);
+                self.apply_own_filter(&mut group);
                 groups.push(group);
             } else if was_known {
                 memory.groups.insert(name.clone(), group.memory);
@@ -191,7 +191,7 @@ impl GroupReader {
         Ok(groups.iter().map(|(name, _)| (*name).clone()).zip(responses).collect())
     }
 
-    fn apply_own_filter(&self, view: &View, group: &mut Group) {
+    fn apply_own_filter(&self, group: &mut Group) {
         let status = &mut group.status;
         match self.own_matcher.as_ref().map_or(Ok(false), |matcher| matcher.selects(&status.name)) {
             Ok(true) => {}
