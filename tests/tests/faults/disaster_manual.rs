@@ -124,8 +124,10 @@ impl Operator {
     }
 
     fn fails_back(&mut self) {
+        // With an earlier offset, the group would read the dismissed records at west.
+        Admin::new(self.east.bootstrap()).commit("billing", "orders", 0, 1_100, "");
         self.manual.run("route switch --from east --to west");
-        assert_eq!(Admin::new(self.west.bootstrap()).committed("billing", "orders")[&0].offset, 1_300);
+        assert_eq!(Admin::new(self.west.bootstrap()).committed("billing", "orders")[&0].offset, 1_355);
         fill(self.west.bootstrap(), "orders", 1, 10, 0);
         self.manual.run("route wait");
         self.manual.run("verify");

@@ -93,7 +93,6 @@ impl View {
         let name = &incarnation.0;
         let route = current_route(state, incarnation)?;
         let settings = &route.settings;
-        let topology = Topology::of(state);
         let mut links = other_copies(state, name);
         links.retain(|link| link.own.has_started && link.own.can_continue());
         let mut other_filters = Vec::new();
@@ -120,13 +119,6 @@ impl View {
             !route.surveyed || others.iter().any(|(_, topic)| topic.waiting.is_none() && !topic.paused);
         links.retain(|link| state.rolling_role(name, &link.own.source.topic) != Some(RollingRole::Reverse));
         let recreated = copied.iter().copied().filter(|(_, topic)| topic.follows_deleted_topic && !route.paused);
-        // A group that reads `copies_of_target` is reported as `Incomplete`. That does not apply while topics are
-        // switched one at a time, because each of the two routes then syncs the offsets of the topics that it copies.
-        let has_switched = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
-        let opposite =
-            topology.opposite_routes(settings).filter(|&(other, _)| !has_switched(name) && !has_switched(other));
-        let opposite = opposite.filter(|&(other, _)| state.rolling_partner(name) != Some(other));
-        let copies_of_target = opposite.flat_map(|(_, other)| other.sources.keys().cloned()).collect();
         let joined = copied.iter().filter(|(topic, row)| state.has_joined_from_target(name, topic, row));
         let may_consume_at_target = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
         Some(Self {
@@ -149,7 +141,7 @@ impl View {
             topics: copied.iter().filter_map(|&(name, topic)| Some((name.clone(), SyncedTopic::of(topic)?))).collect(),
             shared: shared_targets(state, links),
             flows: Flows::of(state, name),
-            copies_of_target,
+            copies_of_target: copies_of_target(state, name, route),
             joined_from_target: joined.map(|(_, topic)| topic.target.clone()).collect(),
         })
     }
@@ -230,6 +222,25 @@ impl View {
         }
         sources
     }
+}
+
+/// A group that reads one of these is `Incomplete`. That does not apply to the two routes of a switch as long as one of
+/// them syncs the topic.
+fn copies_of_target(state: &State, name: &RouteName, route: &Route) -> BTreeSet<TopicName> {
+    let has_switched_topics = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
+    let is_taken_over =
+        |topic: &TopicName| !route.surveyed || state.topics().contains_key(&(name.clone(), topic.clone()));
+    let mut topics = BTreeSet::new();
+    for (other_name, other) in Topology::of(state).opposite_routes(&route.settings) {
+        if has_switched_topics(name)
+            || has_switched_topics(other_name)
+            || state.rolling_partner(name) == Some(other_name)
+        {
+            continue;
+        }
+        topics.extend(other.sources.keys().filter(|topic| !(other.switched && is_taken_over(topic))).cloned());
+    }
+    topics
 }
 
 impl SyncedTopic {
