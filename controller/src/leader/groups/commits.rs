@@ -47,6 +47,8 @@ pub(super) enum Lead {
     No,
     Yes,
     Untranslatable,
+    /// The group has read on there between its last sync and a failover. That is no conflict.
+    BeforeFailover,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -66,7 +68,7 @@ pub(super) enum Commits {
     None,
     /// See `Author::Known`.
     Known,
-    /// Also those of an unknown author that have no lead.
+    /// Also those of an unknown author that have no lead, and those from before a failover.
     Presumed,
     All,
 }
@@ -77,7 +79,7 @@ pub(super) struct CommitPlan {
     pub deletions: Vec<TopicPartition>,
     /// The offsets that are right already.
     pub current: Offsets,
-    /// The partitions whose offsets stay although they are greater than the translation, because they have no lead.
+    /// The partitions whose offsets stay although they are greater than the translation: the group has read that far.
     pub kept: BTreeSet<TopicPartition>,
     /// The partitions whose `Lead` matters.
     pub doubted: BTreeSet<TopicPartition>,
@@ -203,12 +205,15 @@ fn decide_greater(
     let was_reset_at_home = standby.synced.home_offset(position).is_some_and(|last| position.next_at_source < last);
     // A comparison that has reached its limit can be far too early.
     let is_reliable = position.translated_until.is_some() || position.is_held;
+    let keep = || Step::Keep(GroupOffset { leader_epoch: None, ..current.clone() });
     let needed = match (standby.synced.author(&position.target, current), standby.leads.get(&position.target)) {
+        (_, Some(Lead::BeforeFailover)) if rewinds == Commits::Presumed => Commits::Presumed,
+        (_, Some(Lead::BeforeFailover)) => return keep(),
         (Author::Other, _) => Commits::All,
         (Author::Known, _) if was_reset_at_home || position.has_unread_late_copy => Commits::Known,
         (_, None) => return Step::Undecided,
         (Author::Unknown, Some(Lead::No)) if rewinds == Commits::Presumed => Commits::Presumed,
-        (_, Some(Lead::No)) => return Step::Keep(GroupOffset { leader_epoch: None, ..current.clone() }),
+        (_, Some(Lead::No)) => return keep(),
         (Author::Known, Some(Lead::Yes)) if is_reliable => Commits::Known,
         (Author::Known, _) => Commits::Presumed,
         (Author::Unknown, _) => Commits::All,

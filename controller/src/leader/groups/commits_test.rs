@@ -138,6 +138,16 @@ fn the_last_commit_at_a_former_home_is_no_conflict_also_for_a_new_leader() {
 }
 
 #[test]
+fn a_commit_from_before_a_failover_is_no_conflict_and_goes_back_when_the_group_returns() {
+    for case in [Case::at(60), Case::at(60).synced(70, 50)] {
+        let case = case.lead(Lead::BeforeFailover);
+        assert_eq!(case.outcome(Commits::Known), (None, GroupState::Synced));
+        assert!(!case.plan(Commits::Known).has_other_commits);
+        assert_eq!(case.outcome(Commits::Presumed), replaced());
+    }
+}
+
+#[test]
 fn the_home_has_commits_of_its_own_unless_it_is_known_to_be_unchanged() {
     let cases = [Case::at(60).synced(70, 50), Case::at(60).synced(65, 45), Case::at(60).lead(Lead::Yes)];
     let plans = cases.map(|case| case.plan(Commits::Known));

@@ -79,6 +79,9 @@ pub(super) struct Stranded {
     /// Includes the settled records.
     pub ranges: Vec<Range<i64>>,
     pub settled_until: i64,
+    pub dismissed_until: i64,
+    /// Whether the flow has ended without a clean release, as when its origin is lost.
+    pub has_failed_over: bool,
     /// After a failover, records before this offset can have copies that no offset sync covers.
     pub untracked_until: i64,
 }
@@ -193,6 +196,23 @@ impl TopicFlows {
         !self.is_two_way && self.opposite.is_some() && self.flow(origin).is_some_and(|flow| flow.has_ended)
     }
 
+    /// Set if a failover has left this cluster: an upper bound of the offsets that groups had there by then.
+    pub fn end_at_failover(&self, side: Side, partition: Partition) -> Option<i64> {
+        self.flow(side)?.stranded.get(&partition).filter(|stranded| stranded.has_failed_over)?;
+        let reverse = self.flow(side.other())?;
+        match reverse.first_copies_since_switch.get(&partition) {
+            Some(&first_copy) if !self.is_two_way => Some(first_copy),
+            _ => Some(i64::MAX),
+        }
+    }
+
+    /// Where the records begin that an ended flow has left at this cluster, and that nobody has dismissed.
+    pub fn stranded_from(&self, side: Side, partition: Partition) -> Option<i64> {
+        let flow = self.flow(side)?;
+        let dismissed_until = flow.stranded.get(&partition).map_or(0, |stranded| stranded.dismissed_until);
+        Some(flow.checkpoints.get(&partition)?.copied_until().0.max(dismissed_until))
+    }
+
     /// False if the route's own flow decides alone: both clusters have all earlier records in the same order.
     pub fn needs_both_flows(&self, home: Side) -> bool {
         self.is_two_way || self.own.has_ended || home == Side::Target
@@ -243,10 +263,15 @@ impl TopicFlow {
     fn add_stranded(&mut self, route: &Route, topic: &TopicName, id: TopicId) {
         let settled =
             route.settled.iter().filter(|settled| settled.topic == *topic && !settled.topic_id.contradicts(id));
-        for range in settled.flat_map(|settled| &settled.ranges) {
-            let stranded = self.stranded.entry(range.partition).or_default();
-            stranded.ranges.push(range.from..range.until);
-            stranded.settled_until = stranded.settled_until.max(range.until);
+        for records in settled {
+            for range in &records.ranges {
+                let stranded = self.stranded.entry(range.partition).or_default();
+                stranded.ranges.push(range.from..range.until);
+                stranded.settled_until = stranded.settled_until.max(range.until);
+                if records.recovered_into.is_none() {
+                    stranded.dismissed_until = stranded.dismissed_until.max(range.until);
+                }
+            }
         }
         let handed = route.handovers.iter().filter_map(|handover| handover.topics.get(topic));
         for handed in handed.filter(|handed| !handed.source_topic_id.contradicts(id)) {
@@ -256,6 +281,7 @@ impl TopicFlow {
                     stranded.ranges.push(cursor.from..cursor.until);
                 }
                 if !handed.is_returned && cursor.late_copies.is_some() {
+                    stranded.has_failed_over = true;
                     stranded.untracked_until = if cursor.unconfirmed.is_some() { i64::MAX } else { cursor.until };
                 }
             }

@@ -55,6 +55,8 @@ pub(super) struct GroupMemory {
     pub doubted: BTreeSet<TopicPartition>,
     /// The offsets of the standby before which an operator has given up the records of other producers.
     pub passed: BTreeMap<TopicPartition, i64>,
+    /// The first offsets that were read at the standby since a failover has left it.
+    after_failover: BTreeMap<TopicPartition, Option<i64>>,
     pub deletion: Deletion,
     pub recommitted_at: Option<Instant>,
     pub activity: Activity,
@@ -121,6 +123,7 @@ impl GroupMemory {
             has_conflict: false,
             doubted: BTreeSet::new(),
             passed: BTreeMap::new(),
+            after_failover: BTreeMap::new(),
             deletion: Deletion::Uncertain,
             recommitted_at: None,
             activity: Activity { last: None, committed_at: None, quiet_at },
@@ -136,6 +139,19 @@ impl GroupMemory {
             Deletion::Due(at) if now <= at + SYNC_GAP_MAX => Deletion::Due(at),
             _ => Deletion::Uncertain,
         };
+    }
+
+    /// Takes the offset that the standby has now, and `TopicFlows::end_at_failover`. Returns whether it can be a commit
+    /// from before that failover which no sync has translated.
+    pub fn watch_failover(&mut self, position: &Position, end_at_failover: Option<i64>) -> bool {
+        let Some(end) = end_at_failover else {
+            self.after_failover.remove(&position.target);
+            return false;
+        };
+        let current = position.committed_at_target;
+        let first = *self.after_failover.entry(position.target.clone()).or_insert(current);
+        let synced = self.synced.at_standby.get(&position.target).map(|offset| offset.next_offset.0);
+        current == first && current != synced && current.is_some_and(|current| current <= end)
     }
 
     /// Takes the offsets that the standby has now.
@@ -232,6 +248,15 @@ mod tests {
                 group.watch_deletion(false, start + Duration::from_secs(seconds));
                 assert_eq!(matches!(group.deletion, Deletion::Due(_)), is_due, "{seconds}");
             }
+        }
+    }
+
+    #[test]
+    fn only_an_unchanged_offset_before_the_new_copies_is_from_before_a_failover() {
+        for (end, expected) in [(Some(60), [true, true, false]), (Some(49), [false; 3]), (None, [false; 3])] {
+            let mut group = Memory::default().take("g", Side::Source, Instant::now());
+            let found = [50, 50, 55].map(|offset| group.watch_failover(&Position::translated(70, offset), end));
+            assert_eq!(found, expected, "{end:?}");
         }
     }
 

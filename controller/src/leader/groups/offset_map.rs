@@ -27,6 +27,8 @@ pub struct OffsetMap {
     pub(super) copies: Option<CopyMatcher>,
     /// Whether it is unknown which batches with computed producer ids the route has left out.
     pub(super) lacks_filter: bool,
+    /// The target offset from which stranded records can have replaced originals.
+    pub stranded_from: Option<i64>,
     /// The producer id under which the records were copied.
     pub producer: i64,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.

@@ -45,7 +45,7 @@ impl Requests {
     }
 
     fn add(&mut self, view: &View, group_index: usize, request: Option<&Move>, ends: &Ends, group: &mut Group) {
-        let Group { status, memory, leads, is_synced_by_route, .. } = group;
+        let Group { status, memory, leads, is_synced_by_route, standby } = group;
         let home = view.cluster(status.home);
         let overwriting = request.filter(|request| request.takes_offsets_from(home) && !request.is_dry_run);
         let passes_foreign_records =
@@ -81,9 +81,13 @@ impl Requests {
                 is_shared: position.is_shared,
                 is_thorough: request.is_some(),
             };
+            let end_at_failover =
+                view.flows.topic(&forward.source).end_at_failover(status.home.other(), partition.partition);
+            let precedes_failover = standby.is_some() && memory.watch_failover(position, end_at_failover);
             match current {
                 _ if position.is_shared || !may_have_moved => _ = leads.insert(partition.clone(), Lead::Untranslatable),
                 None => _ = leads.insert(partition.clone(), Lead::Yes),
+                Some(_) if precedes_failover => _ = leads.insert(partition.clone(), Lead::BeforeFailover),
                 Some(offset) if memory.doubted.contains(partition) => {
                     let home = status.home.other();
                     self.all.push(Request { home, offset, floor: None, is_thorough: true, ..forward.clone() });

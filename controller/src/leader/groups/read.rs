@@ -270,7 +270,8 @@ impl Group {
             });
         }
         status.positions.sort_by(|one, other| one.source.cmp(&other.source));
-        status.lacks_offsets = home == Side::Source && !status.uncopied_topics.is_disjoint(&view.copies_of_target);
+        status.lacks_offsets =
+            home == Side::Source && view.has_opposite_topic(home, &status.uncopied_topics.iter().collect());
         if status.lacks_offsets {
             status.state = GroupState::Incomplete;
         }
@@ -304,11 +305,15 @@ impl Group {
 
     fn standby_offsets(&self, view: &View, cluster: &Cluster, all: &CommittedOffsets) -> Result<StandbyOffsets, Error> {
         let targets = BTreeSet::from_iter(self.status.positions.iter().map(|position| &position.target));
+        // An application that reads the topics of both directions is at home in both clusters.
+        let topics = all.offsets.iter().map(|(partition, _)| &partition.topic).collect();
+        let has_one_home = !self.status.lacks_offsets && !view.has_opposite_topic(self.standby_side(), &topics);
+        let can_have_extra = has_one_home && self.status.group_type == GroupType::Consumer;
         let mut offsets = StandbyOffsets::default();
         for (partition, offset) in all.offsets.iter().cloned() {
             if targets.contains(&partition) {
                 offsets.known.insert(partition, offset);
-            } else if self.status.group_type == GroupType::Consumer && view.is_plain(self.standby_side(), &partition) {
+            } else if can_have_extra && view.is_plain(self.standby_side(), &partition) {
                 offsets.extra.insert(partition, offset);
             }
         }

@@ -114,7 +114,7 @@ impl Search<'_> {
                 return self.count(request, offset_map, before, after).await;
             }
             Mapping::Between(before, after) => self.compare_between(request, before.target, after).await?,
-            Mapping::Before(first) => self.compare_before(request, first).await?,
+            Mapping::Before(first) => self.compare_before(request, first, offset_map.stranded_from).await?,
             Mapping::At(_) | Mapping::Unknown => return Ok(None),
         };
         Ok(Some(SearchResult::compared(compared)))
@@ -239,11 +239,18 @@ impl Search<'_> {
     }
 
     /// Compares records before the first offset sync. They were copied without offset syncs, or not at all.
-    async fn compare_before(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<Translation, Error> {
+    async fn compare_before(
+        &mut self,
+        request: &TranslationRequest,
+        first: OffsetSync,
+        stranded_from: Option<i64>,
+    ) -> Result<Translation, Error> {
         let found = self.find_first_unread(request, request.target_start, first).await?;
         let (unread, offset) = match found {
             Match::At { source, target } => (first_needed_offset(request, source, target, self.run).await?, target),
-            Match::None if self.are_all_replaced(request, first).await? => return Ok(Translation::at(first.target)),
+            Match::None if self.are_all_replaced(request, first, stranded_from).await? => {
+                return Ok(Translation::at(first.target));
+            }
             Match::None => (request.source_offset, first.target),
             Match::Unknown => (request.source_offset, request.target_start),
         };
@@ -267,12 +274,18 @@ impl Search<'_> {
 
     /// Whether a compacted target has a later record for each unread one before the first offset sync. Only the keys tell
     /// originals that the cleaner has replaced from records that were never copied.
-    async fn are_all_replaced(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<bool, Error> {
+    async fn are_all_replaced(
+        &mut self,
+        request: &TranslationRequest,
+        first: OffsetSync,
+        stranded_from: Option<i64>,
+    ) -> Result<bool, Error> {
         if first_needed_offset(request, first.source, first.target, self.run).await? < first.source {
             return Ok(false);
         }
         let end = self.run.last_stable_offsets.get(request.target.clone()).await?;
-        self.scanner.has_all_keys(request.source_offset..first.source, first.target..end.0.max(first.target)).await
+        let from = stranded_from.unwrap_or(first.target).max(request.target_start).min(first.target);
+        self.scanner.has_all_keys(request.source_offset..first.source, from..end.0.max(first.target)).await
     }
 
     /// Counts the unread source records before a match, up to the first one that the target has after that match. The

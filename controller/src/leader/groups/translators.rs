@@ -46,7 +46,9 @@ impl Translators {
                 }
                 for partition in partitions {
                     if let Some(offset_map) = queue.translator.offset_map_mut(partition.name(from)) {
-                        offset_map.lacks_filter = flows.topic(partition.name(Side::Source)).lacks_filter(origin);
+                        let source = partition.name(Side::Source);
+                        offset_map.lacks_filter = flows.topic(source).lacks_filter(origin);
+                        offset_map.stranded_from = flows.topic(source).stranded_from(from.other(), source.partition);
                     }
                 }
             }

@@ -54,8 +54,10 @@ pub(super) struct View {
     pub recreated: BTreeMap<TopicName, Topic>,
     /// The target topics that other routes write, too.
     pub shared: BTreeMap<TopicName, SharedTarget>,
-    /// The source topics that a route in the opposite direction writes.
-    pub copies_of_target: BTreeSet<TopicName>,
+    /// The source topics that a route in the opposite direction writes, each with the topic that it reads.
+    pub copies_of_target: BTreeMap<TopicName, TopicName>,
+    /// The source topics whose groups a planned switch is about to move.
+    pub switching: BTreeSet<TopicName>,
     /// The rolling topics that were created at the target, by their names there.
     pub joined_from_target: BTreeSet<TopicName>,
     pub flows: Flows,
@@ -121,6 +123,7 @@ impl View {
         let recreated = copied.iter().copied().filter(|(_, topic)| topic.follows_deleted_topic && !route.paused);
         let joined = copied.iter().filter(|(topic, row)| state.has_joined_from_target(name, topic, row));
         let may_consume_at_target = route.paused || links.iter().any(|link| link.other.state == FlowState::Switched);
+        let switching = copied.iter().map(|&(topic, _)| topic).filter(|topic| is_switching(route, topic));
         Some(Self {
             route: name.clone(),
             revision: state.revision(),
@@ -142,6 +145,7 @@ impl View {
             shared: shared_targets(state, links),
             flows: Flows::of(state, name),
             copies_of_target: copies_of_target(state, name, route),
+            switching: switching.cloned().collect(),
             joined_from_target: joined.map(|(_, topic)| topic.target.clone()).collect(),
         })
     }
@@ -191,13 +195,19 @@ impl View {
         self.topic(Side::Target, &target.topic).is_some_and(|topic| target.partition.0 >= topic.partitions)
     }
 
-    /// Whether a group with an offset in this partition should have one at the other cluster, too. Applications are at
-    /// home in both clusters if independent routes run in both directions.
+    /// Whether a group with an offset in this partition should have one at the other cluster, too.
     pub fn is_plain(&self, side: Side, partition: &TopicPartition) -> bool {
-        self.copies_of_target.is_empty()
-            && self.topic(side, &partition.topic).is_some_and(|topic| {
-                topic.is_intact && partition.partition.0 < topic.partitions && !self.shared.contains_key(&topic.target)
-            })
+        self.topic(side, &partition.topic).is_some_and(|topic| {
+            topic.is_intact && partition.partition.0 < topic.partitions && !self.shared.contains_key(&topic.target)
+        })
+    }
+
+    /// Whether an independent route in the opposite direction reads or writes one of these topics of a cluster.
+    pub fn has_opposite_topic(&self, side: Side, topics: &BTreeSet<&TopicName>) -> bool {
+        match side {
+            Side::Source => topics.iter().any(|topic| self.copies_of_target.contains_key(*topic)),
+            Side::Target => self.copies_of_target.values().any(|topic| topics.contains(topic)),
+        }
     }
 
     /// The target of a copied partition.
@@ -224,13 +234,18 @@ impl View {
     }
 }
 
+fn is_switching(route: &Route, topic: &TopicName) -> bool {
+    let mut plans = route.switches.iter().map(|switch| &switch.plan);
+    plans.any(|plan| !plan.now && !plan.rolling && (plan.is_whole() || plan.topics.contains(topic)))
+}
+
 /// A group that reads one of these is `Incomplete`. That does not apply to the two routes of a switch as long as one of
 /// them syncs the topic.
-fn copies_of_target(state: &State, name: &RouteName, route: &Route) -> BTreeSet<TopicName> {
+fn copies_of_target(state: &State, name: &RouteName, route: &Route) -> BTreeMap<TopicName, TopicName> {
     let has_switched_topics = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
     let is_taken_over =
         |topic: &TopicName| !route.surveyed || state.topics().contains_key(&(name.clone(), topic.clone()));
-    let mut topics = BTreeSet::new();
+    let mut topics = BTreeMap::new();
     for (other_name, other) in Topology::of(state).opposite_routes(&route.settings) {
         if has_switched_topics(name)
             || has_switched_topics(other_name)
@@ -238,7 +253,8 @@ fn copies_of_target(state: &State, name: &RouteName, route: &Route) -> BTreeSet<
         {
             continue;
         }
-        topics.extend(other.sources.keys().filter(|topic| !(other.switched && is_taken_over(topic))).cloned());
+        let copies = other.sources.iter().filter(|(copy, _)| !(other.switched && is_taken_over(copy)));
+        topics.extend(copies.map(|(copy, original)| (copy.clone(), original.clone())));
     }
     topics
 }

@@ -14,7 +14,7 @@ use kafka::client::admin::{GroupMember, GroupOffsets, GroupType};
 use kafka::error::{Error, ErrorKind};
 use tracing::{info, warn};
 
-use super::commits::{self, CommitPlan, Commits, Rules, Standby};
+use super::commits::{self, CommitPlan, Commits, Lead, Rules, Standby};
 use super::group_types;
 use super::memory::{Deletion, Offsets};
 use super::moves::{Move, Situation, Verdict};
@@ -98,12 +98,19 @@ impl Writer<'_> {
     }
 
     /// The rules without a request to move.
-    fn rules(&self, Group { status, memory, .. }: &Group) -> Rules {
+    fn rules(&self, Group { status, memory, leads, .. }: &Group) -> Rules {
         let follows_home = !memory.has_run_at_standby && self.lists.error(self.standby).is_none();
         let is_exact = status.positions.iter().all(|position| position.is_exact);
+        let fails_back = status.positions.iter().any(|position| {
+            leads.get(&position.target) == Some(&Lead::BeforeFailover)
+                && self.view.switching.contains(&position.source.topic)
+        });
         let mut rules = Rules::default();
         if self.view.rewinds && status.home == Side::Source && is_exact {
             rules.rewinds = Commits::All;
+        } else if fails_back && status.home == Side::Source {
+            // It may have been reset at home, to read those records again.
+            rules.rewinds = Commits::Presumed;
         } else if follows_home && (self.view.is_running || !status.is_shared()) {
             rules.rewinds = Commits::Known;
         }

@@ -8,7 +8,7 @@ use replisome_tests::process::binary;
 use replisome_tests::wait;
 use serde_json::Value;
 
-use super::choices::{COMPACTING, Choices};
+use super::choices::Choices;
 use super::model::Offsets;
 use super::reports::Report;
 use super::sentences;
@@ -178,11 +178,7 @@ impl Operator<'_> {
 
     /// Returns how many records the group is said to repeat at most. It names the main route, also if that is switched.
     pub fn move_group(&mut self, group: &str, site: Site) -> Result<usize> {
-        let mut command = format!("group move {group} --route {} --to {site}", self.choices.route_name(Route::MAIN));
-        if site == Site::West && self.choices.has_any(COMPACTING) {
-            // See `returns_to_compacted_originals`. A skipped record still fails the migration.
-            command += " --accept unread-records";
-        }
+        let command = format!("group move {group} --route {} --to {site}", self.choices.route_name(Route::MAIN));
         let output = self.run(&command, &[])?;
         let rows = output.json();
         let row = &rows[0];

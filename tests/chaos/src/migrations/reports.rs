@@ -59,8 +59,6 @@ const MEANINGS: &[Meaning] = &[
     failed("offsets-differ", |choices, report| strands_records(choices, report) && !report.is_failover),
     failed("offsets-beyond-copies", is_failover),
     failed("repeated-records", |choices, report| choices.has(Failback) && report.route == Route::MAIN.reverse()),
-    // A group has read on at west after its last sync, and has not come as far at east yet.
-    says("groups-diverged", "ahead at cluster west", |choices, _| choices.has_any(FAILOVERS)),
     // Applications that move one by one.
     failed("groups-stayed", |choices, report| {
         choices.has(StayingGroup) && report.route == Route::MAIN && !report.text.contains(&choices.group(Group))
@@ -81,8 +79,6 @@ const MEANINGS: &[Meaning] = &[
         GotRecovered(Group),
     ]),
     failed("unread-records", lacks_first_records).may(&[Skipped(Group)]),
-    failed("unread-records", returns_to_compacted_originals),
-    says("inexact", "not at the target", returns_to_compacted_originals),
     failed("start-cuts-keys", |choices, _| choices.has(StartLatest) && compacts(choices)).may(&[MissingKey]),
     says("inexact", "not at the target", lacks_first_records),
     says("inexact", "the source has deleted this offset", |choices, _| choices.has(ShortenRetention))
@@ -288,12 +284,6 @@ fn is_paused_by_failover(choices: &Choices, report: &Report) -> bool {
 fn lacks_first_records(choices: &Choices, _: &Report) -> bool {
     choices.has_any(&[StartLatest, CutTarget, ShorterTarget])
         || choices.has(ShortenRetention) && choices.is_transactional()
-}
-
-/// A known false alarm, which announces no harm: the unread copies of a group count as missing if the cleaner of the
-/// old source has replaced all their originals.
-fn returns_to_compacted_originals(choices: &Choices, report: &Report) -> bool {
-    compacts(choices) && report.route == Route::MAIN.reverse()
 }
 
 fn lacks_room_for_markers(choices: &Choices, _: &Report) -> bool {
