@@ -27,13 +27,14 @@ pub struct FailoverLoss {
 
 /// The word before a number of records that were missing when the source last responded. The number is no bound. It
 /// lacks later writes, and it counts offsets: also markers, aborted, compacted and filtered records, and copies that a
-/// lost worker has not reported. In a rolling switch, all of them can be copies whose originals the target has.
-pub fn qualifier(records: u64, is_rolling: bool) -> &'static str {
-    match records {
-        0 => "at least",
-        _ if is_rolling => "at most",
-        _ => "about",
-    }
+/// lost worker has not reported.
+pub fn qualifier(records: u64) -> &'static str {
+    if records == 0 { "at least" } else { "about" }
+}
+
+/// Replaces such a number in a rolling switch, where it is not even an estimate.
+pub fn rolling_lag(lag: u64) -> String {
+    format!("the last known lag is {lag}, which can include copies of the target's own records")
 }
 
 /// Follows such a number, because "about" alone suggests that the truth is near it.
@@ -104,11 +105,13 @@ impl fmt::Display for FailoverLoss {
         match self.records() {
             None => write!(f, "an unknown number of records")?,
             Some(records) if self.is_lower_bound() => {
-                write!(f, "{} {}", qualifier(records, self.is_rolling), counted(records, "record"))?;
-                if let Some(Ok(time)) = self.source_seen_ms.map(Timestamp::from_millisecond) {
-                    write!(f, ", as of {time:.0}")?;
+                let seen_at = self.source_seen_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
+                let as_of = seen_at.map(|time| format!(", as of {time:.0}")).unwrap_or_default();
+                if self.is_rolling && records > 0 {
+                    write!(f, "an unknown number of records: {}{as_of}", rolling_lag(records))?;
+                } else {
+                    write!(f, "{} {}{as_of}, {UNCOUNTED}", qualifier(records), counted(records, "record"))?;
                 }
-                write!(f, ", {UNCOUNTED}")?;
             }
             Some(records @ 1..) if self.is_rolling => write!(f, "at most {}", counted(records, "record"))?,
             Some(records) => write!(f, "{}", counted(records, "record"))?,
@@ -189,7 +192,8 @@ mod tests {
             (FailoverLoss { is_rolling: true, ..CURRENT }, "at most 1 record (RPO 0.5s, no groups kept)"),
             (
                 FailoverLoss { is_rolling: true, lag: LAST_KNOWN.lag, ..UNKNOWN },
-                "at most 250 records, plus any number of later or uncounted ones (RPO unknown, groups unknown)",
+                "an unknown number of records: the last known lag is 250, which can include copies of the target's own \
+                 records (RPO unknown, groups unknown)",
             ),
             (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
             (

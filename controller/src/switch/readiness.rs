@@ -1,6 +1,6 @@
 //! What a switch would leave behind, as one list of checks.
 
-use common::failover::{UNCOUNTED, qualifier};
+use common::failover::{UNCOUNTED, qualifier, rolling_lag};
 use common::plural::{counted_with, grouped};
 use common::states::OffsetsState;
 use proto::v1::{CheckOutcome, RouteCheck};
@@ -108,13 +108,17 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
     let topics = &observed.topics;
     let mut conditions = Vec::new();
     if !topics.behind.is_empty() || observed.lag.records() > 0 && observed.rolling.names.is_empty() {
+        let may_lack_writes = plan.now || observed.lag.current().is_none();
         let detail = match observed.lag.records() {
             0 => "it is not known whether all records are at the target".to_owned(),
+            lag if observed.has_rolling_topics && may_lack_writes => {
+                format!("it is not known whether all records are at the target: {}", rolling_lag(lag))
+            }
             missing => {
-                let bound = qualifier(missing, observed.has_rolling_topics);
+                let bound = if observed.has_rolling_topics { "at most" } else { qualifier(missing) };
                 let known =
                     format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]));
-                if plan.now || observed.lag.current().is_none() { format!("{known}, {UNCOUNTED}") } else { known }
+                if may_lack_writes { format!("{known}, {UNCOUNTED}") } else { known }
             }
         };
         let is_copying = observed.lag.current().is_some() && !observed.has_stalls && !observed.is_preparing;

@@ -1,7 +1,7 @@
 //! Prints how switches have ended.
 
 use common::command;
-use common::failover::{UNCOUNTED, qualifier};
+use common::failover::{UNCOUNTED, qualifier, rolling_lag};
 use common::lag::Lag;
 use common::plural::{counted_with, listed};
 use controller::condition::Code;
@@ -189,13 +189,16 @@ impl Report {
         let as_of = self.source_seen_at().map(|time| format!(", as of {time}")).unwrap_or_default();
         let target = &route.target;
         let is_rolling = !route.rolling_with.is_empty();
-        let bound = qualifier(lag_of(reply).records(), is_rolling);
-        let copies = if is_rolling { " and copies of its own records" } else { "" };
+        let bound = qualifier(lag_of(reply).records());
         let mut loss = match lag_of(reply) {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),
+            lag if is_rolling => format!(
+                "it is not known how many records are missing at cluster {target}: {}{as_of}",
+                rolling_lag(lag.records())
+            ),
             lag => format!(
-                "{bound} {} missing at cluster {target}{as_of} (by offsets, so transaction markers{copies} count), {UNCOUNTED}",
+                "{bound} {} missing at cluster {target}{as_of} (by offsets, so transaction markers count), {UNCOUNTED}",
                 counted_with(grouped(lag.records()), "record", ["is", "are"])
             ),
         };

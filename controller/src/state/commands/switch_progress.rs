@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use common::failover::qualifier;
+use common::failover::{qualifier, rolling_lag};
 use common::ids::{Revision, RouteName, TopicName};
 use common::lag::Lag;
 use common::plural::counted_with;
@@ -149,9 +149,13 @@ impl State {
         let loss: Lag = topics.iter().map(|topic| self.checkpoint_lag(name, topic)).sum();
         if is_failover && loss.records() > 0 {
             let mut rows = topics.iter().filter_map(|topic| self.topic(name, topic).ok());
-            let bound = qualifier(loss.records(), rows.any(|row| self.first_rolling(name, row).is_some()));
-            let records = counted_with(loss.records(), "record", ["is", "are"]);
-            let text = format!("route {name} fails over: {bound} {records} not at the target");
+            let text = if rows.any(|row| self.first_rolling(name, row).is_some()) {
+                format!("route {name} fails over: {}", rolling_lag(loss.records()))
+            } else {
+                let bound = qualifier(loss.records());
+                let records = counted_with(loss.records(), "record", ["is", "are"]);
+                format!("route {name} fails over: {bound} {records} not at the target")
+            };
             self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
         }
     }

@@ -36,8 +36,6 @@ pub fn of(report: &Report) -> Option<Number> {
     words.windows(3).filter(|words| words[2].starts_with(noun)).find_map(|words| {
         let bound = match words[0] {
             "least" => Bound::AtLeast,
-            // The last lag of a rolling switch can include copies, and lack later records.
-            "most" if report.is_failover && quantity == Quantity::Uncopied => return None,
             "most" => Bound::AtMost,
             "about" => Bound::About,
             // `status` and a failover have the last count, which can lack later records.
