@@ -59,6 +59,11 @@ fn applications_move_one_by_one_and_the_end_waits_only_for_those_at_the_source()
     let east_producer = sites.start_producer(East, orders, Client::Transactional);
     sites.create_topic(West, new_at_west, 1, 10);
     sites.create_topic(East, new_at_east, 1, 10);
+    sites.ok(&format!("topic pause --route r {orders}"));
+    let resume = format!("topic resume --route r {orders}");
+    sites.expect("route switch r --rolling", 4, &["is paused", &resume]);
+    sites.ok(&resume);
+    sites.ok("route switch r --rolling");
     sites.expect("route remove r-back", 4, &["rolling"]);
     sites.expect("route update r --drop-key x", 4, &["rolling"]);
     // The wait is longer than the quiet time.

@@ -253,7 +253,11 @@ impl<'a> Switch<'a> {
     async fn give_up(&mut self, why: &str) {
         if self.is_rolling() {
             let text = format!("the rolling switch has started, but move no producer yet: {why}");
-            self.ending = Some(Ending::Failed(Failure::new(Exit::TimedOut, text)));
+            let failure = match self.obstacle() {
+                Some(Obstacle::Refusal(_)) => Failure::conflict(text),
+                _ => Failure::new(Exit::TimedOut, text),
+            };
+            self.ending = Some(Ending::Failed(failure));
             return;
         }
         let Selected { route, plan, .. } = &self.selected;

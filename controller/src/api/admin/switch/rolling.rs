@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::command;
 use common::identity::CommittedOffset;
 use common::ids::{RouteName, TopicName};
 use common::plural::listed;
+use common::reason::Reason;
 use common::states::SwitchState;
 use kafka::error::Error;
 use proto::v1;
@@ -160,6 +162,10 @@ pub async fn ended(
         return Ok(v1::AdvanceSwitchReply { state: SwitchState::Cancelled.to_string(), ..Default::default() });
     };
     let mut reply = v1::AdvanceSwitchReply { state: SwitchState::Rolling.to_string(), ..Default::default() };
+    if let Some(why) = directions.iter().find_map(|direction| why_stopped(&handle.state(), direction)) {
+        reply.obstacle = Some(Obstacle::Refusal(why));
+        return Ok(reply);
+    }
     for (route, mut names) in directions {
         let rows = topics::list(api, v1::ListTopicsRequest { route: route.to_string(), ..Default::default() }).await?;
         let partitions =
@@ -178,6 +184,28 @@ pub async fn ended(
 
 /// A route with source topics.
 type Direction = (RouteName, Vec<TopicName>);
+
+/// Why it will not copy all its topics until an operator acts.
+fn why_stopped(state: &State, (route, names): &Direction) -> Option<String> {
+    if state.routes().get(route)?.paused {
+        return Some(format!("route {route} is paused; resume it: {}", command!("replisome route resume {}", route)));
+    }
+    names.iter().find_map(|name| {
+        let topic = state.topics().get(&(route.clone(), name.clone()))?;
+        if let Some(reason) = &topic.waiting
+            && (matches!(reason, Reason::TopicMissing { .. }) || reason.stop_cause().is_some())
+        {
+            return Some(format!("route {route} cannot copy topic {name}: {reason}; see `replisome status`"));
+        }
+        let resume = command!("replisome topic resume --route {} {}", route, name);
+        if topic.paused {
+            return Some(format!("topic {name} is paused in route {route}; resume it: {resume}"));
+        }
+        let partition = topic.paused_partitions.first()?;
+        let resume = resume.with("--partition", [partition]);
+        Some(format!("partition {partition} of topic {name} is paused in route {route}; resume it: {resume}"))
+    })
+}
 
 /// `None` unless all that was requested is rolling.
 fn directions(
