@@ -42,10 +42,19 @@ quick() {
 
 # These need an idle machine, so they run only among the timed tests of the long tier.
 only_timed=(distant_controllers_catch_up a_million_records_are_read)
-# These are slow, and the broker outages and the crash points prove the same, so they run only in the long tier.
+# These are slow, so they run only in the long tier. In CI, the broker outages, the crash points, the generated
+# migrations, the simulation and unit tests cover the same classes of faults.
 slow_variants=(
   a_broker_survives_signals_kill_and_restart
   a_mirror_killed_at_random_times_repeats_only_what_its_engine_allows::records
+  a_failback_stops_for_a_group_that_would_read_recovered_records
+  a_frozen_worker_that_wakes_after_the_start_returns_no_record
+  a_renaming_route_rolls_one_topic_cancels_rolls_all_and_fails_back
+  a_switch_skips_no_record_of_early_producers_and_leaves_a_running_group_at_home
+  both_routes_change_their_producer_ids_under_load
+  commits_at_the_standby_move_no_group_until_an_operator_chooses
+  groups_move_and_return_before_and_after_a_switch_and_an_election
+  resets_and_deletions_follow_only_while_the_commit_at_the_standby_is_known
 )
 
 faults() {
