@@ -113,6 +113,10 @@ impl BatchClient for ViewedBatchClient {
     }
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch) {
+        // The leader's check of a cluster writes no copies, and deletes its topic.
+        if target.topic.is_scratch() {
+            return self.inner.write(request_id, target, batch);
+        }
         self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
         if self.view.brokers.is_stalled(target) {
             self.view.brokers.world.bit("target-stall");

@@ -360,14 +360,14 @@ impl<'a> Switch<'a> {
         if stage == self.stage {
             return Ok(());
         }
-        if self.changes_left == Some(0) {
+        if self.changes_left == Some(0) && !self.is_paused_for_rolling() {
             return Err(self.violated(("W2", "nothing switches without a request"), format!("it becomes {stage}")));
         }
         if self.stage == Stage::Paused && stage == Stage::Draining {
             self.count("drains-again");
         }
         self.site.world.note("switch", stage);
-        self.changes_left = self.changes_left.map(|left| left - 1);
+        self.changes_left = self.changes_left.map(|left| left.saturating_sub(1));
         self.stage = stage;
         Ok(())
     }
