@@ -110,9 +110,16 @@ impl Move {
 
     fn decide_at_home(&self, at: &Situation<'_>) -> Verdict {
         let Situation { route, home, standby, group, plan, .. } = *at;
+        let there = command!("replisome group move {} --route {} --to {}", group.name, route, standby);
+        // Its consumers would start by `auto.offset.reset`.
+        if group.positions.is_empty() && !group.standby_only.is_empty() && !self.takes_offsets_from(home) {
+            return Verdict::Refused(format!(
+                "it has offsets only at cluster {standby}, which is not its home; to discard them, add --offsets-from \
+                 {home}; to take them along, first run {there}"
+            ));
+        }
         // Without such commits, it is the repetition of a move that has succeeded.
         if self.takes_offsets_from(standby) && plan.has_other_commits {
-            let there = command!("replisome group move {} --route {} --to {}", group.name, route, standby);
             return Verdict::Refused(format!(
                 "its home is cluster {home} already; to take the offsets of cluster {standby}, move it there and back: {}",
                 there.with("--offsets-from", [standby])
@@ -268,5 +275,15 @@ mod tests {
             assert!(matches!(&refused, Verdict::Refused(why) if why.ends_with(risk.name())), "{refused:?}");
             assert_eq!(verdict(&Move { accepted: [risk].into(), ..request("east", None) }, change), EXACT);
         }
+    }
+
+    #[test]
+    fn a_group_with_offsets_only_at_the_standby_is_not_ready_at_home() {
+        fn begun_at_east(group: &mut GroupStatus, _: &mut CommitPlan) {
+            group.standby_only = group.positions.drain(..).map(|position| position.target).collect();
+        }
+        let refused = verdict(&request("west", None), begun_at_east);
+        assert!(matches!(&refused, Verdict::Refused(why) if why.contains("--route r --to east")), "{refused:?}");
+        assert_eq!(verdict(&request("west", Some("west")), begun_at_east), EXACT);
     }
 }
