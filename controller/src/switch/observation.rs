@@ -112,7 +112,7 @@ impl Observation {
             is_preparing: false,
             topics: Topics::default(),
             rolling: RollingTopics::default(),
-            groups: (!route.groups.is_empty()).then(|| Groups::of(listing, plan)),
+            groups: listing.has_group_sync().then(|| Groups::of(listing, plan)),
         };
         let mut moving = BTreeSet::new();
         let copying = plan.rolling.then(|| rolling::copying_topics(&listing.topics, &listing.partitions));
@@ -296,6 +296,12 @@ impl RollingTopics {
 }
 
 impl Listing {
+    /// In a rolling switch, the forward route syncs the groups, even if the reverse route has no patterns.
+    fn has_group_sync(&self) -> bool {
+        let is_listed = self.groups.age_ms.is_some() || !self.groups.unread.is_empty();
+        !self.route.groups.is_empty() || !self.route.rolling_with.is_empty() && is_listed
+    }
+
     /// The topics that this plan has still to switch.
     pub fn moving_topics(&self, plan: &SwitchPlan) -> impl Iterator<Item = &v1::Topic> {
         self.topics.iter().filter(move |topic| moves(plan, topic))

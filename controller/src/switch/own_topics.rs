@@ -78,7 +78,11 @@ impl OwnTopics {
         let route = state.routes().get(reverse).filter(|route| state.direction(route) == Direction::Reverse)?;
         let settled = state.routes().values().flat_map(|other| &other.settled);
         let recovered: BTreeSet<&TopicName> = settled.filter_map(|records| records.recovered_into.as_ref()).collect();
-        let topics = Vec::from_iter(route.removed_topics.iter().filter(|topic| !recovered.contains(*topic)));
+        let mut topics = Vec::from_iter(route.removed_topics.iter().filter(|topic| !recovered.contains(*topic)));
+        if let Some(partner) = state.rolling_partner(reverse) {
+            // The other cluster has the originals of one-way topics.
+            topics.retain(|topic| !state.routes()[partner].sources.contains_key(*topic));
+        }
         let add = command!("replisome topic add --route {} {}", reverse, example(topics.iter().copied())?);
         let detail = format!(
             "left-out topics stay on cluster {}: {}; if the applications use one, copy it first: {add}",
@@ -109,6 +113,7 @@ fn known_source_topics(route: &Route) -> impl Iterator<Item = &TopicName> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topology::topology_test::{Table, name};
 
     #[test]
     fn no_note_suggests_to_copy_the_state_of_a_tool() {
@@ -116,5 +121,10 @@ mod tests {
         assert_eq!(OwnTopics::note("back", &topics), None);
         topics.insert(TopicName::new("own").unwrap());
         assert!(OwnTopics::note("back", &topics).unwrap().ends_with("--route back own`"));
+    }
+
+    #[test]
+    fn a_cancel_does_not_suggest_to_copy_a_one_way_topic_back() {
+        assert_eq!(OwnTopics::staying_behind(Table::rolling().state(), &name("ba")), None);
     }
 }

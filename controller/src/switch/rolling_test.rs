@@ -146,3 +146,12 @@ fn either_route_can_end_a_rolling_switch_and_only_the_forward_one_can_repeat_its
     assert_eq!(check(&reverse, &forward, true), None);
     assert_eq!(check(&forward, &rows("third", ""), false), None);
 }
+
+#[test]
+fn a_cancel_waits_for_groups_that_only_the_forward_route_selects() {
+    let mut listing = listing(Lag::ZERO, vec![group("g", "failing", 50, 0)]);
+    listing.route.groups.clear();
+    listing.route.rolling_with = "forward".into();
+    listing.groups.age_ms = Some(0);
+    assert_eq!(Observation::of(&listing, &Switch::new(false).plan).groups_left().count(), 1);
+}

@@ -42,9 +42,10 @@ pub fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
     conditions
 }
 
-/// What the list of groups does not show.
+/// What the list of groups does not show. The cancel of a rolling switch also concerns the groups of the forward route.
 pub fn for_switch(state: &State, syncs: &Syncs, route: &RouteName) -> Option<Condition> {
-    standby_only(&Homes::of(state, syncs, route)?, syncs.get(route)?, Side::Source)
+    let of_route = |name: &RouteName| standby_only(&Homes::of(state, syncs, name)?, syncs.get(name)?, Side::Source);
+    of_route(route).or_else(|| Some(of_route(state.rolling_of(route)?.0)?.on_route(route)))
 }
 
 fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Option<Condition> {
@@ -97,6 +98,7 @@ mod tests {
     use crate::state::Command;
     use crate::state::state_test::{done, fleet, route};
     use crate::state::stored::TARGETS;
+    use crate::topology::topology_test::{Table, name};
 
     fn upgraded() -> State {
         let mut state = fleet();
@@ -130,5 +132,15 @@ mod tests {
         let positions = vec![Position { missing: 5, ..Position::translated(70, 50) }];
         let group = GroupStatus { positions, has_members: [false, true], ..GroupStatus::new("g", Side::Target) };
         assert_eq!(found(&upgraded(), group), []);
+    }
+
+    #[test]
+    fn a_cancel_names_a_group_that_has_offsets_only_at_the_target() {
+        let mut group = GroupStatus::new("g", Side::Source);
+        group.standby_only.insert(Position::translated(70, 50).target);
+        let syncs = Syncs::from([(name("ab"), SyncResult { unlisted: [group].into(), ..SyncResult::default() })]);
+        let condition = for_switch(Table::rolling().state(), &syncs, &name("ba")).unwrap();
+        assert!(condition.is_on_route(&name("ba")));
+        assert!(condition.remedy.contains("group move g --route ab --to b"), "{condition:?}");
     }
 }

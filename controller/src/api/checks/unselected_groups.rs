@@ -13,22 +13,25 @@ use kafka::error::Error;
 use super::route_check::RouteView;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, parse};
+use crate::api::base::{Api, lookup, parse};
 use crate::condition::{Code, Condition};
 use crate::leader::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
 use crate::leader::topics::NameMatcher;
-use crate::state::SwitchPlan;
+use crate::state::{RollingRole, State, SwitchPlan};
 
 pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
     let name = route.clone();
     let RouteView { settings, clusters: (source, target), mut topics, .. } =
         api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
-    let Some(filter) = &settings.groups else { return Ok(Vec::new()) };
     if settings.way_back_of.is_none() {
         return Ok(Vec::new());
     }
-    let matcher = parse::matcher(filter)?;
     topics.retain(|topic, _| plan.covers(topic));
+    let handle = api.leading().await?.handle;
+    let route = syncing_route(&handle.state(), route, topics.keys());
+    let filter = lookup::route(&handle.state(), &route)?.settings.groups.clone();
+    let Some(filter) = filter else { return Ok(Vec::new()) };
+    let matcher = parse::matcher(&filter)?;
     let read = |cluster, topics: BTreeSet<TopicName>| {
         let matcher = matcher.clone();
         api.probes.ask(cluster, TIMEOUT, move |admin| unselected_readers(admin, &matcher, &topics))
@@ -59,6 +62,15 @@ pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Ve
     Ok(vec![Condition::failed(Code::GroupsUnselected, detail, format!("to take them along: {update}")).about(groups)])
 }
 
+/// The route whose patterns select the groups of these topics. For rolling topics, that is the forward route.
+fn syncing_route<'a>(state: &State, route: &RouteName, mut topics: impl Iterator<Item = &'a TopicName>) -> RouteName {
+    let is_cancel = topics.all(|topic| state.rolling_role(route, topic) == Some(RollingRole::Reverse));
+    match state.rolling_of(route) {
+        Some((forward, _)) if is_cancel => forward.clone(),
+        _ => route.clone(),
+    }
+}
+
 /// The consumer groups of applications that have offsets in these topics, and that the patterns leave out.
 fn unselected_readers(
     admin: &dyn ClusterAdmin,
@@ -81,4 +93,19 @@ fn unselected_readers(
         }
     }
     Ok(readers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::topology_test::{Table, name};
+
+    #[test]
+    fn the_patterns_of_the_forward_route_count_for_a_cancel() {
+        let table = Table::rolling();
+        for (route, topic, expected) in [("ba", "t", "ab"), ("ab", "t", "ab"), ("ba", "other", "ba")] {
+            let topics = [name::<TopicName>(topic)];
+            assert_eq!(syncing_route(table.state(), &name(route), topics.iter()).as_str(), expected);
+        }
+    }
 }
