@@ -142,6 +142,12 @@ impl Report {
             }
             Ending::Detached => {
                 let describe = command!("replisome route describe {}", route.name);
+                if !plan.rolling && !route.rolling_with.is_empty() {
+                    return Some(format!(
+                        "switch started: the applications at cluster {cluster} can keep running; start those of one-way \
+                         topics only when it is done; see {describe}"
+                    ));
+                }
                 let state = if plan.rolling { "rolling" } else { "done" };
                 return Some(format!(
                     "switch started: use cluster {cluster}{topics} only when it is {state}; see {describe}"
@@ -295,5 +301,32 @@ impl Row for CheckRow {
 
     fn cells(&self) -> Vec<String> {
         vec![self.check.clone(), self.result.to_owned(), self.text.clone()]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use controller::state::SwitchPlan;
+    use controller::switch::request::Validity;
+    use proto::v1::Route;
+
+    use super::*;
+
+    #[test]
+    fn a_detached_end_of_a_rolling_switch_stops_no_application_at_the_target() {
+        let route = Route { target: "east".into(), rolling_with: "back".into(), ..Route::default() };
+        let plan = SwitchPlan {
+            topics: BTreeSet::new(),
+            back: "back".parse().unwrap(),
+            now: false,
+            accepted: BTreeSet::new(),
+            detached: true,
+            rolling: false,
+        };
+        let selected = Selected { route, plan, has_reverse: true, validity: Ok(Validity::Open), has_warned: false };
+        let text = Report::without_checks(selected, Ending::Detached).ending_text().unwrap();
+        assert!(text.contains("at cluster east can keep running"), "{text}");
     }
 }

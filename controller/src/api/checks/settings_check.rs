@@ -150,7 +150,9 @@ fn settings(topics: &[Moving], at_source: Configs, at_target: Configs) -> Vec<Co
         Condition::failed(
             Code::SettingsRelaxed,
             summary,
-            format!("set that after the switch, before producers start, as in {alter}"),
+            format!(
+                "set that after the switch, before producers start, or when a rolling switch has ended, as in {alter}"
+            ),
         )
         .about(names)
     };

@@ -108,7 +108,8 @@ impl Reporter<'_> {
         if comparison.intent.widening == Widening::NotAdopted && would_widen {
             steps.push(format!("to widen all such topics: {}", self.set_option("--widen-topics", &["on"])));
         }
-        let caution = if values.contains_key(CLEANUP_POLICY) { ", also for records that are no copies" } else { "" };
+        let affects_applications = values.contains_key(CLEANUP_POLICY) || self.view.rolling.contains_key(self.topic);
+        let caution = if affects_applications { ", also for records that are no copies" } else { "" };
         steps.push(format!("to change this topic{caution}: {}", self.alter(&values)));
         if gaps.iter().all(|gap| comparison.may_be_intended(gap)) {
             steps.push(self.if_intended());
@@ -200,4 +201,30 @@ fn describe(comparison: Comparison<'_>, gap: &Gap<'_>) -> String {
 pub(super) fn both_values(comparison: Comparison<'_>, key: &str) -> String {
     let [here, there] = [comparison.source, comparison.target].map(|topic| topic.value(key).unwrap_or_default());
     format!("{key} is {here} at the source and {there} at the target")
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::RouteName;
+
+    use super::*;
+    use crate::leader::topics::configs::{TIMESTAMP_TYPE, inheriting};
+    use crate::leader::topics::intent::Intent;
+    use crate::topology::topology_test::{Table, name};
+
+    #[test]
+    fn the_remedy_for_a_rolling_topic_says_that_it_affects_applications() {
+        let table = Table::rolling();
+        let route: RouteName = name("ab");
+        let view = RouteView::of(table.state(), &route, table.state().routes()[&route].incarnation).unwrap();
+        let configs = inheriting(&BTreeMap::from([(TIMESTAMP_TYPE.to_owned(), "LogAppendTime".to_owned())]));
+        let intent = Intent::default();
+        let comparison = Comparison { source: &configs, target: &configs, intent: &intent };
+        for (topic, is_rolling) in [("t", true), ("table", false)] {
+            let topic: TopicName = name(topic);
+            let reporter = Reporter { view: &view, is_mirror: false, topic: &topic, name: &topic };
+            let remedy = reporter.remedy(comparison, Code::TargetRestamps, &comparison.gaps());
+            assert_eq!(remedy.contains("records that are no copies"), is_rolling, "{remedy}");
+        }
+    }
 }
