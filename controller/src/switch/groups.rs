@@ -78,6 +78,23 @@ impl Observation {
         staying.map(|group| group.name.clone()).collect()
     }
 
+    /// Says what groups skip because the target had it before the route began.
+    pub fn preexisting_records(&self) -> Option<String> {
+        let mut partitions = BTreeMap::<(&str, u32), u64>::new();
+        for offset in self.groups().flat_map(|group| &group.offsets).filter(|offset| offset.preexisting_offsets > 0) {
+            let count = partitions.entry((offset.target_topic.as_str(), offset.partition)).or_default();
+            *count = offset.preexisting_offsets.max(*count);
+        }
+        if partitions.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "groups skip {} that the target had in {} before the route began, and those records are not copied back",
+            counted(grouped(partitions.values().sum()), "offset"),
+            listed(BTreeSet::from_iter(partitions.keys().map(|(topic, _)| *topic)))
+        ))
+    }
+
     /// Why the groups are not ready. `before` is the previous observation.
     pub(super) fn group_obstacle(&self, before: &Self) -> Option<String> {
         let behind: Vec<&String> = self.groups_left().map(|group| &group.name).collect();
@@ -344,6 +361,17 @@ mod tests {
             conditions(&before, false, ""),
             [Condition::ok(Code::GroupsBehind, "at home at the target").about(["g"])]
         );
+    }
+
+    #[test]
+    fn offsets_from_before_the_route_count_once_for_all_groups() {
+        let mut skipping = group("g", "synced", 50, 0);
+        assert_eq!(observed(skipping.clone(), false, false).preexisting_records(), None);
+        skipping.offsets[0].target_topic = "west.a".into();
+        skipping.offsets[0].preexisting_offsets = 7;
+        let listing = listing(Lag::ZERO, vec![skipping; 2]);
+        let text = Observation::of(&listing, &plan(false, &[])).preexisting_records().unwrap();
+        assert!(text.starts_with("groups skip 7 offsets that the target had in west.a "), "{text}");
     }
 
     #[test]

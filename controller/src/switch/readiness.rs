@@ -19,7 +19,8 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
         listed.outcome() == CheckOutcome::Passed && clusters.iter().any(|found| found.subject == listed.subject)
     };
     let of_lists = conditions.iter().filter_map(Condition::check).filter(|listed| !is_outdated(listed));
-    of_lists.chain(clusters.iter().cloned()).map(|found| Check::judge(found, plan)).collect()
+    let preexisting = observed.preexisting_records().and_then(|text| Condition::ok(Code::OtherProducer, text).check());
+    of_lists.chain(preexisting).chain(clusters.iter().cloned()).map(|found| Check::judge(found, plan)).collect()
 }
 
 /// No group moves at the start, and the applications keep running.
@@ -183,7 +184,11 @@ fn offsets(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
 fn writers(observed: &Observation) -> Condition {
     if observed.topics.shared.is_empty() {
         let exception = if observed.has_rolling_topics { ", apart from the rolling topics" } else { "" };
-        return Condition::ok(Code::OtherProducer, format!("no other producer was seen at the target{exception}"));
+        let since = if observed.preexisting_records().is_some() { " since the route began" } else { "" };
+        return Condition::ok(
+            Code::OtherProducer,
+            format!("no other producer was seen at the target{since}{exception}"),
+        );
     }
     let detail = "other producers have written to the target; the reverse route may not copy those records";
     Condition::failed(Code::OtherProducer, detail, "").about(&observed.topics.shared)

@@ -189,6 +189,7 @@ fn offset_from_source(position: &Position) -> v1::GroupOffset {
         to_source: None,
         is_held: position.is_held,
         settled_until: position.settled_until,
+        preexisting_offsets: position.preexisting_offsets,
     }
 }
 

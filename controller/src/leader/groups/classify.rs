@@ -13,7 +13,7 @@ use kafka::client::batches::Fetched;
 use kafka::error::{Error, ErrorKind};
 
 use super::flows::SIDES;
-use super::log_index::{Kind, LogIndex};
+use super::log_index::{Kind, LogIndex, ReadAccess};
 use super::partition_pair::PartitionPair;
 use super::run::Run;
 use super::translate::{IdleReader, RETRY_BACKOFF, SEARCH_TIME_MAX, SearchContext};
@@ -68,6 +68,9 @@ impl Classifier {
         self.spent += started_at.elapsed();
         for ((_, _, log), result) in wanted.into_iter().zip(results) {
             let Err(error) = result else { continue };
+            if error.kind == ErrorKind::TopicDenied {
+                log.access = ReadAccess::Denied;
+            }
             match error.kind {
                 ErrorKind::Cancelled => return Err(error),
                 ErrorKind::BudgetExhausted => self.spent = SEARCH_TIME_MAX,
@@ -92,6 +95,9 @@ async fn classify(run: &Run<'_>, side: Side, partition: &TopicPartition, log: &m
                 return Err(Error::new(ErrorKind::BudgetExhausted, "the search continues in the next round"));
             }
             let fetched = run.reader.read_or_end(side, partition, offset..fetch_end).await?;
+            if log.access == ReadAccess::Untried {
+                log.access = ReadAccess::Granted;
+            }
             add_response(log, kind, offset..end, fetched)?;
         }
     }

@@ -19,10 +19,11 @@ use common::reason::Side;
 use kafka::error::ErrorKind;
 
 use super::flows::{OtherRoutes, Stranded, TopicFlow, TopicFlows};
-use super::log_index::{Kind, LogIndex, Unknown};
+use super::log_index::{Kind, LogIndex, ReadAccess, Unknown};
 use super::offset_map::Mapping;
 use super::pair::{Request, Translated};
 use super::partition_pair::{FlowProgress, LogBounds, PartitionPair};
+use super::status::SkipReason;
 use super::translate::{Translation, TranslationRequest};
 use super::translators::Translators;
 
@@ -122,6 +123,7 @@ impl<'a> FirstUnread<'a> {
         if late.is_some() && settled_until.is_some() {
             settled_until = settled_until.max(self.end(self.home));
         }
+        let skip_reason = self.skip_reason(offset)?;
         let may_improve = copied_until < committed;
         let has_exact_points = location.outgoing.iter().chain(&location.incoming).all(|point| point.is_exact);
         let is_held = location.foreign_record == Some(offset) && repeated_max > 0;
@@ -139,6 +141,8 @@ impl<'a> FirstUnread<'a> {
             is_held,
             foreign_record: location.foreign_record,
             has_unread_late_copy: late.is_some(),
+            preexisting_offsets: self.count_preexisting(offset),
+            skip_reason,
             settled_until,
         })
     }
@@ -299,20 +303,73 @@ impl<'a> FirstUnread<'a> {
     /// The offset from which foreign records count. `None` if there can be none, or if they are passed.
     fn foreign_from(&self) -> Option<i64> {
         let flow = self.outgoing?;
+        let look_like_copies = self.topic.other_routes == OtherRoutes::Records
+            || flow.hides_sequences && self.topic.other_routes != OtherRoutes::None;
+        if self.ignores_foreign() || look_like_copies {
+            return None;
+        }
+        let first_copy = if flow.hides_sequences { flow.first.target } else { self.first_copy_since_switch(flow) };
+        Some(first_copy.max(self.request.floor.unwrap_or(0)))
+    }
+
+    fn ignores_foreign(&self) -> bool {
         let is_copied_or_stranded = self
             .topic
             .flow(self.other)
             .is_some_and(|opposite| !opposite.leads_back || opposite.has_ended && self.incoming.is_none());
-        let look_like_copies = self.topic.other_routes == OtherRoutes::Records
-            || flow.hides_sequences && self.topic.other_routes != OtherRoutes::None;
-        if self.request.passes_foreign_records || is_copied_or_stranded || look_like_copies {
-            return None;
+        self.request.passes_foreign_records || is_copied_or_stranded
+    }
+
+    fn first_copy_since_switch(&self, flow: Flow<'_>) -> i64 {
+        let noted = flow.table.first_copies_since_switch.get(&self.request.source.partition);
+        noted.map_or(flow.first.target, |first_copy| flow.first.target.min(*first_copy))
+    }
+
+    /// See `Translated::preexisting_offsets`.
+    fn count_preexisting(&self, offset: i64) -> u64 {
+        let (Some(flow), Side::Source) = (self.outgoing, self.home) else { return 0 };
+        let first_copy = self.first_copy_since_switch(flow);
+        let is_switched_back = flow.first_copy.is_some_and(|earliest| earliest < first_copy);
+        // The table does not show that a route has begun at the offsets of another tool.
+        let has_started_late = first_copy == flow.first.target && flow.first.source > self.start(self.home);
+        let are_expected = flow.table.is_takeover
+            || flow.table.leads_back
+            || flow.keeps_offsets
+            || is_switched_back
+            || has_started_late
+            || self.topic.other_routes != OtherRoutes::None;
+        if are_expected { 0 } else { length(self.start(self.other)..first_copy.min(offset)) }
+    }
+
+    /// Why foreign records between the first copy and this result can have gone unnoticed.
+    fn skip_reason(&mut self, offset: i64) -> Result<Option<SkipReason>, Unknown> {
+        let Some(flow) = self.outgoing else { return Ok(None) };
+        let from = self.first_copy_since_switch(flow).max(self.start(self.other));
+        let until = self.incoming.map_or(offset, |incoming| offset.min(incoming.first.source));
+        if self.ignores_foreign() || until <= from {
+            return Ok(None);
         }
-        let first_copy = match flow.table.first_copies_since_switch.get(&self.request.source.partition) {
-            Some(&first_copy) if !flow.hides_sequences => first_copy.min(flow.first.target),
-            _ => flow.first.target,
-        };
-        Some(first_copy.max(self.request.floor.unwrap_or(0)))
+        let copies = flow.newest.sequence.saturating_sub(flow.first.sequence);
+        if length(flow.first.target..flow.newest.target) > copies {
+            if self.topic.other_routes != OtherRoutes::None {
+                return Ok(Some(SkipReason::SeveralRoutes));
+            }
+            if self.has_unreadable(from..until)? {
+                return Ok(Some(SkipReason::ReadDenied));
+            }
+        }
+        Ok((from < flow.first.target).then_some(SkipReason::NewProducerId))
+    }
+
+    /// Whether the other cluster denies Read, and the offset syncs do not explain these offsets.
+    fn has_unreadable(&mut self, offsets: Range<i64>) -> Result<bool, Unknown> {
+        let Some(unknown) = self.log(self.other).first_unknown(Kind::Original, offsets) else { return Ok(false) };
+        // A new leader has fetched nothing before the floor.
+        let must_try = self.request.is_thorough && self.log(self.other).access == ReadAccess::Untried;
+        if must_try {
+            or_if_denied(self.first(self.other, Kind::Original, unknown..unknown + 1), None)?;
+        }
+        Ok(self.log(self.other).access == ReadAccess::Denied)
     }
 
     /// If a removed route has copied this original to the home, and the group has read all copies of that route, returns

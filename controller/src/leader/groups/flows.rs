@@ -11,6 +11,7 @@ use common::config::Engine;
 use common::identity::CommittedOffset;
 use common::ids::{Partition, RouteName, TopicId, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
+use common::offsets::StartPosition;
 use common::reason::Side;
 use common::record_rules::{RecordRules, RuleHistory};
 use kafka::client::admin::GroupOffsets;
@@ -60,6 +61,8 @@ pub(super) struct TopicFlow {
     pub has_ended: bool,
     /// Whether its route is the newer one. Only then can its origin have records from before any route read it.
     pub leads_back: bool,
+    /// Whether it continues the work of another route or tool, so that its target is expected to have earlier records.
+    pub is_takeover: bool,
     /// The target offsets at which its copies begin, with any producer id.
     pub first_copies: BTreeMap<Partition, i64>,
     /// The same, since a switch has last returned the topic to its route.
@@ -234,6 +237,7 @@ impl TopicFlow {
         let mut flow = Self {
             group: route.settings.group.clone(),
             has_ended: route.switched || row.switched,
+            is_takeover: is_takeover(route, row),
             first_copies_since_switch: row.first_copies_since_switch.clone(),
             first_copies: row.first_copies.clone(),
             ..Self::default()
@@ -287,6 +291,14 @@ impl TopicFlow {
             }
         }
     }
+}
+
+fn is_takeover(route: &Route, topic: &Topic) -> bool {
+    route.settings.way_back_of.is_some()
+        || route.has_outlived_original
+        || route.settings.accept_foreign_offsets
+        || topic.start.unwrap_or(route.settings.start) != StartPosition::Earliest
+        || topic.follows_deleted_topic
 }
 
 /// Whether the other flow has copied between the same two topics, in the other direction.

@@ -31,6 +31,16 @@ pub(super) enum Unknown {
     Failed(Error),
 }
 
+/// What fetches have shown about the permission to read a log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum ReadAccess {
+    #[default]
+    Untried,
+    Granted,
+    /// At least once, so groups can have passed records since.
+    Denied,
+}
+
 /// Recognises the copies in a log by their producer ids.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct CopyMatcher {
@@ -56,6 +66,7 @@ pub(super) struct LogIndex {
     /// The last stable offset, if a fetch of this round has reached it.
     pub last_stable_offset: Option<i64>,
     pub failure: Option<Error>,
+    pub access: ReadAccess,
 }
 
 impl CopyMatcher {

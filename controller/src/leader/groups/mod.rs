@@ -1,5 +1,5 @@
-//! Translates the committed offsets of consumer groups and commits them at the target, so that their applications can
-//! continue there. One such pass over a route's groups is a *sync*. `docs/design/groups.md` has a worked example.
+//! Translates the committed offsets of consumer groups and commits them at the other cluster, so that their applications
+//! can continue there. One such pass over a route's groups is a *sync*. `docs/design/groups.md` has a worked example.
 //!
 //! A *route* copies topics from a source cluster to a target cluster. It is *switched* once its reverse route has taken
 //! over. A route commits its own progress in a consumer group at the source, the *route group*. The metadata of those
@@ -7,12 +7,12 @@
 //! translation, a *scan* fetches batches to count source records and to find their copies.
 //!
 //! ```text
-//!  source: offsets of the groups ─────────────────┐
-//!  source: offsets of the route ──> offset syncs ─┼─> translate ──> commits ──> target: offsets of the groups
-//!  both: records ─────────────────> scan ─────────┘
+//!  home: offsets of the groups ──> read ─────────┐
+//!  both: offsets of the routes ──> offset syncs ─┼─> pair ──> commits ──> write ──> standby: offsets of the groups
+//!  both: records ────────────────> scan ─────────┘
 //! ```
 //!
-//! - The next record that a group reads at the target is the next one that it would read at the source.
+//! - At the other cluster, a group continues with the first record that it has not read: see `first_unread`.
 //! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
 //!   read, and the group gets the lowest of these offsets: see `limits` and `shared`.
 //! - The group's status counts the unread records that the target lacks and will never get.
@@ -85,7 +85,7 @@ use view::View;
 pub use moves::{Move, Verdict};
 pub use orders::{Order, Verdicts};
 pub(crate) use read::{ROUTE_GROUP_PREFIX, is_of_replisome};
-pub use status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
+pub use status::{GroupState, GroupStatus, Position, RereadReason, SkipReason, SyncResult};
 pub(crate) use view::{current_route, other_copies, syncs_topic};
 
 /// The interval of syncs.

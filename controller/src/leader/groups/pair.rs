@@ -26,6 +26,7 @@ use super::flows::{Flows, Progress, SIDES};
 use super::log_index::Unknown;
 use super::partition_pair::{LogBounds, PartitionPair};
 use super::route_limits::SharedLogs;
+use super::status::SkipReason;
 use super::translate::{SearchContext, Translator};
 use super::translators::Translators;
 use crate::leader::clusters::{Cluster, Expected};
@@ -98,6 +99,9 @@ pub(super) struct Translated {
     pub foreign_record: Option<i64>,
     /// Set if recovered or dismissed records follow `offset`: the home offset that the group must reach to be past them.
     pub settled_until: Option<i64>,
+    /// How many offsets before `offset` the target had before the route began. 0 if such records are expected there.
+    pub preexisting_offsets: u64,
+    pub skip_reason: Option<SkipReason>,
 }
 
 /// `None` while the result is unknown: a search has not ended, or the route has committed no offset syncs.

@@ -606,6 +606,36 @@ fn the_last_copies_of_a_rolling_failover_count_while_the_reverse_route_is_behind
 }
 
 #[test]
+fn records_from_before_the_route_are_counted_unless_they_are_deleted_or_expected() {
+    let mut world = World::new(RuleHistory::default());
+    world.write(EAST, "key", 7);
+    *world.flow(WEST) = TopicFlow::default();
+    world.begin(WEST, 1_000);
+    world.write_and_copy(WEST, 10);
+    let found = world.translate(WEST, 1_005);
+    assert_eq!((found.offset, found.preexisting_offsets, found.skip_reason), (12, 7, None));
+    world.cluster(EAST).delete_records("t", 0, 4);
+    assert_eq!(world.translate(WEST, 1_005).preexisting_offsets, 3);
+    world.flow(WEST).is_takeover = true;
+    assert_eq!(world.translate(WEST, 1_005).preexisting_offsets, 0);
+}
+
+#[test]
+fn a_move_learns_why_foreign_records_can_have_been_passed() {
+    let mut world = World::new(RuleHistory::default());
+    world.write_and_copy(WEST, 10);
+    world.write(EAST, "key", 3);
+    world.write_and_copy(WEST, 10);
+    world.cluster(EAST).set_denied("t", true, false);
+    let moving = [Request { floor: Some(23), is_thorough: true, ..request(WEST, 1_020) }];
+    assert_eq!(world.sync(&moving)[0].skip_reason, Some(SkipReason::ReadDenied));
+    world.topic().other_routes = OtherRoutes::Records;
+    assert_eq!(world.sync(&moving)[0].skip_reason, Some(SkipReason::SeveralRoutes));
+    world.begin(WEST, 1_020);
+    assert_eq!(world.sync(&moving)[0].skip_reason, Some(SkipReason::NewProducerId));
+}
+
+#[test]
 fn an_offset_sync_that_passes_left_out_batches_causes_no_fetch() {
     let mut world = World::new(RuleHistory::default());
     world.roll(WEST);

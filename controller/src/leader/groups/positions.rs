@@ -164,6 +164,8 @@ fn set_translation(position: &mut Position, translated: Translated) {
     position.is_held = translated.is_held;
     position.has_unread_late_copy = translated.has_unread_late_copy;
     position.settled_until = translated.settled_until;
+    position.preexisting_offsets = translated.preexisting_offsets;
+    position.skip_reason = translated.skip_reason;
     if translated.is_held {
         position.reread_reason = Some(RereadReason::OtherProducer);
     } else if translated.repeated_max > 0 && translated.translated_until.is_some() {

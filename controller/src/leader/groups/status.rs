@@ -111,12 +111,26 @@ pub struct Position {
     pub has_unread_late_copy: bool,
     /// Set if recovered or dismissed records follow `next_at_target`: the source offset from which they no longer would.
     pub settled_until: Option<i64>,
+    /// How many offsets before `next_at_target` the target unexpectedly had before the route began.
+    pub preexisting_offsets: u64,
+    pub skip_reason: Option<SkipReason>,
     /// Whether other routes write the target partition.
     pub is_shared: bool,
     /// Another route that writes the partition, and has not located the group's first unread record yet. No offset is
     /// committed until it has.
     pub waits_for: Option<RouteName>,
     pub reread_reason: Option<RereadReason>,
+}
+
+/// Why a translation can have passed records of other producers without noticing them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
+pub enum SkipReason {
+    #[error("the cluster has denied Read")]
+    ReadDenied,
+    #[error("several routes have written there")]
+    SeveralRoutes,
+    #[error("the route has changed its producer id")]
+    NewProducerId,
 }
 
 /// Why a group can get records at the target that it would not get at the source.
@@ -267,6 +281,8 @@ impl Position {
             is_held: false,
             has_unread_late_copy: false,
             settled_until: None,
+            preexisting_offsets: 0,
+            skip_reason: None,
             is_shared: false,
             waits_for: None,
             reread_reason: None,

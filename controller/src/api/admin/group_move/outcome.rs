@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use common::command;
-use common::ids::{ClusterName, RouteName};
-use common::plural::listed;
+use common::ids::{ClusterName, RouteName, TopicName};
+use common::plural::{counted, grouped, listed};
 use common::states::MoveState;
 use kafka::error::Error;
 use proto::v1;
 
 use crate::api::base::group_homes::{Homes, home_of};
-use crate::leader::groups::{GroupStatus, Move, Verdict, Verdicts};
+use crate::leader::groups::{GroupStatus, Move, Position, SkipReason, Verdict, Verdicts};
 use crate::state::{HomeCause, Route};
 
 /// Keeps the response for a thousand groups within a few megabytes.
@@ -116,6 +116,9 @@ impl Outcome {
             self.notes
                 .extend(positions().find_map(|position| position.reread_reason.as_ref()).map(ToString::to_string));
         }
+        if self.state == MoveState::Ready && self.repeated_max.is_some() {
+            self.notes.extend(skipped_records(positions()));
+        }
         let synced = BTreeSet::from_iter(positions().map(|position| &position.source.topic));
         let uncopied = statuses.iter().flat_map(|status| &status.uncopied_topics);
         let left_out = BTreeSet::from_iter(uncopied.filter(|topic| !synced.contains(topic)));
@@ -123,6 +126,39 @@ impl Outcome {
             self.notes.push(format!("its offsets in topics that are not copied stay behind: {}", listed(left_out)));
         }
     }
+}
+
+/// Notes on the records of other producers that the translated offsets pass, or can pass.
+fn skipped_records<'a>(positions: impl Iterator<Item = &'a Position>) -> Vec<String> {
+    let mut offsets = 0;
+    let mut preexisting = BTreeSet::new();
+    let mut unchecked = BTreeMap::<SkipReason, BTreeSet<&TopicName>>::new();
+    for position in positions {
+        if position.preexisting_offsets > 0 {
+            offsets += position.preexisting_offsets;
+            preexisting.insert(&position.target.topic);
+        }
+        if let Some(reason) = position.skip_reason {
+            unchecked.entry(reason).or_default().insert(&position.target.topic);
+        }
+    }
+    let mut notes = Vec::new();
+    if offsets > 0 {
+        notes.push(format!(
+            "it skips {} that the target had in {} before the route began; if those are not copies of the source's \
+             records, read them with another group",
+            counted(grouped(offsets), "offset"),
+            listed(preexisting)
+        ));
+    }
+    for (reason, topics) in unchecked {
+        notes.push(format!(
+            "if a mirror or another producer has written to {} at its new home, it can skip those records: not all can \
+             be told from copies, because {reason}",
+            listed(topics)
+        ));
+    }
+    notes
 }
 
 /// `None` if the route has nothing to do with the group.

@@ -60,7 +60,8 @@ impl Execution<'_> {
                 self.work.machine.retry_later(obstacle.clone(), Instant::now().into_std());
                 self.work.machine.report(SwitchState::Draining, Some(obstacle), plan, observed)
             }
-            Progress::Started { notes } => {
+            Progress::Started { mut notes } => {
+                notes.extend(observed.preexisting_records());
                 let obstacle = ended(self.api, &self.leading.handle, self.request).await?.obstacle;
                 v1::AdvanceSwitchReply {
                     notes,

@@ -205,6 +205,7 @@ impl Execution<'_> {
         }
         handover.move_groups(&handle.state(), &observed, plan);
         handover.notes.extend(handed_over.notes);
+        handover.notes.extend(observed.preexisting_records());
         handover.notes.extend(cutover::note_on_ends(&handle.state(), &self.switch));
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));
