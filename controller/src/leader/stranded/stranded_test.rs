@@ -82,6 +82,19 @@ fn offset_syncs(first_target: i64, sequence: u64, target: i64) -> OffsetSyncs {
     offset_syncs
 }
 
+fn locate_one_way(source: &str, target: &str, at_switch: Option<ProducerSequence>) -> Located {
+    let [source, target] = [source, target].map(Partition::of);
+    let locator = Locator {
+        source: &source.log(),
+        target: &target.log(),
+        transform: &Default::default(),
+        left_out: BatchFilter::default(),
+        tag: None,
+        rolling_until: None,
+    };
+    locator.locate(offset_syncs(0, 2, 2), at_switch).now_or_never().unwrap().unwrap()
+}
+
 #[test]
 fn the_copied_position_is_exact_or_earlier() {
     // The newest offset sync is behind the second record.
@@ -99,17 +112,8 @@ fn the_copied_position_is_exact_or_earlier() {
         ("the source was truncated and written again", "AXYZ", "abcd", Some(4), 1, true, 0),
         ("equal records", "AAAAAA", "aaa", Some(3), 3, true, 0),
     ] {
-        let [source, target] = [source, target].map(Partition::of);
-        let locator = Locator {
-            source: &source.log(),
-            target: &target.log(),
-            transform: &Default::default(),
-            left_out: BatchFilter::default(),
-            tag: None,
-            rolling_until: None,
-        };
         let at_switch = at_switch.map(|sequence| ProducerSequence { producer: OURS, sequence });
-        let located = locator.locate(offset_syncs(0, 2, 2), at_switch).now_or_never().unwrap().unwrap();
+        let located = locate_one_way(source, target, at_switch);
         assert_eq!((located.offset, located.is_exact, located.late_copies), (offset, is_exact, late_copies), "{case}");
     }
 }
@@ -117,19 +121,7 @@ fn the_copied_position_is_exact_or_earlier() {
 #[test]
 fn copies_without_a_readable_original_are_noticed() {
     for (source, is_cut_short) in [("ABC", true), ("ABCD", false), ("ABCDE", false)] {
-        let [source, target] = [source, "abcd"].map(Partition::of);
-        let locator = Locator {
-            source: &source.log(),
-            target: &target.log(),
-            transform: &Default::default(),
-            left_out: BatchFilter::default(),
-            tag: None,
-            rolling_until: None,
-        };
-        assert_eq!(
-            locator.locate(offset_syncs(0, 2, 2), None).now_or_never().unwrap().unwrap().is_cut_short,
-            is_cut_short
-        );
+        assert_eq!(locate_one_way(source, "abcd", None).is_cut_short, is_cut_short);
     }
 }
 
