@@ -89,7 +89,7 @@ impl Execution<'_> {
         let found = cutover::find(self.api, handle, route, &self.switch, scope, &mut self.work.searches).await?;
         if !found.unsynced.is_empty() {
             return Ok(Progress::Failed(Obstacle::WaitingFor(format!(
-                "the target has copies that route {route} has not committed, from a lost worker or from a mirror: {}",
+                "the target has copies that route {route} has not committed, as after an interrupted write, or those of a mirror: {}",
                 listed(&found.unsynced)
             ))));
         }
