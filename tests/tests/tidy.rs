@@ -35,7 +35,7 @@ const PURE: &[&str] = &[
     "controller/src/condition/",
     "controller/src/leader/groups/age.rs",
     "controller/src/leader/groups/commits.rs",
-    "controller/src/leader/groups/log_index.rs",
+    "controller/src/leader/translation/log_index.rs",
     "controller/src/leader/groups/memory.rs",
     "controller/src/leader/groups/moves.rs",
     "controller/src/leader/last_copy/search.rs",

@@ -50,6 +50,7 @@ mod sessions;
 pub mod stranded;
 pub mod tombstones;
 pub mod topics;
+pub(crate) mod translation;
 
 use std::sync::Arc;
 

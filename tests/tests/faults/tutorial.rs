@@ -138,7 +138,8 @@ impl User {
         self.manual.shell("replisome route wait west-east");
         for topic in ["orders", "payments"] {
             let line = stopped.lines().find(|line| line.contains(topic)).expect("the state of its producer");
-            let written: usize = line.rsplit(' ').next().expect("a word").parse().expect("the number of its last record");
+            let written: usize =
+                line.rsplit(' ').next().expect("a word").parse().expect("the number of its last record");
             let west = contents::read(&self.west, topic);
             assert_eq!(west.len(), written, "{topic}");
             assert_equal_in_any_order(&west, &contents::read(&self.east, topic));

@@ -10,9 +10,9 @@ use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, lookup, parse};
-use crate::leader::groups::flows::Flows;
-use crate::leader::groups::lookup::{CopiedTopic, InexactReason, Lookup, TargetOffset};
 use crate::leader::groups::other_copies;
+use crate::leader::translation::flows::Flows;
+use crate::leader::translation::lookup::{CopiedTopic, InexactReason, Lookup, TargetOffset};
 
 const OFFSETS_MAX: usize = 100_000;
 /// Shorter than the default timeout of commands.

@@ -12,7 +12,7 @@
 //!  both: records ────────────────> scan ─────────┘
 //! ```
 //!
-//! - At the other cluster, a group continues with the first record that it has not read: see `first_unread`.
+//! - At the other cluster, a group continues with the first record that it has not read: see `leader::translation`.
 //! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
 //!   read, and the group gets the lowest of these offsets: see `limits` and `shared`.
 //! - The group's status counts the unread records that the target lacks and will never get.
@@ -21,34 +21,19 @@
 //! - The controllers' Raft state (`context.log`) has only the homes. A new leader reads everything else from Kafka again.
 
 mod age;
-mod classify;
 mod commits;
-mod first_unread;
-pub(crate) mod flows;
 mod group_types;
 mod limits;
-mod log_index;
-pub(crate) mod lookup;
 mod memory;
 mod moves;
-mod offset_map;
 mod orders;
-mod pair;
-mod partition_pair;
 mod positions;
-mod range_set;
 mod read;
 mod recreated;
-mod response_cache;
 mod route_limits;
-mod run;
-pub(super) mod scan;
-mod search;
 mod shared;
 mod status;
 mod sync;
-pub(super) mod translate;
-mod translators;
 mod view;
 mod write;
 
@@ -85,7 +70,7 @@ use view::View;
 pub use moves::{Move, Verdict};
 pub use orders::{Order, Verdicts};
 pub(crate) use read::{ROUTE_GROUP_PREFIX, is_of_replisome};
-pub use status::{GroupState, GroupStatus, Position, RereadReason, SkipReason, SyncResult};
+pub use status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
 pub(crate) use view::{current_route, other_copies, syncs_topic};
 
 /// The interval of syncs.

@@ -11,14 +11,14 @@ use kafka::client::admin::GroupType;
 use kafka::error::Error;
 
 use super::commits::Lead;
-use super::flows::SIDES;
 use super::moves::Move;
 use super::orders::RouteOrders;
-use super::pair::{Outcome, Request, Translated};
 use super::read::Group;
 use super::status::{GroupState, Position, RereadReason};
 use super::view::View;
 use crate::leader::clusters::Cluster;
+use crate::leader::translation::flows::SIDES;
+use crate::leader::translation::pair::{Outcome, Request, Translated};
 use crate::state::Risk;
 
 #[derive(Default)]

@@ -12,13 +12,13 @@ use kafka::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka::error::{Error, ErrorKind};
 
 use super::commits::{Lead, StandbyOffsets};
-use super::flows::SIDES;
 use super::group_types::{self, CommittedOffsets};
 use super::memory::{GroupMemory, Memory};
 use super::status::{GroupState, GroupStatus, Position, RereadReason};
 use super::view::View;
 use crate::leader::clusters::{Cluster, Expected};
 use crate::leader::topics::NameMatcher;
+use crate::leader::translation::flows::SIDES;
 
 /// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could
 /// copy such offsets back, and so change the position of a route.

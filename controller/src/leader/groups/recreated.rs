@@ -17,10 +17,10 @@ use kafka::error::Error;
 use tracing::{info, warn};
 
 use super::memory::Offsets;
-use super::translate::Translator;
 use super::view::View;
 use crate::condition::{Code, Condition};
 use crate::leader::clusters::Cluster;
+use crate::leader::translation::translate::Translator;
 
 /// About 15 MB. Short-lived groups would fill any list, so the oldest are dropped.
 const ORPHANED_OFFSETS_MAX: usize = 100_000;

@@ -11,12 +11,12 @@ use common::ids::TopicPartition;
 use kafka::error::Error;
 
 use super::limits::Limit;
-use super::pair::Pair;
 use super::shared::Limits;
 use super::status::GroupStatus;
-use super::translate::{TranslationRequest, Translator};
 use super::view::View;
 use crate::leader::clusters::Cluster;
+use crate::leader::translation::pair::{Pair, SharedPartitions};
+use crate::leader::translation::translate::{TranslationRequest, Translator};
 
 /// The shared partitions of a route whose offsets could be read, by source partition.
 pub(super) struct SharedLogs(BTreeMap<TopicPartition, SharedLog>);
@@ -53,18 +53,15 @@ impl SharedLogs {
         Ok(Self(logs))
     }
 
-    pub fn target_end(&self, source: &TopicPartition) -> Option<i64> {
-        self.0.get(source).map(|log| log.target_end)
-    }
-
-    /// The offsets that `limits` needs translated, besides those of the groups.
-    pub fn requests(&self, translator: &Translator) -> Vec<TranslationRequest> {
+    /// What the translation must do for `limits`.
+    pub fn partitions(&self, translator: &Translator) -> SharedPartitions {
         let mut requests = Vec::new();
         for log in self.0.values() {
             requests.push(log.request(log.first_offset(translator)));
             requests.extend(translator.first_sync(&log.start_request.source).map(|first| log.request(first.source)));
         }
-        requests
+        let target_ends = self.0.iter().map(|(source, log)| (source.clone(), log.target_end)).collect();
+        SharedPartitions { target_ends, requests }
     }
 
     /// Returns the limits by target partition. `has_all_groups` is false if ListGroups has failed at the source.

@@ -15,6 +15,7 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::condition::Condition;
+use crate::leader::translation::pair::SkipReason;
 
 /// A group that is ahead of the route's own commit is current up to this age: three syncs, and time for that commit.
 const CURRENT_AGE_MAX: Duration = Duration::from_secs(10);
@@ -120,17 +121,6 @@ pub struct Position {
     /// committed until it has.
     pub waits_for: Option<RouteName>,
     pub reread_reason: Option<RereadReason>,
-}
-
-/// Why a translation can have passed records of other producers without noticing them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
-pub enum SkipReason {
-    #[error("the cluster has denied Read")]
-    ReadDenied,
-    #[error("several routes have written there")]
-    SeveralRoutes,
-    #[error("the route has changed its producer id")]
-    NewProducerId,
 }
 
 /// Why a group can get records at the target that it would not get at the source.

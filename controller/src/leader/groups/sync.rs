@@ -18,11 +18,9 @@ use kafka::client::reader::Cancellation;
 use kafka::error::Error;
 use parking_lot::Mutex;
 
-use super::flows::SIDES;
 use super::memory::Memory;
 use super::moves::Verdict;
 use super::orders::{RouteOrders, Verdicts};
-use super::pair::Pair;
 use super::positions::Requests;
 use super::read::{Group, GroupReader, Lists};
 use super::recreated::RecreatedTopics;
@@ -33,6 +31,8 @@ use super::view::View;
 use super::write::Writer;
 use crate::leader::base::context::now_ms;
 use crate::leader::clusters::{Cluster, ClusterAccess, Expected};
+use crate::leader::translation::flows::SIDES;
+use crate::leader::translation::pair::Pair;
 use crate::state::HomeCause;
 
 /// The state that one route keeps from one sync to the next.
@@ -180,7 +180,8 @@ impl Syncer {
         let requests = Requests::of(view, clusters, orders, groups)?;
         self.pair.read_progress(&view.flows, clusters, &requests.all)?;
         let logs = SharedLogs::read(view, clusters)?;
-        requests.enter(self.pair.translate(&view.flows, clusters, &logs, cancellation, &requests.all)?, groups);
+        let shared = logs.partitions(self.pair.translator());
+        requests.enter(self.pair.translate(&view.flows, clusters, shared, cancellation, &requests.all)?, groups);
         if view.shared.is_empty() {
             return Ok(BTreeMap::new());
         }

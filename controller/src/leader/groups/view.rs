@@ -14,8 +14,8 @@ use common::config::{ClusterConfig, Engine, NameFilter};
 use common::ids::{ClusterName, Partition, Revision, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::reason::Side;
 
-use super::flows::Flows;
 use crate::leader::base::each_route::Incarnation;
+use crate::leader::translation::flows::Flows;
 use crate::state::{HomeCause, RollingRole, Route, State, Topic};
 use crate::topology::{ClusterTopic, Flow, FlowState, Link, Relation, Topology};
 

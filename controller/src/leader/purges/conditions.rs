@@ -9,7 +9,7 @@ use kafka::error::Error;
 
 use super::view::View;
 use crate::condition::{Code, Condition};
-use crate::leader::groups::translate::TranslationRequest;
+use crate::leader::translation::translate::TranslationRequest;
 
 pub(super) fn grows(view: &View, topic: &TopicName) -> Condition {
     let detail = format!("the source purges topic {topic} regularly, but its copy has no retention and grows for ever");

@@ -22,9 +22,9 @@ use super::view::{View, running_topics};
 use super::{Purged, conditions};
 use crate::condition::Condition;
 use crate::leader::clusters::Cluster;
-use crate::leader::groups::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use crate::leader::topics::configs::is_compacted;
 use crate::leader::topics::selection::describe;
+use crate::leader::translation::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use crate::state::State;
 
 /// How often the settings of topics are read again.

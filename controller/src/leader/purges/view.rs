@@ -7,8 +7,8 @@ use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 
 use super::ownership::Originals;
 use crate::leader::base::each_route::Incarnation;
-use crate::leader::groups::scan::Filters;
 use crate::leader::groups::{current_route, other_copies};
+use crate::leader::translation::scan::Filters;
 use crate::state::{State, Topic};
 
 pub(super) struct View {

@@ -11,7 +11,8 @@ use kafka::error::Error;
 use proto::v1;
 
 use crate::api::base::group_homes::{Homes, home_of};
-use crate::leader::groups::{GroupStatus, Move, Position, SkipReason, Verdict, Verdicts};
+use crate::leader::groups::{GroupStatus, Move, Position, Verdict, Verdicts};
+use crate::leader::translation::pair::SkipReason;
 use crate::state::{HomeCause, Route};
 
 /// Keeps the response for a thousand groups within a few megabytes.

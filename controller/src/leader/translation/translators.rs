@@ -10,10 +10,10 @@ use super::partition_pair::PartitionPair;
 use super::translate::{Translation, TranslationRequest, Translator};
 
 /// By the cluster that the flow reads, and by the cluster whose offsets are translated.
-pub(super) struct Translators([[Queue; 2]; 2]);
+pub(crate) struct Translators([[Queue; 2]; 2]);
 
 #[derive(Default)]
-pub(super) struct Queue {
+pub(crate) struct Queue {
     pub translator: Translator,
     /// All of this round, because the translator drops the results of any others.
     pub requests: BTreeSet<TranslationRequest>,

@@ -21,20 +21,20 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 /// halves their number on average.
 const SKIPPED_SEARCHES_MAX: usize = 16;
 
-pub(super) struct PartitionSearch<'a> {
+pub(crate) struct PartitionSearch<'a> {
     /// At least one.
     pub requests: Vec<&'a TranslationRequest>,
     pub offset_map: &'a mut OffsetMap,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Method {
+pub(crate) enum Method {
     /// Counts wherever that is possible.
     Cheapest,
     Comparison,
 }
 
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     pub partition: TopicPartition,
     /// By source offset; see `Search::translate`.
     pub results: Vec<(i64, Option<SearchResult>)>,
@@ -42,7 +42,7 @@ pub(super) struct Outcome {
     pub error: Option<Error>,
 }
 
-pub(super) struct SearchResult {
+pub(crate) struct SearchResult {
     pub translation: Translation,
     /// When to repeat a comparison. `None` for a count, whose result never changes.
     pub refresh_at: Option<Instant>,

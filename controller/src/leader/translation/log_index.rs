@@ -17,7 +17,7 @@ use super::range_set::RangeSet;
 const RANGES_MAX: usize = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// A route has written the record.
     Copy,
     /// An application has written it.
@@ -26,14 +26,14 @@ pub(super) enum Kind {
 
 /// Why a query has no result.
 #[derive(Clone, Debug)]
-pub(super) enum Unknown {
+pub(crate) enum Unknown {
     Pending,
     Failed(Error),
 }
 
 /// What fetches have shown about the permission to read a log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) enum ReadAccess {
+pub(crate) enum ReadAccess {
     #[default]
     Untried,
     Granted,
@@ -43,7 +43,7 @@ pub(super) enum ReadAccess {
 
 /// Recognises the copies in a log by their producer ids.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct CopyMatcher {
+pub(crate) struct CopyMatcher {
     /// The current id of the flow that writes the log.
     pub producer: Option<i64>,
     /// What the flow that reads the log leaves out.
@@ -53,7 +53,7 @@ pub(super) struct CopyMatcher {
 }
 
 #[derive(Default)]
-pub(super) struct LogIndex {
+pub(crate) struct LogIndex {
     pub copies: CopyMatcher,
     /// The offsets that have a record of each kind.
     present: [RangeSet; 2],

@@ -24,9 +24,9 @@ pub struct OffsetMap {
     /// Whether the source of this map has the copies, and its target the originals.
     pub is_reversed: bool,
     /// Recognises the copies at the source of this map, if another map covers the records of the opposite flow.
-    pub(super) copies: Option<CopyMatcher>,
+    pub(crate) copies: Option<CopyMatcher>,
     /// Whether it is unknown which batches with computed producer ids the route has left out.
-    pub(super) lacks_filter: bool,
+    pub(crate) lacks_filter: bool,
     /// The target offset from which stranded records can have replaced originals.
     pub stranded_from: Option<i64>,
     /// The producer id under which the records were copied.
@@ -210,7 +210,7 @@ impl OffsetMap {
 }
 
 /// Whether both logs have enough offsets between two offset syncs for the records that were copied between them.
-pub(super) fn are_consistent(one: OffsetSync, other: OffsetSync) -> bool {
+pub(crate) fn are_consistent(one: OffsetSync, other: OffsetSync) -> bool {
     let (from, to) = if one.sequence <= other.sequence { (one, other) } else { (other, one) };
     let records = (to.sequence - from.sequence).cast_signed();
     records == 0 || to.source - from.source >= records && to.target - from.target >= records

@@ -28,7 +28,7 @@ use super::scan::Filters;
 use super::search::{Method, PartitionSearch, SearchResult};
 
 /// After this time, a round starts no further search for a new offset.
-pub(super) const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
+pub(crate) const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 /// After repeating comparisons for this time, a round repeats no further one.
 const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
 /// How many comparisons a round repeats. More would only interrupt each other.
@@ -38,7 +38,7 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long a round waits for partitions that stall. The reader then waits for them in the background.
 const DEFER_AFTER: Duration = Duration::from_secs(2);
 /// The time from a failed search of a partition to the next one.
-pub(super) const RETRY_BACKOFF: Duration = Duration::from_secs(10);
+pub(crate) const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// An offset of a source partition.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -108,7 +108,7 @@ pub(crate) struct Translator {
 
 /// A reader, and when it was last used. It has its own connections, so it exists only while searches recur.
 #[derive(Default)]
-pub(super) struct IdleReader(Option<(Reader, Instant)>);
+pub(crate) struct IdleReader(Option<(Reader, Instant)>);
 
 impl IdleReader {
     pub fn with<T>(&mut self, context: &SearchContext<'_>, work: impl FnOnce(&Reader) -> T) -> Result<T, Error> {
@@ -138,7 +138,7 @@ impl IdleReader {
 }
 
 impl SearchContext<'_> {
-    pub(super) fn budget(&self) -> Budget {
+    pub(crate) fn budget(&self) -> Budget {
         Budget {
             bytes: RUN_BYTES_MAX,
             memory: MEMORY_MAX,
@@ -151,7 +151,7 @@ impl SearchContext<'_> {
 }
 
 impl TranslationRequest {
-    pub(super) fn locate(&self, offset_map: &OffsetMap) -> Mapping {
+    pub(crate) fn locate(&self, offset_map: &OffsetMap) -> Mapping {
         if self.is_shared {
             offset_map.locate_next_copy(self.source_offset)
         } else {
@@ -165,13 +165,13 @@ impl TranslationRequest {
 }
 
 impl Translation {
-    pub(super) fn at(offset: i64) -> Self {
+    pub(crate) fn at(offset: i64) -> Self {
         Self { offset, is_exact: true, missing: 0 }
     }
 }
 
 impl Translator {
-    pub(super) fn reversed() -> Self {
+    pub(crate) fn reversed() -> Self {
         Self { is_reversed: true, ..Self::default() }
     }
 
@@ -196,7 +196,7 @@ impl Translator {
         self.offset_maps.get(source).is_some_and(|offset_map| offset_map.has_copied(source_offset))
     }
 
-    pub(super) fn offset_map_mut(&mut self, source: &TopicPartition) -> Option<&mut OffsetMap> {
+    pub(crate) fn offset_map_mut(&mut self, source: &TopicPartition) -> Option<&mut OffsetMap> {
         self.offset_maps.get_mut(source)
     }
 

@@ -14,8 +14,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use super::*;
-use crate::leader::groups::flows::{OtherRoutes, TopicFlow, TopicFlows};
-use crate::leader::groups::translate::CopyProgress;
+use crate::leader::translation::flows::{OtherRoutes, TopicFlow, TopicFlows};
+use crate::leader::translation::translate::CopyProgress;
 use crate::state::Checkpoint;
 
 const WEST: Side = Side::Source;

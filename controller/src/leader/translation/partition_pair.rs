@@ -13,7 +13,7 @@ use super::offset_map::are_consistent;
 use super::translate::CopyProgress;
 
 /// All arrays are indexed by `Side`.
-pub(super) struct PartitionPair {
+pub(crate) struct PartitionPair {
     pub names: [TopicPartition; 2],
     /// Of the flow that reads each cluster.
     pub progress: [Option<FlowProgress>; 2],
@@ -24,7 +24,7 @@ pub(super) struct PartitionPair {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct FlowProgress {
+pub(crate) struct FlowProgress {
     /// All originals before this offset are copied.
     pub position: i64,
     pub syncs: OffsetSyncs,
@@ -33,7 +33,7 @@ pub(super) struct FlowProgress {
 }
 
 #[derive(Clone, Copy, Default)]
-pub(super) struct LogBounds {
+pub(crate) struct LogBounds {
     pub start: i64,
     /// The high watermark, if it was read.
     pub end: Option<i64>,

@@ -25,9 +25,7 @@ use super::first_unread::FirstUnread;
 use super::flows::{Flows, Progress, SIDES};
 use super::log_index::Unknown;
 use super::partition_pair::{LogBounds, PartitionPair};
-use super::route_limits::SharedLogs;
-use super::status::SkipReason;
-use super::translate::{SearchContext, Translator};
+use super::translate::{SearchContext, TranslationRequest, Translator};
 use super::translators::Translators;
 use crate::leader::clusters::{Cluster, Expected};
 
@@ -40,7 +38,7 @@ const STEPS_MAX: usize = 12;
 
 /// What the translation of one route keeps from one sync to the next.
 #[derive(Default)]
-pub(super) struct Pair {
+pub(crate) struct Pair {
     translators: Translators,
     classifier: Classifier,
     /// The partitions of the last requests, by their names at the source.
@@ -51,7 +49,7 @@ pub(super) struct Pair {
 
 /// The offset of a group in one partition.
 #[derive(Clone, Debug)]
-pub(super) struct Request {
+pub(crate) struct Request {
     pub group: String,
     /// The partition at the route's source, whichever cluster is the home. `Flows` must have its topic.
     pub source: TopicPartition,
@@ -72,7 +70,7 @@ pub(super) struct Request {
 
 /// Offsets are those of the other cluster, unless a field says otherwise.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Translated {
+pub(crate) struct Translated {
     /// No unread record is before this offset.
     pub offset: i64,
     pub log_start: i64,
@@ -105,16 +103,35 @@ pub(super) struct Translated {
 }
 
 /// `None` while the result is unknown: a search has not ended, or the route has committed no offset syncs.
-pub(super) type Outcome = Result<Option<Translated>, Error>;
+pub(crate) type Outcome = Result<Option<Translated>, Error>;
 
 /// How searches reach the clusters.
-pub(super) struct Connections<'a> {
+pub(crate) struct Connections<'a> {
     /// Indexed by `Side`.
     pub admins: [&'a dyn ClusterAdmin; 2],
     /// Opens a reader whose source is this cluster, and whose target has this isolation level.
     pub connect: &'a dyn Fn(Side, IsolationLevel) -> Result<Reader, Error>,
     pub read_timeout: Duration,
     pub cancellation: &'a Cancellation,
+}
+
+/// Why a translation can have passed records of other producers without noticing them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
+pub enum SkipReason {
+    #[error("the cluster has denied Read")]
+    ReadDenied,
+    #[error("several routes have written there")]
+    SeveralRoutes,
+    #[error("the route has changed its producer id")]
+    NewProducerId,
+}
+
+/// The partitions whose targets other routes write, too.
+pub(crate) struct SharedPartitions {
+    /// By source partition.
+    pub target_ends: BTreeMap<TopicPartition, i64>,
+    /// The offsets to translate besides those of the groups.
+    pub requests: Vec<TranslationRequest>,
 }
 
 impl Pair {
@@ -126,7 +143,7 @@ impl Pair {
     }
 
     /// Reads the progress of the routes. Call it in each sync after the groups' offsets were read, so that more of those
-    /// count as copied. Then call `SharedLogs::read` and `translate`.
+    /// count as copied. Then call `translate`.
     pub fn read_progress(&mut self, flows: &Flows, clusters: &[Cluster; 2], requests: &[Request]) -> Result<(), Error> {
         let [source, target] = clusters;
         let own = flows.progress(Side::Source, &flows.group, &*source.offsets_of_route(&flows.group)?);
@@ -144,13 +161,12 @@ impl Pair {
         &mut self,
         flows: &Flows,
         clusters: &[Cluster; 2],
-        shared: &SharedLogs,
+        shared: SharedPartitions,
         cancellation: &Cancellation,
         requests: &[Request],
     ) -> Result<Vec<Outcome>, Error> {
-        self.read_bounds(flows, clusters, shared, requests)?;
-        let limit_requests = shared.requests(self.translator());
-        self.translators.forward_mut().requests.extend(limit_requests);
+        self.read_bounds(flows, clusters, &shared, requests)?;
+        self.translators.forward_mut().requests.extend(shared.requests);
         let connect = |side: Side, isolation_level| {
             clusters[side as usize].reader("groups", &clusters[side.other() as usize], isolation_level)
         };
@@ -279,7 +295,7 @@ impl Pair {
         &mut self,
         flows: &Flows,
         clusters: &[Cluster; 2],
-        shared: &SharedLogs,
+        shared: &SharedPartitions,
         requests: &[Request],
     ) -> Result<(), Error> {
         let with_ends = requests.iter().filter(|request| {
@@ -295,7 +311,7 @@ impl Pair {
             let names = Vec::from_iter(self.partitions.values().map(|partition| partition.name(side).clone()));
             for ((source, partition), start) in self.partitions.iter_mut().zip(cluster.starts(&names)?) {
                 let end = ends.remove(source).transpose();
-                let shared_end = if side == Side::Target { shared.target_end(source) } else { None };
+                let shared_end = if side == Side::Target { shared.target_ends.get(source).copied() } else { None };
                 partition.bounds[side as usize] =
                     start.and_then(|start| Ok(LogBounds { start: start.0, end: end?.map(|end| end.0).or(shared_end) }));
             }
@@ -305,7 +321,7 @@ impl Pair {
 }
 
 /// The groups of the routes in the opposite direction whose progress these requests need.
-pub(super) fn opposite_groups<'a>(flows: &'a Flows, requests: &[Request]) -> BTreeSet<&'a str> {
+pub(crate) fn opposite_groups<'a>(flows: &'a Flows, requests: &[Request]) -> BTreeSet<&'a str> {
     let requests = requests.iter().filter(|request| flows.topic(&request.source).needs_both_flows(request.home));
     requests.filter_map(|request| Some(flows.topic(&request.source).flow(Side::Target)?.group.as_str())).collect()
 }

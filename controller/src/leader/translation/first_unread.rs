@@ -21,13 +21,12 @@ use kafka::error::ErrorKind;
 use super::flows::{OtherRoutes, Stranded, TopicFlow, TopicFlows};
 use super::log_index::{Kind, LogIndex, ReadAccess, Unknown};
 use super::offset_map::Mapping;
-use super::pair::{Request, Translated};
+use super::pair::{Request, SkipReason, Translated};
 use super::partition_pair::{FlowProgress, LogBounds, PartitionPair};
-use super::status::SkipReason;
 use super::translate::{Translation, TranslationRequest};
 use super::translators::Translators;
 
-pub(super) struct FirstUnread<'a> {
+pub(crate) struct FirstUnread<'a> {
     request: &'a Request,
     topic: &'a TopicFlows,
     partition: &'a mut PartitionPair,

@@ -22,7 +22,7 @@ use super::translate::{IdleReader, RETRY_BACKOFF, SEARCH_TIME_MAX, SearchContext
 const FURTHER_BATCHES_MAX: usize = 256;
 
 #[derive(Default)]
-pub(super) struct Classifier {
+pub(crate) struct Classifier {
     reader: IdleReader,
     /// The time that this round has used.
     spent: Duration,

@@ -22,22 +22,22 @@ use super::translate::CopyProgress;
 use crate::state::{Checkpoint, Route, State, Topic};
 use crate::topology::{FlowState, Link, Relation, Topology};
 
-pub(super) const SIDES: [Side; 2] = [Side::Source, Side::Target];
+pub(crate) const SIDES: [Side; 2] = [Side::Source, Side::Target];
 
 /// The progress of one direction, by partition at the route's source.
-pub(super) type Progress = BTreeMap<TopicPartition, CopyProgress>;
+pub(crate) type Progress = BTreeMap<TopicPartition, CopyProgress>;
 
 #[derive(Default)]
 pub(crate) struct Flows {
     /// The consumer group in which the route commits its own progress.
-    pub(super) group: String,
+    pub(crate) group: String,
     /// The topics that exist in both clusters, by their names at the source.
-    pub(super) topics: BTreeMap<TopicName, TopicFlows>,
+    pub(crate) topics: BTreeMap<TopicName, TopicFlows>,
     /// The batches that the flows leave out, by origin and by partition there.
-    pub(super) filters: [Filters; 2],
+    pub(crate) filters: [Filters; 2],
 }
 
-pub(super) struct TopicFlows {
+pub(crate) struct TopicFlows {
     pub target: TopicName,
     pub own: TopicFlow,
     pub opposite: Option<TopicFlow>,
@@ -48,14 +48,14 @@ pub(super) struct TopicFlows {
 
 /// The engine with which further routes have written the target topic. Only `batches` leaves recognisable copies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum OtherRoutes {
+pub(crate) enum OtherRoutes {
     None,
     Batches,
     Records,
 }
 
 #[derive(Default)]
-pub(super) struct TopicFlow {
+pub(crate) struct TopicFlow {
     /// The consumer group of its route.
     pub group: String,
     pub has_ended: bool,
@@ -78,7 +78,7 @@ pub(super) struct TopicFlow {
 
 /// What switches have left in a partition at the origin of a flow.
 #[derive(Default)]
-pub(super) struct Stranded {
+pub(crate) struct Stranded {
     /// Includes the settled records.
     pub ranges: Vec<Range<i64>>,
     pub settled_until: i64,
@@ -140,24 +140,24 @@ impl Flows {
         self.filters[Side::Target as usize].extend(filters);
     }
 
-    pub(super) fn topic(&self, source: &TopicPartition) -> &TopicFlows {
+    pub(crate) fn topic(&self, source: &TopicPartition) -> &TopicFlows {
         &self.topics[&source.topic]
     }
 
     /// The name that a partition of the source has at this cluster.
-    pub(super) fn name(&self, side: Side, source: &TopicPartition) -> TopicPartition {
+    pub(crate) fn name(&self, side: Side, source: &TopicPartition) -> TopicPartition {
         match side {
             Side::Source => source.clone(),
             Side::Target => TopicPartition::new(self.topic(source).target.clone(), source.partition),
         }
     }
 
-    pub(super) fn filters(&self, origin: Side) -> &Filters {
+    pub(crate) fn filters(&self, origin: Side) -> &Filters {
         &self.filters[origin as usize]
     }
 
     /// The progress of the flows that commit in this group, from its offsets.
-    pub(super) fn progress(&self, origin: Side, group: &str, offsets: &GroupOffsets) -> Progress {
+    pub(crate) fn progress(&self, origin: Side, group: &str, offsets: &GroupOffsets) -> Progress {
         let mut flows = BTreeMap::new();
         for (name, topic) in &self.topics {
             if let Some(flow) = topic.flow(origin).filter(|flow| flow.group == group) {

@@ -17,7 +17,7 @@ use kafka::error::{Error, ErrorKind};
 use crate::leader::topics::configs::is_compacted;
 
 /// Half of it is for cached responses.
-pub(super) const MEMORY_MAX: usize = 32 << 20;
+pub(crate) const MEMORY_MAX: usize = 32 << 20;
 /// After this many bytes, a run is overdue.
 const DUE_BYTES: u64 = 256 << 20;
 /// How many searches continue in an overdue run, at first and in the end.
@@ -27,10 +27,10 @@ const OVERDUE_SEARCHES_MIN: usize = 4;
 const HALVING_TIME: Duration = Duration::from_millis(250);
 const HALVING_BYTES: u64 = MEMORY_MAX as u64;
 /// Leaves each of the last searches enough for the counts and comparisons of one offset.
-pub(super) const RUN_BYTES_MAX: u64 = 2 << 30;
+pub(crate) const RUN_BYTES_MAX: u64 = 2 << 30;
 
 /// The lookups are those of the target.
-pub(super) struct Run<'a> {
+pub(crate) struct Run<'a> {
     pub reader: &'a Reader,
     pub offsets_for_times: Lookup<'a, (TopicPartition, i64), NextOffset>,
     pub last_stable_offsets: Lookup<'a, TopicPartition, NextOffset>,

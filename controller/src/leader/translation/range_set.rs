@@ -5,7 +5,7 @@ use std::ops::Range;
 
 /// The ranges ascend, and do not touch each other.
 #[derive(Default, Debug)]
-pub(super) struct RangeSet(Vec<Range<i64>>);
+pub(crate) struct RangeSet(Vec<Range<i64>>);
 
 impl RangeSet {
     pub fn insert(&mut self, new: Range<i64>) {

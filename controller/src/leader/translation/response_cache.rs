@@ -11,7 +11,7 @@ const RESPONSES_MAX: usize = 64;
 
 /// Each response with the fetch offsets that it can serve, the oldest one first.
 #[derive(Default)]
-pub(super) struct ResponseCache(VecDeque<(Range<i64>, Fetched)>);
+pub(crate) struct ResponseCache(VecDeque<(Range<i64>, Fetched)>);
 
 impl ResponseCache {
     /// The response can begin with batches before `offset`.

@@ -37,7 +37,7 @@ const READ_AHEAD_OFFSETS: i64 = 4_096;
 pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
 
 /// Reads one partition and its copy during one run. Callers must not pass offsets beyond the end of a log.
-pub(super) struct Scanner<'a> {
+pub(crate) struct Scanner<'a> {
     run: &'a Run<'a>,
     /// The position of this search in the run.
     index: usize,
