@@ -154,7 +154,8 @@ impl<'a> FirstUnread<'a> {
             Some(_) if self.topic.is_two_way => 0,
             _ => self.foreign_from().unwrap_or(offset),
         };
-        self.log(self.other).first_possible(Kind::Original, from..offset).unwrap_or(offset)
+        let kept = from.max(self.start(self.other))..offset;
+        self.log(self.other).first_possible(Kind::Original, kept).unwrap_or(offset)
     }
 
     fn locate(&mut self, home_offset: i64) -> Result<Location, Unknown> {

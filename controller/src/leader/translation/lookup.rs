@@ -328,6 +328,8 @@ impl Lookup {
             if may_have_later_copies && found.inexact == Some(InexactReason::NotCopied) {
                 found.inexact = Some(fallback_reason);
             }
+            let bounds = LogBounds { start: request.target_start, end: Some(end) };
+            pair.set_bounds(&request.source, Side::Target, Ok(bounds));
             let lower_bound = pair.lower_bound(&self.flows, pair_request, found.offset).max(request.target_start);
             let reason = match pair.translator().first_sync(&request.source) {
                 Some(first) if lower_bound < first.target => InexactReason::Earlier(
