@@ -197,7 +197,7 @@ async fn ask(fleet: &Fleet, args: &TranslateArgs) -> Result<TranslateOffsetsRepl
         if open.is_empty() || started.elapsed() >= args.wait {
             return Ok(TranslateOffsetsReply { offsets, source_trouble: reply.source_trouble });
         }
-        if !is_wait_told && !reply.source_trouble.is_empty() {
+        if !is_wait_told && !reply.source_trouble.is_empty() && args.wait > Duration::from_secs(1) {
             output::note("waiting for the source, to make all results exact; if it is lost, use --wait 1s");
             is_wait_told = true;
         }

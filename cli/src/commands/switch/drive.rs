@@ -242,8 +242,8 @@ impl<'a> Switch<'a> {
                 .to_owned();
         };
         format!(
-            "the rolling switch continues: move the producers to cluster {}, stop those of one-way topics, and repeat the \
-             command; if cluster {} is lost, add --now; to see what is left: {}",
+            "the rolling switch continues: move the producers to cluster {}, stop any whose topic needs a stop, and \
+             repeat the command; if cluster {} is lost, add --now; to see what is left: {}",
             route.target,
             route.source,
             command!("replisome route describe {}", forward)

@@ -171,7 +171,7 @@ impl Report {
                 let groups = if route.groups.is_empty() {
                     String::new()
                 } else {
-                    format!("move consumers first: {move_group}; ")
+                    format!("first move any consumers that are left: {move_group}; ")
                 };
                 Some(format!(
                     "{groups}to see what is left: {}; when no producer writes to cluster {}, finish: {}",
