@@ -51,6 +51,8 @@ fn main() -> ExitCode {
 /// The playground runs in a thread of its own, so that Ctrl-C also works while it waits for a broker.
 #[tokio::main(flavor = "current_thread")]
 async fn run_until_signal() -> Result<()> {
+    // If librdkafka initialised OpenSSL, an exit handler would free it while the clients of that thread reconnect.
+    openssl::init();
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
