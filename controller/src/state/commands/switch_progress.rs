@@ -194,7 +194,8 @@ impl State {
     fn cancel_switches(&mut self, stamp: &Stamp, name: &RouteName, is_meant: impl Fn(&Switch) -> bool) {
         let cancelled: Vec<Switch> = self.routes.switches_mut(name).extract_if(.., |switch| is_meant(switch)).collect();
         for switch in cancelled {
-            let text = format!("switch of route {name} cancelled");
+            let rolling = if self.rolling_of(name).is_some() { "; its rolling switch continues" } else { "" };
+            let text = format!("switch of route {name} cancelled{rolling}");
             self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
             if let Some(pause) = &switch.pause {
                 self.undo_pause(stamp, name, pause);
