@@ -85,7 +85,7 @@ fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, brokers: &Brokers) -> Co
     let copies = filled.hashes.values().map(Vec::len).sum::<usize>() as u64;
     let started = Instant::now();
     let mut running = match &filled.registries {
-        Some(registries) => copiers::start_translating_fleet(job, registries),
+        Some(registries) => copiers::start_translating_fleet(copier, job, registries),
         None => copier.start(job),
     };
     let mut wait_for = |records: u64| loop {

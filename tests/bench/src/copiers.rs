@@ -89,8 +89,8 @@ impl Copier {
     pub fn supports(self, transform: Transform) -> bool {
         match transform {
             Transform::None => true,
-            Transform::Filter => matches!(self, Self::Batches | Self::MirrorMaker2),
-            Transform::Translate => self == Self::Batches,
+            Transform::Filter => matches!(self, Self::Batches | Self::Previous | Self::MirrorMaker2),
+            Transform::Translate => matches!(self, Self::Batches | Self::Previous),
         }
     }
 
@@ -158,8 +158,12 @@ fn unique_name() -> String {
 }
 
 /// Only routes translate schema ids. The worker has one lane, like a mirror.
-pub fn start_translating_fleet(job: &Job<'_>, registries: &Registries) -> Running {
+pub fn start_translating_fleet(copier: Copier, job: &Job<'_>, registries: &Registries) -> Running {
     let mut fleet = Fleet::prepare(1, 1);
+    if copier == Copier::Previous {
+        let binary = process::previous_binary().expect("REPLISOME_PREVIOUS is set");
+        fleet.controllers.iter_mut().chain(&mut fleet.workers).for_each(|node| node.set_binary(&binary));
+    }
     fleet.workers[0].set_environment("REPLISOME_LANES", "1");
     fleet.start_all();
     for (name, properties, registry) in
