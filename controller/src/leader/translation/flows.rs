@@ -83,7 +83,7 @@ pub(crate) struct Stranded {
     pub ranges: Vec<Range<i64>>,
     pub settled_until: i64,
     pub dismissed_until: i64,
-    /// Whether the flow has ended without a clean release, as when its origin is lost.
+    /// Whether the flow has ended with a failover, or without a clean release.
     pub has_failed_over: bool,
     /// After a failover, records before this offset can have copies that no offset sync covers.
     pub untracked_until: i64,
@@ -277,15 +277,19 @@ impl TopicFlow {
                 }
             }
         }
-        let handed = route.handovers.iter().filter_map(|handover| handover.topics.get(topic));
-        for handed in handed.filter(|handed| !handed.source_topic_id.contradicts(id)) {
+        for handover in &route.handovers {
+            let handed = handover.topics.get(topic).filter(|handed| !handed.source_topic_id.contradicts(id));
+            let Some(handed) = handed else { continue };
             for (partition, cursor) in (0..).map(Partition).zip(&handed.cursors) {
                 let stranded = self.stranded.entry(partition).or_default();
                 if cursor.records > 0 {
                     stranded.ranges.push(cursor.from..cursor.until);
                 }
-                if !handed.is_returned && cursor.late_copies.is_some() {
-                    stranded.has_failed_over = true;
+                if handed.is_returned {
+                    continue;
+                }
+                stranded.has_failed_over |= handover.is_failover || cursor.late_copies.is_some();
+                if cursor.late_copies.is_some() {
                     stranded.untracked_until = if cursor.unconfirmed.is_some() { i64::MAX } else { cursor.until };
                 }
             }

@@ -69,6 +69,7 @@ impl State {
             reverse: reverse.clone(),
             finds_topics: only.is_none(),
             accepts_unknown: false,
+            is_failover: self.keeps_target_state() && self.routes[route].fails_over(only.unwrap_or(&BTreeSet::new())),
             topics,
         };
         self.routes.add_handover(route, handover);

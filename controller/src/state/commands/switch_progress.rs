@@ -144,8 +144,7 @@ impl State {
 
     /// Keeps the loss of a failover in the event history, in case its operator never gets the response.
     pub(super) fn record_failover_loss(&mut self, stamp: &Stamp, name: &RouteName, topics: &BTreeSet<TopicName>) {
-        let is_failover =
-            self.routes[name].switches.iter().any(|switch| switch.plan.now && switch.plan.overlaps(topics));
+        let is_failover = self.routes[name].fails_over(topics);
         let loss: Lag = topics.iter().map(|topic| self.checkpoint_lag(name, topic)).sum();
         if is_failover && loss.records() > 0 {
             let mut rows = topics.iter().filter_map(|topic| self.topic(name, topic).ok());

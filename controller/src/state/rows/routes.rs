@@ -69,6 +69,11 @@ impl Route {
         self.switches.iter().find(|switch| switch.plan.topics == *topics)
     }
 
+    /// Whether a failover is in progress for one of these topics. An empty set stands for the whole route.
+    pub fn fails_over(&self, topics: &BTreeSet<TopicName>) -> bool {
+        self.switches.iter().any(|switch| switch.plan.now && switch.plan.overlaps(topics))
+    }
+
     /// The record of the route's offsets after its removal.
     pub fn retired(&self) -> Retired {
         let RouteSettings { source, group, .. } = &self.settings;

@@ -27,6 +27,8 @@ pub struct Handover {
     pub finds_topics: bool,
     /// Whether an operator has accepted that the records cannot be counted. Counted ones are still reported.
     pub accepts_unknown: bool,
+    /// Whether the switch has not waited for the source. Always false before data format 15.
+    pub is_failover: bool,
     /// By name at the old source.
     pub topics: BTreeMap<TopicName, HandedTopic>,
 }

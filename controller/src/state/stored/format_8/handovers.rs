@@ -13,7 +13,7 @@ use crate::state::types::handover::{
 };
 
 messages! {
-    Handover as Handover { id, changed, reverse, finds_topics, accepts_unknown, topics };
+    Handover as Handover { id, changed, reverse, finds_topics, accepts_unknown, topics, is_failover };
     HandedTopic as HandedTopic { target, source_topic_id, is_missing, is_returned, loss, cursors };
     Cursor as Cursor {
         unconfirmed, from, until, scanned, end, records, is_upper_bound, oldest_ms, reverse_producers, reverse_sequence,
