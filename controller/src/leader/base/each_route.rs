@@ -160,7 +160,6 @@ impl<T: RouteTask> Driver<T> {
             if started_at.elapsed() > RESTART_BACKOFF.max {
                 restarts = 0;
             }
-            // A late cleanup would remove the results of the next incarnation.
             let _ = timeout(RESTART_BACKOFF.delay(restarts), self.removed.cancelled()).await;
             restarts = restarts.saturating_add(1);
             self.channel.set_stopped(false);
@@ -171,6 +170,7 @@ impl<T: RouteTask> Driver<T> {
     async fn run_rounds(&self, task: &mut Option<T>) -> Stop {
         let task = task.insert((self.new_task)(self.route.clone()));
         loop {
+            let was_removed = self.removed.is_cancelled();
             let round = Round::start(self.channel.clone());
             let started_at = Instant::now();
             self.health.lock().current_at.get_or_insert(started_at);
@@ -195,6 +195,8 @@ impl<T: RouteTask> Driver<T> {
                 () = next.elapsed() => {}
                 () = round.next_request() => {}
                 () = task.changed() => {}
+                // A late cleanup would remove the results of the next incarnation.
+                () = self.removed.cancelled(), if !was_removed => {}
             }
         }
     }
@@ -312,6 +314,15 @@ mod tests {
         assert!(health.lock().failure.is_some());
         sleep(SECOND * 3).await;
         assert_eq!(health.lock().failure, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_removed_route_gets_one_round_at_once() {
+        let driven = drive(|round| Ok((RoundOutcome::Complete(round), Next::OnChange)));
+        sleep(SECOND * 5).await;
+        driven.removed.cancel();
+        sleep(SECOND * 5).await;
+        assert_eq!(driven.latest.last(&route()), Some(2));
     }
 
     #[tokio::test(start_paused = true)]
