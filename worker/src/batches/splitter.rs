@@ -30,15 +30,10 @@ impl<'a> Splitter<'a> {
         pending_batches: &'a mut Vec<PendingBatch>,
         rebuilt_bytes: &'a mut usize,
     ) -> Self {
-        Self {
-            source_header,
-            limits,
-            pending_batches,
-            rebuilt_bytes,
-            builder: limits.builder_for(&source_header),
-            last_offset: 0,
-            has_key: true,
-        }
+        // A new schema id does not change the size of a record, so the copy is often as large as the original.
+        let mut builder = limits.builder_for(&source_header);
+        builder.reserve(limits.bytes.min(source_header.size as usize).min(UNCOMPRESSED_BYTES_MAX));
+        Self { source_header, limits, pending_batches, rebuilt_bytes, builder, last_offset: 0, has_key: true }
     }
 
     pub(super) fn push(&mut self, record: &RawRecord<'_>) -> Result<(), Damaged> {
