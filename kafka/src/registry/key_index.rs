@@ -19,6 +19,9 @@ const LIFETIME_FACTOR: u32 = 10;
 /// More than a registry usually assigns between two readings. Binary keys cost one request for each, once.
 const NEXT_IDS: i32 = 64;
 
+/// Its error ends a reading.
+type CancellationCheck<'a> = &'a dyn Fn() -> Result<(), Error>;
+
 #[derive(Default)]
 pub struct KeyIndex {
     ids: Option<KeyIds>,
@@ -41,7 +44,7 @@ impl KeyIndex {
         let SchemaId::Number(number) = id else { return None };
         let started_at = Instant::now();
         if self.expires_at.is_none_or(|expires_at| expires_at <= started_at) {
-            match read(source) {
+            match read(source, &|| Ok(())) {
                 Err(error) if error.kind != ErrorKind::ClusterDenied => {}
                 Ok(Some(found)) => self.replace(found),
                 Ok(None) | Err(_) => self.ids = None,
@@ -75,12 +78,15 @@ impl SourceIds {
 }
 
 /// A subject for each id that an index would have now. Empty if there can be no index.
-pub fn subjects_by_id(source: &Registry) -> Result<BTreeMap<i32, String>, Error> {
-    Ok(read(source)?.map(|ids| ids.of_keys).unwrap_or_default())
+pub fn subjects_by_id(
+    source: &Registry,
+    check_cancelled: CancellationCheck<'_>,
+) -> Result<BTreeMap<i32, String>, Error> {
+    Ok(read(source, check_cancelled)?.map(|ids| ids.of_keys).unwrap_or_default())
 }
 
 /// `None` if the registry does not list all its subjects.
-fn read(source: &Registry) -> Result<Option<SourceIds>, Error> {
+fn read(source: &Registry, check_cancelled: CancellationCheck<'_>) -> Result<Option<SourceIds>, Error> {
     let list = source.subjects()?;
     if !list.is_complete {
         return Ok(None);
@@ -96,6 +102,7 @@ fn read(source: &Registry) -> Result<Option<SourceIds>, Error> {
     }
     // An outage ends the reading after one round.
     for round in Vec::from_iter(subjects).chunks(threads::THREADS_MAX) {
+        check_cancelled()?;
         for (subject, found) in threads::map(round, |subject| (subject.clone(), ids_of(source, subject))) {
             for id in found? {
                 ids.add(&subject, id);

@@ -147,7 +147,16 @@ impl<'a> Pass<'a> {
         };
         let latest = self.update_listing(&at_source, report);
         let mut jobs = self.first_jobs(&at_source, &report.listing.aliases);
-        let mut key_jobs = self.key_jobs()?;
+        let mut key_jobs = match self.key_jobs() {
+            Err(error) if error.kind == ErrorKind::ClusterDenied => {
+                let text = format!("keys that were taken for binary data may lack their schemas: {error}");
+                report.findings.push(Finding::new(FindingKind::Unknown, &text));
+                Vec::new()
+            }
+            result => result?,
+        };
+        let of_other_topics = key_jobs.iter().filter(|job| job.own_topics().is_none());
+        let shared_subjects = BTreeSet::from_iter(of_other_topics.map(|job| job.subject.source.clone()));
         let changed_aliases = &report.listing.aliases ^ &self.previous.listing.aliases;
         let rotation = &self.rotation(true) | &self.rotation(false);
         let may_skip = |job: &Job<'_>, known: &SubjectReport| {
@@ -198,6 +207,10 @@ impl<'a> Pass<'a> {
             if seen.len() > SUBJECTS_MAX {
                 return Err(Error::new(ErrorKind::Other, format_args!("the route has over {SUBJECTS_MAX} subjects")));
             }
+        }
+        // The subject of a passed key can be named after a topic that stays.
+        for (_, found) in report.subjects.iter_mut().filter(|(subject, _)| shared_subjects.contains(&subject.source)) {
+            found.topic = None;
         }
         let linked = &self.linked_names(report);
         report.ambiguous_topics = self.ambiguous_topics(&at_source, linked);
@@ -297,7 +310,7 @@ impl<'a> Pass<'a> {
         if passed.is_empty() {
             return Ok(jobs);
         }
-        for (id, name) in key_index::subjects_by_id(&self.registries.source)? {
+        for (id, name) in key_index::subjects_by_id(&self.registries.source, &|| self.check_cancelled())? {
             let topics = passed.iter().find(|(_, ids)| ids.contains(id)).map(|(pair, _)| *pair);
             if topics.is_some() && !self.registries.ignores(id) {
                 jobs.push(Job {

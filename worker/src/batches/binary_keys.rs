@@ -8,6 +8,9 @@ use kafka::client::schemas::{KeyIds, Resolved};
 use kafka::error::{Error, ErrorKind};
 use kafka::transform::SchemaUse;
 
+/// No registry counts this far, so a lookup returns the index.
+const UNASSIGNED_KEY: SchemaUse = SchemaUse::kept_key(i32::MAX);
+
 #[derive(Debug, Default)]
 pub(super) struct BinaryKeys {
     /// Without it, each id needs a lookup.
@@ -41,17 +44,18 @@ impl BinaryKeys {
         self.passed.borrow().clone()
     }
 
-    /// What to look up from time to time.
+    /// What to look up from time to time. Passed keys need an index also after the key that renewed it has got a schema.
     pub(super) fn due(&self) -> impl Iterator<Item = SchemaUse> {
-        self.late.keys().copied().chain(self.index.as_ref().map(|index| index.key))
+        let has_passed = !self.passed.borrow().ranges().is_empty();
+        let renewing = self.index.as_ref().map(|index| index.key).or(has_passed.then_some(UNASSIGNED_KEY));
+        self.late.keys().copied().chain(renewing)
     }
 
-    /// Returns whether copies may already have one of the new ids of an index.
+    /// Returns whether copies may already have one of the source's new ids.
     pub(super) fn on_resolved(&mut self, key: SchemaUse, resolved: &Resolved) -> bool {
         self.late.remove(&key);
         let Resolved::BinaryKeys(ids) = resolved else {
-            self.index.take_if(|index| index.key == key);
-            return false;
+            return self.index.take_if(|index| index.key == key).is_some();
         };
         let earlier = self.index.replace(Index { ids: ids.clone(), key }).map(|index| index.ids).unwrap_or_default();
         let passed = self.passed.get_mut();

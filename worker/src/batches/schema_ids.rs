@@ -238,6 +238,22 @@ mod tests {
     }
 
     #[test]
+    fn passed_keys_are_still_followed_after_the_key_that_renews_the_index_has_got_a_schema() {
+        let index = |ids: &[i32]| Ok(Resolved::BinaryKeys(KeyIds::new(ids.iter().copied().collect())));
+        let mut now = Instant::now();
+        let mut ids = SchemaIds::default();
+        ids.wait_for(key(12), 0);
+        respond(&mut ids, key(12), index(&[]), now);
+        assert_eq!(ids.get(key(11), None), Some(key(11).id));
+
+        now += CONFIRM_INTERVAL;
+        respond(&mut ids, key(12), Ok(Resolved::Id(key(12).id)), now);
+        now += RETRY_BACKOFF;
+        respond(&mut ids, key(i32::MAX), index(&[11, 12]), now);
+        assert_eq!(ids.next_lookup(RequestId(2), now + RETRY_BACKOFF), Some(vec![key(11), key(i32::MAX)]));
+    }
+
+    #[test]
     fn a_pair_is_reported_from_its_first_acknowledged_copy_on_even_if_its_id_changes() {
         let now = Instant::now();
         let acked = |source: i64| OffsetSync { source, sequence: 0, target: source + 100 };

@@ -407,6 +407,32 @@ fn the_schema_of_a_passed_key_is_copied_or_a_conflict() {
 }
 
 #[test]
+fn an_unreadable_subject_leaves_passed_keys_unknown_and_the_pass_running() {
+    struct DeniesSubject(Direct);
+    impl RegistryTransport for DeniesSubject {
+        fn send(&self, method: &str, path: &str, body: Bytes) -> Result<Response, Error> {
+            if path.starts_with("/subjects/secret") {
+                return Ok(Response { status: 403, body: Bytes::new() });
+            }
+            if path.starts_with("/schemas?") {
+                return Ok(Response { status: 200, body: "[]".into() });
+            }
+            self.0.send(method, path, body)
+        }
+    }
+    let [west, east] = sites();
+    let own = west.register(SUBJECT, &avro("Sale"));
+    west.register("secret", &avro("Secret"));
+    let options = RouteOptions { schemas: Schemas::Copy, ..RouteOptions::default() };
+    let mut route = Route::over(DeniesSubject(Direct::to(&west)), Direct::to(&east), &options);
+    route.scope.passed_keys.insert("sales".parse().unwrap(), IdRanges::of(&[[500, 500]]));
+    let Route { registries, scope, report } = &route;
+    let report = Pass { registries, scope, previous: report, is_full: false, is_cancelled: &|| false }.run();
+    assert!(report.doubt(&BTreeSet::new()).unwrap().contains("binary data"));
+    assert_eq!(east.schema(own), west.schema(own));
+}
+
+#[test]
 fn a_target_that_loses_a_map_is_a_warning_for_the_reverse_route() {
     const MAP: &str = "map<string, string> tags = 1;";
     struct LosesMaps(Direct);
@@ -460,7 +486,11 @@ impl Route {
         Self::over(Direct::to(source), Direct::to(target), &RouteOptions { schemas, ..RouteOptions::default() })
     }
 
-    fn over(source: Direct, target: impl RegistryTransport + 'static, options: &RouteOptions) -> Self {
+    fn over(
+        source: impl RegistryTransport + 'static,
+        target: impl RegistryTransport + 'static,
+        options: &RouteOptions,
+    ) -> Self {
         let source = Registry::new("source".parse().expect("a valid name"), Box::new(source));
         let target = Registry::new("target".parse().expect("a valid name"), Box::new(target));
         let registries = Registries::new(source, target, options).expect("valid options");
