@@ -124,7 +124,9 @@ pub(super) fn plan(positions: &[Position], standby: &Standby<'_>, rules: Rules) 
         let step =
             decide(position, translated, standby, if position.is_assumed { Commits::None } else { rules.rewinds });
         if let Step::Current(offset) | Step::Keep(offset) = &step {
-            if rules.recommits_unchanged {
+            // With its leader epoch, the next leader would take the offset for that of a tester.
+            let has_leader_epoch = current.is_some_and(|current| current.leader_epoch.is_some());
+            if rules.recommits_unchanged || has_leader_epoch {
                 plan.commits.insert(partition.clone(), offset.clone());
             }
         } else {
@@ -207,6 +209,11 @@ fn decide_greater(
     let is_reliable = position.translated_until.is_some() || position.is_held;
     let keep = || Step::Keep(GroupOffset { leader_epoch: None, ..current.clone() });
     let needed = match (standby.synced.author(&position.target, current), standby.leads.get(&position.target)) {
+        // An earlier leader can have committed it before that copy arrived.
+        (Author::Unknown, Some(Lead::No)) if position.has_unread_late_copy => Commits::Known,
+        (Author::Unknown, Some(Lead::BeforeFailover)) if position.has_unread_late_copy && rewinds >= Commits::Known => {
+            Commits::Known
+        }
         (_, Some(Lead::BeforeFailover)) if rewinds == Commits::Presumed => Commits::Presumed,
         (_, Some(Lead::BeforeFailover)) => return keep(),
         (Author::Other, _) => Commits::All,

@@ -1,4 +1,5 @@
 use common::ids::Partition;
+use common::offsets::LeaderEpoch;
 
 use super::*;
 
@@ -145,6 +146,25 @@ fn a_commit_from_before_a_failover_is_no_conflict_and_goes_back_when_the_group_r
         assert!(!case.plan(Commits::Known).has_other_commits);
         assert_eq!(case.outcome(Commits::Presumed), replaced());
     }
+}
+
+#[test]
+fn a_new_leader_sets_a_group_back_before_the_original_of_an_unread_late_copy() {
+    for (lead, expected) in
+        [(Lead::No, replaced()), (Lead::BeforeFailover, replaced()), (Lead::Yes, (None, GroupState::Ahead))]
+    {
+        let mut case = Case::at(53).lead(lead);
+        case.position.has_unread_late_copy = true;
+        assert_eq!(case.outcome(Commits::Known), expected, "{lead:?}");
+    }
+}
+
+#[test]
+fn the_last_commit_at_a_former_home_is_repeated_without_its_leader_epoch() {
+    let mut case = Case::at(50).synced(70, 50);
+    assert_eq!(case.outcome(Commits::Known), (None, GroupState::Synced));
+    case.current.known.values_mut().for_each(|offset| offset.leader_epoch = Some(LeaderEpoch(0)));
+    assert_eq!(case.outcome(Commits::Known), replaced());
 }
 
 #[test]

@@ -21,8 +21,8 @@ const QUIET_MIN: Duration = Duration::from_secs(2);
 const QUIET_MAX: Duration = Duration::from_millis(5_500);
 /// Commits that are further apart are no sign of a running consumer.
 const COMMIT_GAP_MAX: Duration = Duration::from_secs(10);
-/// Kafka does not tell whether offsets were deleted or have expired. After this time without a member or a commit, they
-/// may have expired, and the group may be meant to run at the standby.
+/// Kafka does not tell whether offsets were deleted or have expired. Unless the group was in use within this time, they
+/// may have expired, and it may be meant to run at the standby.
 const IDLE_MAX: Duration = Duration::from_secs(3_600);
 /// A longer time between two syncs is an outage, during which the group may have been started at the standby.
 const SYNC_GAP_MAX: Duration = Duration::from_secs(30);
@@ -94,6 +94,8 @@ pub(super) struct Activity {
     last: Option<(i64, bool)>,
     committed_at: Option<Instant>,
     quiet_at: Instant,
+    /// When it last had a member or a commit, has moved, or has got its first offset at the standby. A new leader does not know.
+    used_at: Option<Instant>,
 }
 
 impl Memory {
@@ -103,7 +105,9 @@ impl Memory {
             Some(known) if known.home == home => known,
             Some(GroupMemory { mut synced, has_members, .. }) => {
                 mem::swap(&mut synced.at_home, &mut synced.at_standby);
-                GroupMemory { synced, has_members, ..GroupMemory::new(home, now) }
+                let mut moved = GroupMemory { synced, has_members, ..GroupMemory::new(home, now) };
+                moved.activity.on_use(now);
+                moved
             }
             None if self.has_synced => GroupMemory::new(home, now + QUIET_MIN),
             None => GroupMemory::new(home, now + QUIET_MAX),
@@ -126,14 +130,15 @@ impl GroupMemory {
             after_failover: BTreeMap::new(),
             deletion: Deletion::Uncertain,
             recommitted_at: None,
-            activity: Activity { last: None, committed_at: None, quiet_at },
+            activity: Activity { last: None, committed_at: None, quiet_at, used_at: None },
         }
     }
 
     /// For a sync of a running route that has read the group in both clusters.
     pub fn watch_deletion(&mut self, has_all_at_home: bool, now: Instant) {
+        let is_in_use = self.activity.used_at.is_some_and(|used_at| now < used_at + IDLE_MAX);
         self.deletion = match self.deletion {
-            _ if has_all_at_home && now < self.activity.quiet_at + IDLE_MAX => Deletion::Watched(now),
+            _ if has_all_at_home && is_in_use => Deletion::Watched(now),
             _ if has_all_at_home => Deletion::Uncertain,
             Deletion::Watched(at) if now <= at + SYNC_GAP_MAX => Deletion::Due(now + DELETION_DELAY),
             Deletion::Due(at) if now <= at + SYNC_GAP_MAX => Deletion::Due(at),
@@ -178,6 +183,16 @@ impl SyncedOffsets {
         }
     }
 
+    /// For a partition that is not remembered, as after an election. The route commits no leader epoch, and consumers do. If
+    /// one has read among the copies, only the offset of the first copy counts as synced.
+    pub fn detect_consumer_commit(&mut self, partition: &TopicPartition, current: &GroupOffset, first_copy: i64) {
+        if current.leader_epoch.is_some() && current.next_offset.0 > first_copy {
+            let first =
+                GroupOffset { next_offset: NextOffset(first_copy), leader_epoch: None, metadata: String::new() };
+            self.at_standby.entry(partition.clone()).or_insert(first);
+        }
+    }
+
     pub fn author(&self, partition: &TopicPartition, current: &GroupOffset) -> Author {
         match self.at_standby.get(partition) {
             Some(synced) if synced.next_offset == current.next_offset => Author::Known,
@@ -199,11 +214,17 @@ impl Activity {
         if has_members {
             self.committed_at = None;
             self.quiet_at = now;
+            self.on_use(now);
         } else if last.is_some_and(|(last_sum, had_members)| last_sum != sum && !had_members) {
             let gap = self.committed_at.map(|at| now - at).filter(|gap| *gap <= COMMIT_GAP_MAX).unwrap_or_default();
             self.committed_at = Some(now);
             self.quiet_at = self.quiet_at.max(now + (gap * 3 / 2).clamp(QUIET_MIN, QUIET_MAX));
+            self.on_use(now);
         }
+    }
+
+    pub fn on_use(&mut self, now: Instant) {
+        self.used_at = Some(now);
     }
 
     pub fn is_quiet(&self, now: Instant) -> bool {
@@ -213,6 +234,8 @@ impl Activity {
 
 #[cfg(test)]
 mod tests {
+    use common::offsets::LeaderEpoch;
+
     use super::*;
 
     /// Whether a new leader takes the group for stopped at each of these syncs, which are two seconds apart.
@@ -243,11 +266,42 @@ mod tests {
         for (last_seen, missed, is_due) in [(10, 12, true), (10, 100, false), (86_400, 86_402, false)] {
             let start = Instant::now();
             let mut group = Memory::default().take("g", Side::Source, start);
+            group.activity.on_use(start);
             group.watch_deletion(true, start + Duration::from_secs(last_seen));
             for seconds in [missed, missed + 2] {
                 group.watch_deletion(false, start + Duration::from_secs(seconds));
                 assert_eq!(matches!(group.deletion, Deletion::Due(_)), is_due, "{seconds}");
             }
+        }
+    }
+
+    #[test]
+    fn a_new_leader_follows_a_deletion_only_after_it_has_seen_the_group_in_use() {
+        for (syncs, is_due) in
+            [([(1, false), (1, false)], false), ([(1, false), (2, false)], true), ([(1, true), (1, false)], true)]
+        {
+            let now = Instant::now();
+            let mut group = Memory::default().take("g", Side::Source, now);
+            for (offset, has_members) in syncs {
+                group.activity.update([offset], has_members, now);
+                group.watch_deletion(true, now);
+            }
+            group.watch_deletion(false, now);
+            assert_eq!(matches!(group.deletion, Deletion::Due(_)), is_due, "{syncs:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_leader_attributes_a_commit_among_the_copies_to_a_consumer_if_it_has_a_leader_epoch() {
+        let partition = Position::translated(70, 50).target;
+        for (next, leader_epoch, expected) in
+            [(50, Some(0), Author::Other), (50, None, Author::Unknown), (20, Some(0), Author::Unknown)]
+        {
+            let leader_epoch = leader_epoch.map(LeaderEpoch);
+            let current = GroupOffset { next_offset: NextOffset(next), leader_epoch, metadata: String::new() };
+            let mut synced = SyncedOffsets::default();
+            synced.detect_consumer_commit(&partition, &current, 20);
+            assert_eq!(synced.author(&partition, &current), expected, "{current:?}");
         }
     }
 

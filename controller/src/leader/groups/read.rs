@@ -13,7 +13,7 @@ use kafka::error::{Error, ErrorKind};
 
 use super::commits::{Lead, StandbyOffsets};
 use super::group_types::{self, CommittedOffsets};
-use super::memory::{GroupMemory, Memory};
+use super::memory::{GroupMemory, Memory, Offsets};
 use super::status::{GroupState, GroupStatus, Position, RereadReason};
 use super::view::View;
 use crate::leader::clusters::{Cluster, Expected};
@@ -300,7 +300,24 @@ impl Group {
         }
         self.status.standby_only = offsets.extra.keys().cloned().collect();
         self.memory.on_standby_offsets(&offsets.known);
+        if self.status.home == Side::Source {
+            self.detect_consumer_commits(view, &offsets.known);
+        }
         self.standby = Some(offsets);
+    }
+
+    /// With two writers, the group's last commit at a former home is among the copies, too.
+    fn detect_consumer_commits(&mut self, view: &View, at_target: &Offsets) {
+        for Position { source, target, .. } in self.status.positions.iter().filter(|position| !position.is_shared) {
+            let topic = view.flows.topic(source);
+            let has_rolled = topic.is_two_way || !topic.own.copied_back.is_empty();
+            if !has_rolled
+                && let Some(current) = at_target.get(target)
+                && let Some(&first_copy) = topic.own.first_copies_since_switch.get(&source.partition)
+            {
+                self.memory.synced.detect_consumer_commit(target, current, first_copy);
+            }
+        }
     }
 
     fn standby_offsets(&self, view: &View, cluster: &Cluster, all: &CommittedOffsets) -> Result<StandbyOffsets, Error> {

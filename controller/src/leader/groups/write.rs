@@ -224,8 +224,14 @@ impl Writer<'_> {
         let Group { status, memory, .. } = &mut **group;
         for position in &mut status.positions {
             let Some(offset) = plan.commits.get(&position.target) else { continue };
+            if position.committed_at_target.is_none() {
+                memory.activity.on_use(self.now);
+            }
             memory.has_run_at_standby &= position.committed_at_target == Some(offset.next_offset.0);
             position.committed_at_target = Some(offset.next_offset.0);
+        }
+        if self.view.deletes && status.standby_only.is_empty() {
+            memory.watch_deletion(true, self.now);
         }
         if status.is_shared() {
             shared.record_commit(&status.name, &plan.commits);

@@ -1,7 +1,11 @@
 //! Commits away from a group's home, and resets and deletions at home.
 
+use std::time::Duration;
+
 use replisome_tests::sites::Side::{self, East, West};
-use replisome_tests::sites::Sites;
+use replisome_tests::sites::{Sites, wait_for_value};
+use replisome_tests::{kafka_tools, wait};
+use serde_json::json;
 
 use super::{ALL, home};
 
@@ -93,4 +97,36 @@ fn resets_and_deletions_follow_only_while_the_commit_at_the_standby_is_known() {
         assert_eq!(sites.offset(East, group, topic), repaired, "{group}");
     }
     sites.wait_for_no_finding("replayed-");
+}
+
+#[test]
+fn a_new_leader_trusts_no_commit_of_a_tester_and_no_deletion_of_an_idle_group() {
+    let topic = "elected-orders";
+    let groups @ [tested, idle] = ["elected-tested", "elected-idle"];
+    let mut sites = synced("elected", &groups);
+    sites.consume(West, tested, topic, ALL);
+    sites.wait_for_offset(East, tested, topic, Some(200));
+
+    // The checkpoint with this offset also stores the offset of the first copy.
+    wait_for_value("the noted offset", &json!(1_200), || sites.json("assignment list")[0]["noted_offset"].take());
+
+    // The tester reads only records that no route copies, so its offset translates back to the one at west.
+    sites.fleet.kill_controllers();
+    sites.write(East, topic, 5);
+    let options = ["--bootstrap-server", sites.bootstrap(East), "--topic", topic, "--group", tested];
+    kafka_tools::run(
+        "org.apache.kafka.tools.consumer.ConsoleConsumer",
+        &[&options[..], &["--max-messages", "5"]].concat(),
+    );
+    assert_eq!(offsets(&sites, tested, topic), [1_200, 205]);
+    sites.fleet.start_controllers();
+    sites.wait_for_finding(tested, &["groups-diverged"]);
+    sites.ok(&format!("group move {tested} --route r --to west --offsets-from west"));
+    assert_eq!(offsets(&sites, tested, topic), [1_200, 200]);
+
+    // This leader has never seen the group in use, so its offsets may have expired.
+    sites.admin(West).delete_group(idle);
+    sites.wait_for_finding(idle, &["groups-only-at-standby"]);
+    wait::pass(Duration::from_secs(7));
+    assert_eq!(sites.offset(East, idle, topic), Some(100), "a deletion follows after 3 s and a sync");
 }
