@@ -285,8 +285,7 @@ codes! {
     /// The target lacks SCRAM users of the source.
     UsersMissing = "users-missing" => Rule::at_switch(Clusters).warns("users").action("lacks").noted(),
     /// The target lacks quotas that applications have at the source.
-    QuotasMissing = "quotas-missing" =>
-        Rule::at_switch(Clusters).warns("quotas").if_unknown(Effect::None).action("lacks").noted(),
+    QuotasMissing = "quotas-missing" => Rule::at_switch(Clusters).warns("quotas").action("lacks").noted(),
 
     // Schemas and filters
 

@@ -4,13 +4,12 @@ use common::config::ClusterConfig;
 use common::ids::{ClusterName, RouteName};
 
 use crate::api::base::errors::ApiError;
-use crate::state::{Route, State};
+use crate::state::{Rejection, Route, State};
 
 pub fn route<'a>(state: &'a State, name: &RouteName) -> Result<&'a Route, ApiError> {
-    state.routes().get(name).ok_or_else(|| ApiError::NotFound(format!("there is no route {name}")))
+    state.routes().get(name).ok_or_else(|| Rejection::UnknownRoute(name.clone()).into())
 }
 
 pub fn cluster(state: &State, name: &ClusterName) -> Result<ClusterConfig, ApiError> {
-    let missing = || ApiError::NotFound(format!("there is no cluster {name}"));
-    state.clusters().get(name).cloned().ok_or_else(missing)
+    state.clusters().get(name).cloned().ok_or_else(|| Rejection::UnknownCluster(name.clone()).into())
 }

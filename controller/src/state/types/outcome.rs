@@ -43,10 +43,10 @@ pub enum Rejection {
     /// A request id can only be repeated with the same command.
     #[error("request id {} was used for another command; use a new id", .0.0)]
     RequestReused(RequestId),
-    #[error("there is no cluster {0}")]
+    #[error("there is no cluster {0}; see `replisome cluster list`")]
     UnknownCluster(ClusterName),
     /// The route does not exist, or the command names an earlier incarnation.
-    #[error("there is no route {0}")]
+    #[error("there is no route {0}; see `replisome route list`")]
     UnknownRoute(RouteName),
     #[error("there is no topic {topic} on route {route}")]
     UnknownTopic { route: RouteName, topic: TopicName },
