@@ -238,13 +238,19 @@ impl Machine {
         let route = &observed.route;
         let rolling = &observed.rolling;
         let is_only_rolling = observed.is_only_rolling(plan);
-        if is_only_rolling && now - paused_since > ROLLING_PAUSE_MAX {
+        // Producers of one-way topics may have started at the target. Further copies would come behind their records.
+        let can_resume = is_only_rolling || stage == Stage::Paused && observed.topics.shared.is_empty();
+        let pauses_rolling_topics = is_only_rolling || !rolling.names.is_empty();
+        if pauses_rolling_topics && can_resume && now - paused_since > ROLLING_PAUSE_MAX {
             let why = format!("route {route} was paused for {ROLLING_PAUSE_MAX:?} without a result, and copies again");
-            self.retry_later(Obstacle::WaitingFor(why), now);
+            // With one-way topics, the caller reads the target and decides again.
+            if self.retry.as_ref().is_none_or(|retry| retry.not_before <= now) {
+                self.retry_later(Obstacle::WaitingFor(why), now);
+            }
             return Step::Drain;
         }
         if observed.has_workers && (!plan.now || now - paused_since < FAILOVER_RELEASE_WAIT) {
-            return Step::Stay(Obstacle::WaitingFor(format!("workers still copy route {route}")));
+            return Step::Stay(Obstacle::WaitingFor(format!("not all workers have released route {route}")));
         }
         if plan.rolling || bug::is(Bug::SwitchUnconfirmed) {
             return Step::Complete;
@@ -261,7 +267,7 @@ impl Machine {
         let late = &observed.topics.paused;
         if late.is_empty() {
             Step::Stay(Obstacle::WaitingFor("the source has not confirmed that all records are copied".to_owned()))
-        } else if is_only_rolling || stage == Stage::Paused && observed.topics.shared.is_empty() {
+        } else if can_resume {
             if !rolling.names.is_empty() {
                 let why = format!("applications have written to these topics at the source: {}", listed(late));
                 self.retry = None;
@@ -269,7 +275,6 @@ impl Machine {
             }
             Step::Drain
         } else {
-            // Producers may have started at the target. Further copies would come behind their records.
             Step::Stay(Obstacle::Refusal(format!(
                 "records have arrived in these topics since their pause: {}; to switch without them and recover them later, add --now",
                 listed(late)

@@ -89,7 +89,7 @@ fn the_quiet_time_lasts_until_a_sync_could_show_the_next_automatic_commit() {
 fn a_paused_switch_completes_only_when_the_source_confirms_it() {
     let mut switch = Switch::new(false);
     for seconds in [0, 100] {
-        assert_waits(switch.at(seconds, Stage::Paused, &listing(Lag::ZERO, Vec::new())), "workers still copy");
+        assert_waits(switch.at(seconds, Stage::Paused, &listing(Lag::ZERO, Vec::new())), "have released");
     }
     for lag in [Lag::UNKNOWN, Lag::new(0, Basis::LastKnown), Lag::new(3, Basis::LastKnown)] {
         assert_waits(switch.at(101, Stage::Paused, &released(lag)), "has not confirmed");
@@ -112,7 +112,7 @@ fn a_failover_needs_the_target_but_no_worker() {
     assert_refuses(switch.at(0, Stage::Draining, &lost), "--accept other-cluster");
     switch.target = CheckOutcome::Passed;
     assert_eq!(switch.at(4, Stage::Draining, &lost), Step::Pause);
-    assert_waits(switch.at(4, Stage::Paused, &lost), "workers still copy");
+    assert_waits(switch.at(4, Stage::Paused, &lost), "have released");
     assert_eq!(switch.at(7, Stage::Paused, &lost), Step::Complete);
 }
 

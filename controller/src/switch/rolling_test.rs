@@ -54,11 +54,24 @@ fn the_start_needs_claimed_partitions_and_a_low_lag_but_no_quiet_source() {
 #[test]
 fn the_pause_of_the_start_allows_new_records_and_is_limited() {
     let mut switch = start();
-    assert_waits(switch.at(0, Stage::Paused, &under_load()), "workers still copy");
+    assert_waits(switch.at(0, Stage::Paused, &under_load()), "have released");
     assert_eq!(switch.at(1, Stage::Paused, &released(IN_FLIGHT)), Step::Complete);
     assert_eq!(switch.at(46, Stage::CutOver, &released(IN_FLIGHT)), Step::Drain);
     assert_waits(switch.at(47, Stage::Draining, &under_load()), "copies again");
     assert_eq!(switch.at(49, Stage::Draining, &under_load()), Step::Pause);
+}
+
+#[test]
+fn the_pause_of_an_end_with_one_way_topics_is_limited_until_their_cutover() {
+    let mut listing = rolling_at(100, 7);
+    listing.topics.push(v1::Topic { topic: "table".into(), rolling: false, ..listing.topics[0].clone() });
+    let late_step = |stage| {
+        let mut switch = Switch::new(false);
+        assert_waits(switch.at(0, stage, &listing), "have released");
+        switch.at(46, stage, &listing)
+    };
+    assert_eq!(late_step(Stage::Paused), Step::Drain);
+    assert_waits(late_step(Stage::CutOver), "have released");
 }
 
 #[test]

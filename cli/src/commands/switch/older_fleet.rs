@@ -71,7 +71,7 @@ impl OlderFleet {
             Step::Drain => self.resume(fleet, route).await?,
             // Such a fleet cannot keep late copies from travelling back.
             Step::Complete if observed.has_workers => {
-                obstacle = Some(Obstacle::WaitingFor(format!("workers still copy route {}", route.name)));
+                obstacle = Some(Obstacle::WaitingFor(format!("not all workers have released route {}", route.name)));
             }
             Step::Complete => {
                 let notes = hand_over(fleet, selected, &listing).await?;
