@@ -57,7 +57,7 @@ pub use rows::{
 pub use types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource, ShortOffsetSyncs, SourceSeen};
 pub use types::command::{
     self, Cause, ClaimBegin, ClaimEnd, ClaimOutcome, Command, Envelope, Exchange, Given, Move, NotedOffset,
-    PartitionFacts, Step, TopicFacts,
+    PartitionFacts, Step, SwitchCommand, TopicFacts,
 };
 pub use types::event::{Change, Event, EventKind, NewEvent};
 pub use types::handover::{Cursor, HandedTopic, Handover, LastKnown, Loss, StrandedAction};

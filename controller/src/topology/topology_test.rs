@@ -10,7 +10,7 @@ use common::route_options::Offsets;
 use super::*;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::stored::TARGETS;
-use crate::state::{Command, Envelope, PartitionFacts, TopicFacts};
+use crate::state::{Command, Envelope, PartitionFacts, SwitchCommand, TopicFacts};
 
 pub(crate) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().unwrap()
@@ -63,7 +63,7 @@ impl Table {
         let mut table = Self::copying(&[("ab", "t table")]);
         table.apply(Command::EnableFormat { format: TARGETS });
         table.pause("ab");
-        table.apply(Command::Switch {
+        table.apply(Command::Switch(SwitchCommand {
             route: name("ab"),
             back: name("ba"),
             settings: settings("ba", Offsets::Translated),
@@ -75,7 +75,7 @@ impl Table {
             rolling: true,
             staying_groups: BTreeSet::new(),
             returning_groups: BTreeSet::new(),
-        });
+        }));
         table.apply(Command::ResumeRoute { route: name("ab") });
         table
     }
@@ -96,7 +96,7 @@ impl Table {
         self.pause(route);
         let settings = RouteSettings { way_back_of: Some(name(route)), ..settings(reverse, Offsets::Translated) };
         let topics: BTreeSet<TopicName> = self.0.topics_of(&name(route)).map(|(topic, _)| topic.clone()).collect();
-        self.apply(Command::Switch {
+        self.apply(Command::Switch(SwitchCommand {
             route: name(route),
             back: name(reverse),
             settings,
@@ -108,7 +108,7 @@ impl Table {
             rolling: false,
             staying_groups: BTreeSet::new(),
             returning_groups: BTreeSet::new(),
-        });
+        }));
         for topic in topics {
             self.copy(reverse, topic.as_str(), topic.as_str());
         }

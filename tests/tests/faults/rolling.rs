@@ -50,8 +50,15 @@ fn applications_move_one_by_one_and_the_end_waits_only_for_those_at_the_source()
     wait_for_writes(&sites, orders, [true, false]);
     let clients = json!([{ "client_id": "onward-billing-client", "host": "127.0.0.1" }]);
     wait_for_value("the clients at west", &clients, || left_to_move(&sites)["groups"][0]["clients"].clone());
-    let page = sites.expect("route describe r", 0, &["onward-billing-client", "needs a stop"]).stdout;
-    assert!(page.rsplit("Next").next().unwrap().contains(&format!("group move {group}")), "{page}");
+    // Until both routes have synced once, the page says that the groups are not known.
+    let next = format!("group move {group}");
+    wait_for_value("a page that lacks a client, a stop or the next command", &None, || {
+        let page = sites.ok("route describe r").stdout;
+        let has_all = page.contains("onward-billing-client")
+            && page.contains("needs a stop")
+            && page.rsplit("Next").next().unwrap().contains(&next);
+        (!has_all).then_some(page)
+    });
 
     let mut read = member.stop().ids;
     sites.move_group(group, East);
@@ -69,7 +76,7 @@ fn applications_move_one_by_one_and_the_end_waits_only_for_those_at_the_source()
     // The wait is longer than the quiet time.
     sites.expect("route switch r --wait 8s", 4, &[orders, "the rolling switch continues"]);
     wait_for_writes(&sites, orders, [true, true]);
-    assert_eq!(left_to_move(&sites)["moved_groups"], 1);
+    wait_for_value("the moved groups", &json!(1), || left_to_move(&sites)["moved_groups"].take());
     sites.assert_each_once(new_at_west, &Side::BOTH);
     sites.assert_each_once(new_at_east, &Side::BOTH);
     sites.wait_until_copied(orders);
@@ -122,7 +129,9 @@ fn a_renaming_route_rolls_one_topic_cancels_rolls_all_and_fails_back() {
     read.extend(sites.consume(East, group, first, ALL));
 
     let producer = sites.start_producer(West, first, Client::WithoutProducerId);
+    sites.ok("route update r --groups undone-read.*");
     sites.ok("route switch r --cancel");
+    assert_eq!(sites.json("route describe r")["groups"], json!(["undone-read.*"]), "a removed pattern stays removed");
     assert!(copied_topics(&sites, "r-back").is_empty());
     read.extend(sites.consume(West, group, first, 5));
 

@@ -3,7 +3,7 @@ use common::ids::{ClusterName, FleetId, FleetIncarnation, Partition, TopicId};
 
 use super::*;
 use crate::leader::fleet_test::{settings, topic};
-use crate::state::{Command, Envelope, PartitionFacts, TopicFacts};
+use crate::state::{Command, Envelope, PartitionFacts, SwitchCommand, TopicFacts};
 
 fn name(name: &str) -> RouteName {
     RouteName::new(name).unwrap()
@@ -122,18 +122,20 @@ fn what_is_paused_removed_or_left_out_leads_nowhere() {
 fn a_way_back_gets_a_topic_of_the_opposite_route_by_a_switch_and_not_by_a_pause() {
     let mut state = table(&[("ab", "a", "b", ".*"), ("ba", "b", "a", ".*")]);
     let settings = RouteSettings { way_back_of: Some(name("ab")), ..state.routes()[&name("ba")].settings.clone() };
-    let switch = |source| Command::Switch {
-        route: name("ab"),
-        back: name("ba"),
-        settings: settings.clone(),
-        topics: [topic(source)].into(),
-        named: [].into(),
-        is_whole: false,
-        paused: [].into(),
-        left_out: [].into(),
-        rolling: false,
-        staying_groups: [].into(),
-        returning_groups: [].into(),
+    let switch = |source| {
+        Command::Switch(SwitchCommand {
+            route: name("ab"),
+            back: name("ba"),
+            settings: settings.clone(),
+            topics: [topic(source)].into(),
+            named: [].into(),
+            is_whole: false,
+            paused: [].into(),
+            left_out: [].into(),
+            rolling: false,
+            staying_groups: [].into(),
+            returning_groups: [].into(),
+        })
     };
     inspect(&mut state, "ab", "moved", "moved", (3, 4));
     inspect(&mut state, "ab", "t", "t", (1, 2));

@@ -4,7 +4,6 @@ use common::bug::{self, Bug};
 use common::ids::Revision;
 
 use super::batch;
-use super::switch::SwitchCommand;
 use crate::state::queries::invariants;
 use crate::state::rows::{Later, Session, State};
 use crate::state::stored::fingerprint;
@@ -167,33 +166,8 @@ impl State {
             Command::Stranded { route, action } => self.apply_stranded(stamp, &route, action),
             Command::ForgetStarts { route, topic } => self.forget_starts(&route, &topic),
             Command::ForgetTopic { route, topic } => self.forget_topic(stamp, &route, &topic),
-            Command::Switch {
-                route,
-                back,
-                settings,
-                topics,
-                named,
-                is_whole,
-                paused,
-                left_out,
-                rolling,
-                staying_groups,
-                returning_groups,
-            } => {
-                let command = SwitchCommand {
-                    route,
-                    back,
-                    settings,
-                    topics,
-                    named,
-                    is_whole,
-                    paused,
-                    left_out,
-                    staying_groups,
-                    returning_groups,
-                };
-                if rolling { self.start_rolling(stamp, command) } else { self.switch(stamp, &command) }
-            }
+            Command::Switch(command) if command.rolling => self.start_rolling(stamp, command),
+            Command::Switch(command) => self.switch(stamp, &command),
             Command::JoinRolling { route, topic } => self.join_rolling(stamp, &route, &topic),
             Command::MoveGroups { routes, groups, to } => self.move_groups(stamp, &routes, &groups, &to),
             Command::EnableFormat { format } => Ok(self.enable_format(stamp, format)),

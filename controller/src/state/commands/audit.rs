@@ -8,7 +8,7 @@ use common::route_options;
 use serde_json::{Value, json};
 
 use crate::state::rows::State;
-use crate::state::types::command::Command;
+use crate::state::types::command::{Command, SwitchCommand};
 use crate::state::types::event::{Change, EventKind, NewEvent};
 use crate::state::types::handover::StrandedAction;
 use crate::state::types::request_id::RequestId;
@@ -51,7 +51,7 @@ impl State {
                 let event = event(format!("route {verb} {route}")).on_route(route);
                 (event, old.unwrap_or_default(), json!({ "paused": pauses }))
             }
-            Command::Switch { route, back, topics, is_whole, rolling, .. } => {
+            Command::Switch(SwitchCommand { route, back, topics, is_whole, rolling, .. }) => {
                 let flag = if *rolling { " --rolling" } else { "" };
                 let topics = (!is_whole).then(|| Vec::from_iter(topics.iter().map(|topic| topic.as_str())));
                 (

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::{ClusterName, RouteName};
 use common::plural::listed;
 
-use super::switch::SwitchCommand;
 use crate::state::queries::rolling::RollingRole;
 use crate::state::rows::{GROUPS_AT_TARGET_MAX, HomeCause, State};
+use crate::state::types::command::SwitchCommand;
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
 

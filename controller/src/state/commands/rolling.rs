@@ -18,10 +18,10 @@ use common::offsets::StartPosition;
 use common::origin_tag::OriginTag;
 use common::plural::counted;
 
-use super::switch::SwitchCommand;
 use crate::state::queries::direction::Direction;
 use crate::state::queries::rolling::RollingRole;
 use crate::state::rows::{Rolling, State, Topic};
+use crate::state::types::command::SwitchCommand;
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
 use crate::state::types::switch::SwitchPlan;

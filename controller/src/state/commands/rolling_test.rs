@@ -16,8 +16,8 @@ use crate::state::state_test::{
 };
 use crate::state::stored::{TARGETS, decode_commands, encode_commands, format_of};
 use crate::state::{
-    Command, Effect, NotedCheckpoint, PartitionRow, Rejection, RollingRole, State, Step, SwitchChange, SwitchPlan,
-    Topic,
+    Command, Effect, NotedCheckpoint, PartitionRow, Rejection, RollingRole, State, Step, SwitchChange, SwitchCommand,
+    SwitchPlan, Topic,
 };
 
 pub(super) const FORWARD: u8 = 0;
@@ -114,7 +114,7 @@ impl<'a> TestSwitch<'a> {
         let back = route(1 - self.from);
         let new = RouteSettings::new(cluster("b").name, cluster("a").name, "back".into());
         let settings = state.routes().get(&back).map_or(new, |known| known.settings.clone());
-        Command::Switch {
+        Command::Switch(SwitchCommand {
             route: route(self.from),
             back,
             settings: RouteSettings { way_back_of: Some(route(self.from)), ..settings },
@@ -126,7 +126,7 @@ impl<'a> TestSwitch<'a> {
             rolling: self.is_rolling,
             staying_groups: self.staying.iter().copied().map(String::from).collect(),
             returning_groups: self.returning.iter().copied().map(String::from).collect(),
-        }
+        })
     }
 
     #[track_caller]

@@ -8,28 +8,13 @@
 //!
 //! For a topic of a rolling switch (`rolling.rs`), the reverse route runs already, and keeps its offsets and facts.
 
-use std::collections::BTreeSet;
-
 use common::config::RouteSettings;
 use common::ids::{RouteName, TopicName};
 
 use crate::state::rows::State;
+use crate::state::types::command::SwitchCommand;
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
-
-/// The fields of `Command::Switch`.
-pub(super) struct SwitchCommand {
-    pub route: RouteName,
-    pub back: RouteName,
-    pub settings: RouteSettings,
-    pub topics: BTreeSet<TopicName>,
-    pub named: BTreeSet<TopicName>,
-    pub is_whole: bool,
-    pub paused: BTreeSet<TopicName>,
-    pub left_out: BTreeSet<TopicName>,
-    pub staying_groups: BTreeSet<String>,
-    pub returning_groups: BTreeSet<String>,
-}
 
 impl State {
     pub(super) fn switch(&mut self, stamp: &Stamp, command: &SwitchCommand) -> Result<Effect, Rejection> {

@@ -18,8 +18,8 @@ use common::ids::{Revision, RouteName, TopicName};
 use common::lag::Lag;
 use common::plural::counted_with;
 
-use super::switch::SwitchCommand;
 use crate::state::rows::{State, Switch, SwitchPause};
+use crate::state::types::command::SwitchCommand;
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
 use crate::state::types::switch::{Cutover, SwitchChange, SwitchPlan};

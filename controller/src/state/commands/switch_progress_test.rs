@@ -6,7 +6,7 @@ use common::offsets::NextOffset;
 
 use super::checkpoints_test::{checkpoint, copying_fleet, note};
 use crate::state::state_test::{cluster, done, id, ready, refused, resume, route, topic, try_do};
-use crate::state::{Command, Cutover, Rejection, State, Switch, SwitchChange, SwitchPlan};
+use crate::state::{Command, Cutover, Rejection, State, Switch, SwitchChange, SwitchCommand, SwitchPlan};
 
 fn start(topics: &[u8]) -> Command {
     let topics = topics.iter().copied().map(topic).collect();
@@ -80,7 +80,7 @@ fn the_first_cutover_is_final_and_tells_the_loss() {
     let named = BTreeSet::new();
     done(
         &mut state,
-        Command::Switch {
+        Command::Switch(SwitchCommand {
             route: route(0),
             back: route(1),
             settings,
@@ -92,7 +92,7 @@ fn the_first_cutover_is_final_and_tells_the_loss() {
             rolling: false,
             staying_groups: [].into(),
             returning_groups: [].into(),
-        },
+        }),
     );
     assert_eq!(switches(&state), []);
     assert_eq!(refused(&mut state, note(300)), Rejection::StaleCheckpoint(id(0)));

@@ -1,7 +1,7 @@
 use common::config::RouteSettings;
 
 use crate::state::state_test::{cluster, done, fleet, ready, route, settings, topic, try_do};
-use crate::state::{Command, State};
+use crate::state::{Command, State, SwitchCommand};
 
 fn settings_of(number: u8) -> RouteSettings {
     match number {
@@ -14,7 +14,7 @@ fn settings_of(number: u8) -> RouteSettings {
 fn switch(from: u8) -> Command {
     let (topics, back) = ([topic(0)], 1 - from);
     let (named, topics) = (topics.clone().into(), topics.into());
-    Command::Switch {
+    Command::Switch(SwitchCommand {
         route: route(from),
         back: route(back),
         settings: settings_of(back),
@@ -26,7 +26,7 @@ fn switch(from: u8) -> Command {
         rolling: false,
         staying_groups: [].into(),
         returning_groups: [].into(),
-    }
+    })
 }
 
 fn pause(state: &mut State, on: u8) {

@@ -258,29 +258,7 @@ pub enum Command {
         topic: TopicName,
     },
     /// Hands topics over to the route in the opposite direction, which is added if it is missing. Its first offsets are stored already.
-    Switch {
-        route: RouteName,
-        back: RouteName,
-        /// Those of `back` from now on.
-        settings: RouteSettings,
-        /// Source topics of `route`, and those of them that the patterns of `back` do not bring back.
-        topics: BTreeSet<TopicName>,
-        named: BTreeSet<TopicName>,
-        /// Whether `route` also stops looking for new topics.
-        is_whole: bool,
-        /// Those of `topics` that `back` gets paused, because other routes write their target topics.
-        paused: BTreeSet<TopicName>,
-        /// The target's own topics, which the patterns of `back` must not select.
-        left_out: BTreeSet<TopicName>,
-        /// Starts a rolling switch of `topics` instead: `route` is resumed, and no home changes. With `is_whole`, new
-        /// topics can join it. The checkpoints of `route` must have the producer ids with which it continues.
-        rolling: bool,
-        /// The groups of `topics` whose home stays the source of `route`.
-        staying_groups: BTreeSet<String>,
-        /// The groups of `topics` that are in `groups_at_target` of `back`. They follow the switch unless they stay.
-        /// Without them, the table could not tell them from the groups of the other topics of `back`.
-        returning_groups: BTreeSet<String>,
-    },
+    Switch(SwitchCommand),
     /// Lets the other route of a whole rolling switch copy a new source topic of this route, from the earliest offset.
     /// See `State::can_join_rolling`.
     JoinRolling {
@@ -339,6 +317,31 @@ pub enum Command {
         route: RouteName,
         action: StrandedAction,
     },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SwitchCommand {
+    pub route: RouteName,
+    pub back: RouteName,
+    /// Those of `back` from now on.
+    pub settings: RouteSettings,
+    /// Source topics of `route`, and those of them that the patterns of `back` do not bring back.
+    pub topics: BTreeSet<TopicName>,
+    pub named: BTreeSet<TopicName>,
+    /// Whether `route` also stops looking for new topics.
+    pub is_whole: bool,
+    /// Those of `topics` that `back` gets paused, because other routes write their target topics.
+    pub paused: BTreeSet<TopicName>,
+    /// The target's own topics, which the patterns of `back` must not select.
+    pub left_out: BTreeSet<TopicName>,
+    /// Starts a rolling switch of `topics` instead: `route` is resumed, and no home changes. With `is_whole`, new
+    /// topics can join it. The checkpoints of `route` must have the producer ids with which it continues.
+    pub rolling: bool,
+    /// The groups of `topics` whose home stays the source of `route`.
+    pub staying_groups: BTreeSet<String>,
+    /// The groups of `topics` that are in `groups_at_target` of `back`. They follow the switch unless they stay.
+    /// Without them, the table could not tell them from the groups of the other topics of `back`.
+    pub returning_groups: BTreeSet<String>,
 }
 
 impl Command {

@@ -14,12 +14,12 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::{own_topics, schemas};
 use crate::leader::LeaderHandle;
-use crate::state::{Command, State, SwitchPlan};
+use crate::state::{Command, State, SwitchCommand, SwitchPlan};
 use crate::switch::{Observation, OwnTopics, reverse};
 
 /// The reverse route's start offsets must be committed before `command` is proposed.
 pub struct Handover {
-    pub command: Command,
+    pub command: SwitchCommand,
     pub notes: Vec<String>,
     /// The source and the settings of the reverse route.
     pub source: ClusterConfig,
@@ -31,28 +31,26 @@ pub struct Handover {
 impl Handover {
     /// Lets the route continue, and starts the reverse route for only these source topics.
     pub fn start_rolling(&mut self, selected: &BTreeSet<TopicName>) {
-        let Command::Switch { rolling, topics, named, .. } = &mut self.command else { return };
-        *rolling = true;
-        topics.retain(|topic| selected.contains(topic));
-        named.retain(|topic| selected.contains(topic));
+        self.command.rolling = true;
+        self.command.topics.retain(|topic| selected.contains(topic));
+        self.command.named.retain(|topic| selected.contains(topic));
         self.topics.retain(|topic, _| selected.contains(topic));
     }
 
     /// Makes the target the home of the switch's groups, except for those that stay.
     pub fn move_groups(&mut self, state: &State, observed: &Observation, plan: &SwitchPlan) {
-        let Command::Switch { staying_groups, returning_groups, .. } = &mut self.command else { return };
         if !plan.now && state.keeps_target_state() {
-            *staying_groups = observed.staying_groups();
+            self.command.staying_groups = observed.staying_groups();
         }
         if let Some(back) = state.routes().get(&plan.back) {
             let returning = observed.group_names().filter(|group| back.groups_at_target.contains_key(*group));
-            *returning_groups = returning.cloned().collect();
+            self.command.returning_groups = returning.cloned().collect();
         }
     }
 
     /// Keeps the reverse route from copying into these source topics, whose target topics have further writers.
     pub fn start_paused(&mut self, topics: BTreeSet<TopicName>) {
-        let Command::Switch { back, paused, .. } = &mut self.command else { return };
+        let back = &self.command.back;
         let copies: Vec<&TopicName> = topics.iter().filter_map(|topic| self.topics.get(topic)).collect();
         let Some(first) = copies.first() else { return };
         self.notes.push(format!(
@@ -62,7 +60,7 @@ impl Handover {
             listed(&copies),
             command!("replisome topic resume --route {} {}", back, first)
         ));
-        *paused = topics;
+        self.command.paused = topics;
     }
 }
 
@@ -83,7 +81,7 @@ pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1:
     let handover = prepare(api, &route, &topics, proposed, own).await?;
     check_released(&api.leading().await?.handle.state(), &route, &handover)?;
     route_start::at_ends(api, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
-    api.change(context, handover.command, handover.notes).await
+    api.change(context, Command::Switch(handover.command), handover.notes).await
 }
 
 /// `named` is empty for the whole route. `proposed` is the reverse route, in case it does not exist.
@@ -91,12 +89,15 @@ pub async fn prepare(
     api: &Api,
     route: &RouteName,
     named: &BTreeSet<TopicName>,
-    proposed: v1::AddRouteRequest,
+    mut proposed: v1::AddRouteRequest,
     own_topics: BTreeSet<TopicName>,
 ) -> Result<Handover, ApiError> {
     let back: RouteName = parse::name(&proposed.name)?;
     let is_whole = named.is_empty();
     let leading = api.confirmed().await?;
+    if has_synced_all_groups(&leading.handle.state(), &back) {
+        proposed.groups.clear();
+    }
     let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
     let (mut settings, mut notes) = match known {
         Some((mut known, is_paused)) => {
@@ -145,7 +146,7 @@ pub async fn prepare(
         let was_selected = state.topics().get(&(back.clone(), copy.clone())).is_some_and(|row| !row.by_name);
         (was_selected || topic == copy && settings.rename.is_none()) && matcher.matches(copy)
     };
-    let command = Command::Switch {
+    let command = SwitchCommand {
         named: topics.iter().filter(|(topic, copy)| !is_found(topic, copy)).map(|(topic, _)| topic.clone()).collect(),
         topics: topics.keys().cloned().collect(),
         route: route.clone(),
@@ -160,6 +161,13 @@ pub async fn prepare(
     };
     topics.retain(|topic, _| state.rolling_role(route, topic).is_none());
     Ok(Handover { command, notes, source: lookup::cluster(&state, &settings.source)?, settings, topics })
+}
+
+/// Whether it is the forward route of a rolling switch, without switched topics. The patterns of the other route are then
+/// only a copy from the start, and a cancel must not bring back one that was removed since.
+fn has_synced_all_groups(state: &State, route: &RouteName) -> bool {
+    state.routes().get(route).is_some_and(|route| route.rolling.is_some())
+        && state.topics_of(route).all(|(_, topic)| !topic.switched)
 }
 
 fn workers_that_assume_schemas(handle: &LeaderHandle, pool: &PoolName) -> Vec<WorkerId> {

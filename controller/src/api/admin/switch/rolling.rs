@@ -25,7 +25,7 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::api::checks::{own_topics, rolling_start};
 use crate::leader::LeaderHandle;
-use crate::state::{State, SwitchChange};
+use crate::state::{Command, State, SwitchChange};
 use crate::switch::rolling::{Selection, copying_topics};
 use crate::switch::{Listing, Observation, obstacle_by, reverse};
 
@@ -117,7 +117,8 @@ impl Execution<'_> {
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
             return Ok(Progress::Paused(Some(why)));
         }
-        let reply = self.api.change(self.request.context.clone(), handover.command, handover.notes).await?;
+        let reply =
+            self.api.change(self.request.context.clone(), Command::Switch(handover.command), handover.notes).await?;
         Ok(Progress::Started { notes: reply.notes })
     }
 }

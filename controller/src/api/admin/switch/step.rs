@@ -210,7 +210,8 @@ impl Execution<'_> {
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));
         }
-        let reply = self.api.change(self.request.context.clone(), handover.command, handover.notes).await?;
+        let reply =
+            self.api.change(self.request.context.clone(), Command::Switch(handover.command), handover.notes).await?;
         Ok(v1::AdvanceSwitchReply {
             notes: reply.notes,
             ..self.work.machine.report(SwitchState::Done, None, plan, observed)

@@ -12,7 +12,7 @@ use crate::state::stored::frozen::Item;
 use crate::state::types::checkpoint::{NotedCheckpoint, NotedSource};
 use crate::state::types::command::{
     ClaimBegin, ClaimEnd, ClaimOutcome, Command, Envelope, Exchange, Finding, Given, Move, NotedOffset, PartitionFacts,
-    Release, Step, TopicReport,
+    Release, Step, SwitchCommand, TopicReport,
 };
 use crate::state::types::event::NewEvent;
 use crate::state::types::format::Unreadable;
@@ -31,6 +31,9 @@ messages! {
     NotedCheckpoint as NotedCheckpoint { partition, epoch, checkpoint, stored };
     NotedSource as NotedSource { route, seen };
     Cutover as Cutover { partition, start_offset, checkpoint };
+    SwitchCommand as Switch {
+        route, back, settings, topics, named, is_whole, paused, left_out, rolling, staying_groups, returning_groups,
+    };
 }
 
 choices! {
@@ -38,7 +41,7 @@ choices! {
     flags { BeginLeadership, Freeze, Unfreeze }
     values {
         AddCluster, ReportTopics, Moves, Exchange, Released, BeginClaims, EndClaims, NoteOffsets, RecordEvents,
-        NoteCheckpoints, NoteSources,
+        NoteCheckpoints, NoteSources, Switch,
     }
     fields {
         RemoveCluster as RemoveCluster { cluster },
@@ -75,9 +78,6 @@ choices! {
         ForgetStarts as ForgetStarts { route, topic },
         ForgetTopic as ForgetTopic { route, topic },
         Stranded as Stranded { route, action },
-        Switch as Switch {
-            route, back, settings, topics, named, is_whole, paused, left_out, rolling, staying_groups, returning_groups,
-        },
         JoinRolling as JoinRolling { route, topic },
         MoveGroups as MoveGroups { routes, groups, to },
         EnableFormat as EnableFormat { format },
