@@ -87,6 +87,8 @@ impl Jars {
         let file = directory.join(format!("{class}.java"));
         fs::write(&file, source).expect("write the Java source");
         let mut javac = Command::new("javac");
+        // Log4j has annotation processors, which would run for each program.
+        javac.arg("-proc:none").args(SHORT_LIVED.map(|flag| format!("-J{flag}")));
         javac.arg("-cp").arg(self.directory().join("*")).arg("-d").arg(directory).arg(file);
         let output = javac.output().expect("run javac (is a JDK installed?)");
         assert!(output.status.success(), "javac failed:\n{}", String::from_utf8_lossy(&output.stderr));

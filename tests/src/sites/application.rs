@@ -71,6 +71,10 @@ impl Sites {
         let partitions = self.admin(side).partitions(&name);
         let journal = self.journal.clone();
         let topic = topic.to_owned();
+        if client == Client::Java {
+            // On a busy machine, the compiler can use up the wait for the first record.
+            LazyLock::force(&LINE_PRODUCER);
+        }
         let producer = Application::spawn(format!("producer of {topic} at {side}"), move |shared| {
             let mut send = client.connect(&bootstrap, name, partitions);
             while !shared.must_stop.load(Ordering::Relaxed) {
