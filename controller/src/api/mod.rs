@@ -25,6 +25,8 @@ pub(crate) mod base;
 pub(crate) mod checks;
 #[cfg(test)]
 mod controllers_test;
+#[cfg(test)]
+mod deprecated_test;
 pub(crate) mod figures;
 #[cfg(test)]
 mod figures_test;

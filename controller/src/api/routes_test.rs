@@ -35,6 +35,7 @@ async fn settled(served: &Served, route: &str, topic: &str, waits: bool) -> Stri
 }
 
 /// Route `r` has copied ten records of each topic and was switched while its source was lost.
+#[expect(deprecated, reason = "it switches like an older client")]
 async fn switched(topics: &[&str]) -> Served {
     let served = with_clusters().await;
     let (mut admin, include) = (served.admin().await, vec![".*".to_owned()]);

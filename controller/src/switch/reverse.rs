@@ -33,6 +33,7 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
     let options =
         RouteOptions { shorter_retention: Vec::new(), replication_factor: ReplicationFactor::Auto, ..options };
     let options = with_reversed_schemas(options, &listing.topics);
+    #[expect(deprecated, reason = "the field is deprecated only for clients")]
     let mut request = v1::AddRouteRequest {
         name: plan.back.to_string(),
         way_back_of: route.name,

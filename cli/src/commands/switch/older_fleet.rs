@@ -155,6 +155,7 @@ async fn hand_over(fleet: &Fleet, selected: &Selected, listing: &Listing) -> Res
     }
     let topics = listing.moving_topics(plan).filter(|_| !plan.is_whole()).map(|topic| topic.topic.clone()).collect();
     let request = SwitchRouteRequest { context: None, name: route.name.clone(), topics, back: Some(reverse) };
+    #[expect(deprecated, reason = "this fleet refuses `StartSwitch`")]
     let call = async |mut admin: Admin, context| {
         admin.switch_route(SwitchRouteRequest { context: Some(context), ..request.clone() }).await
     };

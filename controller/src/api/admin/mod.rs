@@ -5,6 +5,7 @@ mod backup;
 mod cluster_check;
 pub(super) mod clusters;
 pub(super) mod controllers;
+mod deprecated;
 mod engines;
 mod events;
 mod failover_loss;

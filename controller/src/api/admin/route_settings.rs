@@ -27,6 +27,7 @@ pub fn added(route: &RouteName, fleet: &FleetId, asked: v1::AddRouteRequest) -> 
     check_delivery(asked.delivery)?;
     let group = format!("replisome.{fleet}.{route}");
     let defaults = RouteSettings::new(parse::name(&asked.source)?, parse::name(&asked.target)?, group);
+    let way_back_of = switched_route(&asked)?;
     let settings = RouteSettings {
         pool: parse::filter(&asked.pool)?.unwrap_or_default(),
         filter: NameFilter { include: asked.include, exclude: asked.exclude },
@@ -35,14 +36,21 @@ pub fn added(route: &RouteName, fleet: &FleetId, asked: v1::AddRouteRequest) -> 
         accept_foreign_offsets: asked.accept_foreign_offsets,
         groups: groups(asked.groups, asked.exclude_groups)?,
         rename: rename(asked.rename),
-        way_back_of: parse::filter(&asked.way_back_of)?,
+        way_back_of,
         ..defaults
     };
     checked(with_options(settings, asked.options.unwrap_or_default())?)
 }
 
+/// The route whose reverse route the request adds.
+#[expect(deprecated, reason = "older clients set the field, and so does the leader for its own switches")]
+pub fn switched_route(request: &v1::AddRouteRequest) -> Result<Option<RouteName>, ApiError> {
+    parse::filter(&request.way_back_of)
+}
+
 /// Refuses to add a route that exists, if the request gives another setting than the route has. What it does not give matches.
 pub fn check_repeated(route: &RouteName, known: &RouteSettings, asked: v1::AddRouteRequest) -> Result<(), ApiError> {
+    let way_back_of = switched_route(&asked)?;
     let given = |patterns: Vec<String>| (!patterns.is_empty()).then_some(v1::TopicPatterns { patterns });
     let update = v1::UpdateRouteRequest {
         include: given(asked.include),
@@ -65,7 +73,7 @@ pub fn check_repeated(route: &RouteName, known: &RouteSettings, asked: v1::AddRo
             Wanted::Auto => known.engine,
             Wanted::Only(engine) => engine,
         },
-        way_back_of: parse::filter(&asked.way_back_of)?.or_else(|| known.way_back_of.clone()),
+        way_back_of: way_back_of.or_else(|| known.way_back_of.clone()),
         ..updated(route, known, update)?
     };
     let differences = flags(known).into_iter().zip(flags(&wanted)).filter(|(known, wanted)| known != wanted);

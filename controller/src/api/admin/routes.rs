@@ -17,7 +17,8 @@ use super::pauses::Pauses;
 use super::route_conflicts::{self, Topics};
 use super::same_cluster::{self, Comparison};
 use super::{
-    failover_loss, groups, path_change, record_options, rolling_limits, route_recover, route_settings, route_start,
+    deprecated, failover_loss, groups, path_change, record_options, rolling_limits, route_recover, route_settings,
+    route_start,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
@@ -73,7 +74,10 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     }
     // An older CLI adds the reverse route during a failover, which must not wait for the lost cluster.
     let may_get_markers = settings.options.keeps_offsets() && settings.way_back_of.is_none();
-    let mut reply = path_change::propose(api, context, command, notes).await?;
+    let mut reply = path_change::propose(api, context.clone(), command, notes).await?;
+    if let Some(switched) = &settings.way_back_of {
+        deprecated::record_warning(api, context, "way_back_of in AddRoute", switched).await;
+    }
     if may_get_markers {
         reply.notes.extend(marker_check::notes(api, &route, received_at).await);
     }
@@ -115,7 +119,7 @@ pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequ
         let state = leading.handle.state();
         // Storing it would end the way back to an earlier release, which is the operator's decision.
         let mut has_target_defaults = state.enabled_format() >= TARGETS;
-        let switched = parse::filter::<RouteName>(&asked.way_back_of)?.and_then(|name| state.routes().get(&name));
+        let switched = route_settings::switched_route(&asked)?.and_then(|name| state.routes().get(&name));
         if let Some(switched) = switched {
             reverse::inherit_schemas(&mut asked, &switched.settings.options);
             has_target_defaults = switched.settings.has_target_defaults;

@@ -9,7 +9,7 @@ use common::plural::listed;
 use common::route_options::{Offsets, RouteOptions, Schemas};
 use proto::{Malformed, v1};
 
-use crate::api::admin::{record_options, route_settings, route_start, routes};
+use crate::api::admin::{deprecated, record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::{own_topics, schemas};
@@ -64,7 +64,7 @@ impl Handover {
     }
 }
 
-/// `SwitchRoute`: its caller has checked that everything is copied.
+/// The deprecated `SwitchRoute`: its caller has checked that everything is copied.
 pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let context = parse::asked(request.context)?;
     // The start offsets must not be committed again when the reverse route runs.
@@ -81,7 +81,9 @@ pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1:
     let handover = prepare(api, &route, &topics, proposed, own).await?;
     check_released(&api.leading().await?.handle.state(), &route, &handover)?;
     route_start::at_ends(api, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
-    api.change(context, Command::Switch(handover.command), handover.notes).await
+    let reply = api.change(context.clone(), Command::Switch(handover.command), handover.notes).await?;
+    deprecated::record_warning(api, context, "SwitchRoute", &route).await;
+    Ok(reply)
 }
 
 /// `named` is empty for the whole route. `proposed` is the reverse route, in case it does not exist.
@@ -114,6 +116,7 @@ pub async fn prepare(
         None => {
             route_start::wait_for_deletion(api, &back).await?;
             let note = reverse::note_on_patterns(&proposed).filter(|_| is_whole);
+            #[expect(deprecated, reason = "the field is deprecated only for clients")]
             let request = v1::AddRouteRequest { way_back_of: route.to_string(), ..proposed };
             let routes::NewRoute { settings, mut notes, .. } = routes::check_new(api, &back, request).await?;
             if api.probes.has_lost_cluster() {
