@@ -21,7 +21,8 @@ pub fn read(path: impl AsRef<Path>, mib_max: u64) -> io::Result<Vec<u8>> {
 
 /// The same for a stream, such as standard input.
 pub fn read_from(stream: impl Read, mib_max: u64) -> io::Result<Vec<u8>> {
-    let (mut bytes, bytes_max) = (Vec::new(), mib_max << 20);
+    let mut bytes = Vec::new();
+    let bytes_max = mib_max << 20;
     if stream.take(bytes_max + 1).read_to_end(&mut bytes)? as u64 > bytes_max {
         return Err(io::Error::new(
             ErrorKind::FileTooLarge,

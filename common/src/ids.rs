@@ -377,7 +377,8 @@ mod tests {
 
     #[test]
     fn sessions_survive_their_text_form_and_keep_their_order() {
-        let (older, newer) = (SessionId::from_number(5), SessionId::from_number(6));
+        let older = SessionId::from_number(5);
+        let newer = SessionId::from_number(6);
         assert!(older < newer);
         assert_eq!(newer.to_string().parse::<SessionId>().expect("own text"), newer);
     }

@@ -49,7 +49,8 @@ pub struct Collector(u64);
 impl Scrape {
     /// The series of all collectors.
     pub fn collect() -> Self {
-        let (all, mut scrape) = (Vec::from_iter(collectors().values().cloned()), Self::default());
+        let all = Vec::from_iter(collectors().values().cloned());
+        let mut scrape = Self::default();
         all.iter().for_each(|collect| collect(&mut scrape));
         scrape
     }

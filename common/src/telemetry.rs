@@ -44,7 +44,9 @@ impl<'writer> FormatFields<'writer> for TextFields {
     fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> fmt::Result {
         let mut text = String::new();
         DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
-        let (text, mut line, mut below) = (printable::line(&text), Vec::new(), String::new());
+        let text = printable::line(&text);
+        let mut line = Vec::new();
+        let mut below = String::new();
         for part in shell::parts(&text) {
             match part {
                 Part::Prose(prose) => line.push(prose),

@@ -141,7 +141,8 @@ impl Pattern {
         if let Some(pattern) = compiled().get(text).and_then(Weak::upgrade) {
             return Ok(pattern);
         }
-        let (pattern, mut compiled) = (Arc::new(Self::new(text)?), compiled());
+        let pattern = Arc::new(Self::new(text)?);
+        let mut compiled = compiled();
         compiled.retain(|_, pattern| pattern.strong_count() > 0);
         let known = compiled.entry(text.to_owned()).or_insert_with(|| Arc::downgrade(&pattern));
         Ok(known.upgrade().unwrap_or(pattern))

@@ -108,7 +108,8 @@ impl From<leader_message::Message> for v1::LeaderMessage {
 fn split<T: Parted>(mut whole: T) -> Vec<T> {
     let items = std::mem::take(whole.items());
     let mut room = PART_BYTES.saturating_sub(whole.encoded_len());
-    let (mut parts, mut part) = (Vec::new(), whole);
+    let mut parts = Vec::new();
+    let mut part = whole;
     for item in items {
         let size = item.encoded_len() + ITEM_HEAD_BYTES;
         if size > room && !part.items().is_empty() {
@@ -204,7 +205,8 @@ mod tests {
             let least = whole.encoded_len().div_ceil(PART_BYTES);
             assert!((least..=least + least / 8 + 1).contains(&parts.len()), "{grants}: {} parts", parts.len());
             let heartbeat = v1::LeaderMessage::from(leader_message::Message::Renewed(v1::Renewed::default()));
-            let (mut joined, last) = (Parts::<v1::Snapshot>::default(), parts.len() - 1);
+            let mut joined = Parts::<v1::Snapshot>::default();
+            let last = parts.len() - 1;
             for (number, part) in parts.into_iter().enumerate() {
                 assert_eq!(joined.join(heartbeat.clone()).unwrap(), Some(heartbeat.clone()));
                 assert_eq!(joined.join(part).unwrap(), (number == last).then(|| whole.clone()));

@@ -66,10 +66,12 @@ impl Metrics {
         });
         leading.onsets.lock().update(&mut conditions, &observed, now_ms());
 
-        let (handle, mut routes) = (&leading.handle, BTreeMap::<RouteName, Sum>::new());
+        let handle = &leading.handle;
+        let mut routes = BTreeMap::<RouteName, Sum>::new();
         topics.iter().for_each(|((route, _), sum)| routes.entry(route.clone()).or_default().add(*sum));
         let mut lags: BTreeMap<_, _> = topics.into_iter().map(|(topic, sum)| (topic, sum.lag)).collect();
-        let (mut looked, state) = (handle.groups(), handle.state());
+        let mut looked = handle.groups();
+        let state = handle.state();
         for (route, _) in state.routes().iter().filter(|(_, route)| !route.switched) {
             let (new, _) = handle.new_topics(&state, route);
             lags.extend(new.into_iter().map(|(topic, lag)| ((route.clone(), topic), lag)));

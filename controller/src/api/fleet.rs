@@ -78,7 +78,8 @@ async fn serve(api: Api, leading: Leadership, up: Checked, down: ToWorker) {
 async fn pump(leading: &Leadership, mut worker: Checked, down: &ToWorker) -> Result<(), ApiError> {
     let closed = |_| ApiError::NotLeading("the leader closed the connection".into());
     let mut link: LeaderLink = leading.dialer.dial().await.map_err(closed)?;
-    let (mut inventory, mut parts) = (Parts::<v1::Inventory>::default(), Vec::new().into_iter());
+    let mut inventory = Parts::<v1::Inventory>::default();
+    let mut parts = Vec::new().into_iter();
     let mut room = None;
     let mut is_heard = true;
     loop {

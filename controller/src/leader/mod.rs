@@ -98,7 +98,8 @@ impl Leader {
             info!(revision = %outcome.revision, "leadership begins");
         }
         context.registry.align(context.log.read().sessions().keys(), Instant::now() + config.lease);
-        let (handle, kafka) = (LeaderHandle::new(context.clone()), KafkaThreads::new(clusters.clone()));
+        let handle = LeaderHandle::new(context.clone());
+        let kafka = KafkaThreads::new(clusters.clone());
         let mut tasks = Tasks::default();
         tasks.spawn(sessions::serve::accept(context.clone(), handle.observations.clone(), net));
         tasks.spawn(sessions::leases::watch(context.clone()));

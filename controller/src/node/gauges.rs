@@ -39,13 +39,15 @@ pub(super) async fn publish(raft: RaftNode, current_leader: CurrentLeader, api: 
 }
 
 async fn of_controller(raft: &RaftNode, current_leader: &CurrentLeader) -> Infallible {
-    let (log, status) = (raft.log(), raft.status());
+    let log = raft.log();
+    let status = raft.status();
     loop {
         let (revision, epoch) = {
             let state = log.read();
             (state.revision().0, state.controller_epoch().0)
         };
-        let ((term, applied), handle) = (raft.position(), current_leader.leading().map(|leading| leading.handle));
+        let (term, applied) = raft.position();
+        let handle = current_leader.leading().map(|leading| leading.handle);
         gauge!(TERM).set(term as f64);
         gauge!(APPLIED).set(applied as f64);
         gauge!(REVISION).set(revision as f64);

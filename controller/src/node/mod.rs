@@ -144,14 +144,16 @@ impl<I: Incoming> Node<I> {
         shutdown: CancellationToken,
     ) -> Result<(), RunError> {
         let Self { incoming, raft, current_leader, clusters, leader } = self;
-        let (id, stop) = (raft.id(), CancellationToken::new());
+        let id = raft.id();
+        let stop = CancellationToken::new();
         let api = Api::new(id, raft.clone(), current_leader.clone(), clusters.clone());
         let (health, health_service) = tonic_health::server::health_reporter();
         let services = (raft.clone(), api.clone());
         let mut serving = tokio::spawn(server::serve(services, health_service, leader.lease, incoming, stop.clone()));
         let mut background = JoinSet::new();
         let run_raft = {
-            let (raft, stop) = (raft.clone(), stop.clone());
+            let raft = raft.clone();
+            let stop = stop.clone();
             async move { raft.run(stop).await }
         };
         background.spawn_on(run_raft, raft.runtime());

@@ -21,7 +21,8 @@ pub async fn report(
     readiness: &watch::Sender<Option<String>>,
     health: &HealthReporter,
 ) -> Infallible {
-    let (mut status, mut leaders) = (raft.status(), current_leader.changes());
+    let mut status = raft.status();
+    let mut leaders = current_leader.changes();
     loop {
         let now = status.borrow_and_update().clone();
         let is_leading = leaders.borrow_and_update().is_some();

@@ -92,8 +92,10 @@ impl PlanInput {
         };
         let sessions = live.map(|(id, session)| (*id, attendance(*id, session))).collect();
         let candidate = |(id, slot, topic): (&RoutePartition, &PartitionRow, &Topic)| {
-            let (partition, desired) = (id.clone(), state.desired_state_in(topic, id));
-            let (epoch, place) = (slot.epoch, place(slot.life, lost));
+            let partition = id.clone();
+            let desired = state.desired_state_in(topic, id);
+            let epoch = slot.epoch;
+            let place = place(slot.life, lost);
             let destination = slot.destination.as_ref().map(|sent| (sent.session, sent.cause));
             let pin = state.pinned_session(id, slot);
             Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None }

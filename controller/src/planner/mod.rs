@@ -206,7 +206,8 @@ impl Plan {
     }
 
     fn push(&mut self, candidate: &Candidate, step: Step, cause: Cause) {
-        let (partition, planned_on) = (candidate.partition.clone(), candidate.epoch);
+        let partition = candidate.partition.clone();
+        let planned_on = candidate.epoch;
         self.moves.push(Move { partition, planned_on, step, cause });
     }
 

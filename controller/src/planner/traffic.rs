@@ -89,7 +89,8 @@ pub fn even_out(traffic: &Traffic) -> LoadPlan {
     if !hands.iter().any(|hand| share.is_exceeded(hand, begins)) {
         return LoadPlan::default();
     }
-    let (mut exchanges, mut budget) = (Vec::new(), traffic.budget);
+    let mut exchanges = Vec::new();
+    let mut budget = traffic.budget;
     while let Some((from, to, gives, gets)) = next(&mut hands, share, budget) {
         exchanges.push(exchange(&traffic.flows, &mut hands, (from, to, gives, gets)));
         budget -= 1 + usize::from(gets.is_some());
@@ -129,7 +130,8 @@ impl Share {
 
     /// Whether a session exceeds this percentage of its share, and also `EXCESS_MIN`.
     fn is_exceeded(self, hand: &SessionLoad, percent: u128) -> bool {
-        let (own, weight) = (u128::from(hand.rate), u128::from(hand.weight.number()));
+        let own = u128::from(hand.rate);
+        let weight = u128::from(hand.weight.number());
         let is_ahead = own * self.weight * 100 > self.rate * weight * percent;
         is_ahead && own * self.weight > (self.rate + u128::from(EXCESS_MIN) * self.weight) * weight
     }
@@ -165,7 +167,8 @@ fn next(hands: &mut [SessionLoad], share: Share, budget: usize) -> Option<Swap> 
 
 /// The exchange that brings the loads of two sessions closest together.
 fn deal(from: &SessionLoad, to: &SessionLoad, budget: usize) -> Option<(Free, Option<Free>)> {
-    let (give, take) = (u128::from(from.weight.number()), u128::from(to.weight.number()));
+    let give = u128::from(from.weight.number());
+    let take = u128::from(to.weight.number());
     let ahead = (u128::from(from.rate) * take).checked_sub(u128::from(to.rate) * give)?;
     let wanted = u64::try_from(ahead / (give + take)).unwrap_or(u64::MAX);
     // If both sessions have the same weight, swapping their counts keeps counts as even as before.
@@ -199,7 +202,8 @@ fn is_worth_it(from: &SessionLoad, carried: u64) -> bool {
 /// Whether the greater of both loads falls by at least a quarter of the transferred rate. Otherwise the receiver would
 /// become about as busy as the giver is now.
 fn lowers(from: &SessionLoad, to: &SessionLoad, carried: u64) -> bool {
-    let (before, carried) = (u128::from(from.rate), u128::from(carried));
+    let before = u128::from(from.rate);
+    let carried = u128::from(carried);
     let after = u128::from(to.rate) + carried;
     4 * after * u128::from(from.weight.number()) <= (4 * before - carried) * u128::from(to.weight.number())
 }
@@ -211,7 +215,8 @@ fn exchange(flows: &[Flow], hands: &mut [SessionLoad], (from, to, gives, gets): 
         Given { partition: partition.clone(), planned_on: *epoch }
     };
     let rates = (hands[from].seen, hands[to].seen);
-    let (gives_it, gets_it) = (given(gives), gets.map(given));
+    let gives_it = given(gives);
+    let gets_it = gets.map(given);
     let carried = gives.0 - gets.map_or(0, |(quiet, _)| quiet);
     hands[from].free.remove(&gives);
     hands[from].rate -= carried;

@@ -18,7 +18,9 @@ pub(super) fn any_steps() -> impl Strategy<Value = Vec<(u8, u8, u8, u32)>> {
 
 /// Builds a command from small numbers. It may be invalid.
 pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Command {
-    let (r, t, s) = (route(a % 2), topic(b % 3), session(a % 5));
+    let r = route(a % 2);
+    let t = topic(b % 3);
+    let s = session(a % 5);
     let partition = RoutePartition { route: r.clone(), topic: t.clone(), partition: Partition(c % 4) };
     let slot = state.slots.get(&partition);
     let epoch = slot.map_or(Epoch(u64::from(b)), |slot| slot.epoch);

@@ -56,7 +56,8 @@ pub(super) fn assert_refuses(step: Step, text: &str) {
 
 #[test]
 fn each_record_and_each_commit_starts_the_quiet_time_again() {
-    let (mut switch, mut listing) = (Switch::new(false), listing(Lag::ZERO, vec![group("g", "synced", 50, 0)]));
+    let mut switch = Switch::new(false);
+    let mut listing = listing(Lag::ZERO, vec![group("g", "synced", 50, 0)]);
     assert_eq!(switch.at(0, Stage::Draining, &listing), Step::Stay(Obstacle::QuietLeftMs(6_000)));
     listing.partitions[0].next_offset = Some(51);
     assert_waits(switch.at(6, Stage::Draining, &listing), "still receive records or are being copied: a");
@@ -99,7 +100,8 @@ fn a_paused_switch_completes_only_when_the_source_confirms_it() {
 
 #[test]
 fn late_records_are_copied_unless_the_cutover_has_begun_or_an_operator_has_paused() {
-    let (mut switch, late) = (Switch::new(false), released(Lag::new(3, Basis::Current)));
+    let mut switch = Switch::new(false);
+    let late = released(Lag::new(3, Basis::Current));
     assert_eq!(switch.at(0, Stage::Paused, &late), Step::Drain);
     assert_refuses(switch.at(0, Stage::CutOver, &late), "since their pause: a");
     assert_refuses(switch.at(0, Stage::Draining, &late), "resume it first");
@@ -107,7 +109,8 @@ fn late_records_are_copied_unless_the_cutover_has_begun_or_an_operator_has_pause
 
 #[test]
 fn a_failover_needs_the_target_but_no_worker() {
-    let (mut switch, lost) = (Switch::new(true), listing(Lag::UNKNOWN, Vec::new()));
+    let mut switch = Switch::new(true);
+    let lost = listing(Lag::UNKNOWN, Vec::new());
     switch.target = CheckOutcome::Unknown;
     assert_refuses(switch.at(0, Stage::Draining, &lost), "--accept other-cluster");
     switch.target = CheckOutcome::Passed;

@@ -103,7 +103,8 @@ impl Origins {
         }
         self.0.iter().filter(|writer| writer.settings.target == *cluster).any(|writer| {
             writer.source_of(topic).is_some_and(|name| {
-                let (from, is_renamed) = (&writer.settings.source, is_renamed || name != *topic);
+                let from = &writer.settings.source;
+                let is_renamed = is_renamed || name != *topic;
                 is_renamed && from == origin || self.leads_to(origin, from, &name, is_renamed, seen)
             })
         })
@@ -131,7 +132,8 @@ pub fn is_named_after_target(route: &RouteSettings, topic: &TopicName) -> bool {
     let Some((start, end)) = route.rename.as_ref().and_then(|template| template.split_once(TOPIC)) else {
         return false;
     };
-    let (source, target) = (route.source.as_str(), route.target.as_str());
+    let source = route.source.as_str();
+    let target = route.target.as_str();
     let rest = topic.as_str().strip_prefix(&start.replace(source, target));
     (start.contains(source) || end.contains(source))
         && rest.is_some_and(|rest| rest.ends_with(&end.replace(source, target)))
@@ -182,7 +184,8 @@ mod tests {
 
     #[test]
     fn renamed_topics_do_not_return_in_any_direction() {
-        let (there, back) = (route("a", "b", "a.{topic}"), route("b", "a", "b.{topic}"));
+        let there = route("a", "b", "a.{topic}");
+        let back = route("b", "a", "b.{topic}");
         let both = origins(&[(&there, &[]), (&back, &[])]);
         assert!(both.returns(&back, &topic("a.x")) && both.returns(&there, &topic("b.x")));
         assert!(!both.returns(&back, &topic("x")) && !both.returns(&there, &topic("x")));
@@ -220,7 +223,8 @@ mod tests {
         assert!(all.returns(&ring[2], &topic("w.t")), "it comes from there");
         assert!(all.returns(&ring[0], &topic("w.t")), "it was renamed before, whatever the clusters are called");
         assert!(!all.returns(&ring[1], &topic("w.t")));
-        let (first, second) = (route("a", "b", "1.{topic}"), route("b", "c", "2.{topic}"));
+        let first = route("a", "b", "1.{topic}");
+        let second = route("b", "c", "2.{topic}");
         let all = origins(&[(&first, &[]), (&second, &[])]);
         assert!(all.returns(&first, &topic("2.1.x")) && !all.returns(&second, &topic("1.x")));
     }

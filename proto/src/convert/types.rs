@@ -37,7 +37,8 @@ impl TryFrom<v1::RoutePartition> for RoutePartition {
     type Error = Malformed;
 
     fn try_from(from: v1::RoutePartition) -> Result<Self, Malformed> {
-        let (route, topic) = (name("route", &from.route)?, name("topic", &from.topic)?);
+        let route = name("route", &from.route)?;
+        let topic = name("topic", &from.topic)?;
         Ok(Self { route, topic, partition: Partition(from.partition) })
     }
 }

@@ -19,7 +19,8 @@ pub async fn change_owner(api: &Api, asked: v1::MoveAssignmentRequest) -> Result
 
 /// Has a partition be with one worker whenever that takes work.
 pub async fn pin(api: &Api, asked: v1::PinAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
-    let (context, to) = (parse::asked(asked.context)?, parse::name::<WorkerId>(&asked.worker)?);
+    let context = parse::asked(asked.context)?;
+    let to = parse::name::<WorkerId>(&asked.worker)?;
     let command = Command::PinPartition { partition: named(asked.partition)?, to: to.clone() };
     let notes = {
         let leading = api.leading().await?;
@@ -45,8 +46,8 @@ fn named(partition: Option<v1::RoutePartition>) -> Result<RoutePartition, ApiErr
 
 /// Lists the assignment table.
 pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::ListAssignmentsReply, ApiError> {
-    let (route, topic): (Option<RouteName>, Option<TopicName>) =
-        (parse::filter(&asked.route)?, parse::filter(&asked.topic)?);
+    let route: Option<RouteName> = parse::filter(&asked.route)?;
+    let topic: Option<TopicName> = parse::filter(&asked.topic)?;
     let worker: Option<WorkerId> = parse::filter(&asked.worker)?;
     api.look(move |leading| {
         let observed = Observed::of(&leading.handle);
@@ -61,7 +62,9 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
             let owner = || state.sessions().get(&slot.life.owner()?.0).map(|session| &session.worker);
             worker.is_none() || worker.as_ref() == owner()
         };
-        let (mut assignments, mut page, pauses) = (Vec::new(), Page::new(asked.skip, asked.limit), Pauses::of(&state));
+        let mut assignments = Vec::new();
+        let mut page = Page::new(asked.skip, asked.limit);
+        let pauses = Pauses::of(&state);
         for ((its_route, name), its_topic) in state.topics() {
             let is_its_route = route.as_ref().is_none_or(|route| route == its_route);
             if is_its_route && topic.as_ref().is_none_or(|topic| topic == name) {
@@ -79,7 +82,9 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
 fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_>) -> v1::Assignment {
     let owner = row.slot.life.owner().map(|(session, _)| session);
     let worker = owner.and_then(|session| state.sessions().get(&session)).map(|session| session.worker.to_string());
-    let (lag, rate, progress) = (row.lag, observed.rate(&row), row.progress.as_ref());
+    let lag = row.lag;
+    let rate = observed.rate(&row);
+    let progress = row.progress.as_ref();
     let is_heard = owner.is_some_and(|owner| observed.is_heard(owner));
     let mut offsets = v1::Assignment::default();
     identical::describe(&row, &mut offsets);

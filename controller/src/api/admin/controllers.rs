@@ -47,15 +47,17 @@ fn row(view: ControllerView) -> v1::Controller {
 /// Executes the next step to add a controller.
 pub async fn add(api: &Api, asked: v1::AddControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
     let v1::AddControllerRequest { context, id, address } = asked;
-    let (asked, id) = (parse::asked(context)?, parse::node("id", id)?);
+    let context = parse::asked(context)?;
+    let id = parse::node("id", id)?;
     let address = parse::text("address", address)?;
     let leading = api.confirmed().await?;
     match api.raft.next_to_add(id, &address).await? {
-        Some(step) => advance(api, &leading, asked, &format!("controller {id} at {address} is added"), step).await,
+        Some(step) => advance(api, &leading, context, &format!("controller {id} at {address} is added"), step).await,
         None => {
             let state = leading.handle.state();
-            let change = state.change_of(asked.request);
-            let (revision, existed) = (change.unwrap_or(state.revision()).0, change.is_none());
+            let change = state.change_of(context.request);
+            let revision = change.unwrap_or(state.revision()).0;
+            let existed = change.is_none();
             Ok(done(v1::ChangeReply { revision, existed, notes: notes(api) }))
         }
     }
@@ -63,14 +65,15 @@ pub async fn add(api: &Api, asked: v1::AddControllerRequest) -> Result<v1::Contr
 
 /// Executes the next step to remove a controller.
 pub async fn remove(api: &Api, asked: v1::RemoveControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
-    let (asked, id) = (parse::asked(asked.context)?, parse::node("id", asked.id)?);
+    let context = parse::asked(asked.context)?;
+    let id = parse::node("id", asked.id)?;
     let leading = api.confirmed().await?;
     match (api.raft.next_to_remove(id).await?, api.raft.address_of(id)) {
         (Some(step), address) => {
             let goal = format!("controller {id} at {} is removed", address.unwrap_or_default());
-            advance(api, &leading, asked, &goal, step).await
+            advance(api, &leading, context, &goal, step).await
         }
-        (None, _) => match leading.handle.state().change_of(asked.request) {
+        (None, _) => match leading.handle.state().change_of(context.request) {
             Some(revision) => Ok(done(v1::ChangeReply { revision: revision.0, existed: false, notes: notes(api) })),
             None => Err(ApiError::NotFound(format!("there is no controller {id}"))),
         },
@@ -80,14 +83,14 @@ pub async fn remove(api: &Api, asked: v1::RemoveControllerRequest) -> Result<v1:
 async fn advance(
     api: &Api,
     leading: &Leadership,
-    asked: Asked,
+    context: Asked,
     goal: &str,
     step: MemberStep,
 ) -> Result<v1::ControllerChangeReply, ApiError> {
     let event = Command::RecordEvents(vec![NewEvent::new(EventKind::Admin, goal)]);
-    let asked = api.signed(asked);
-    api.check_support(&event, asked.address.is_some()).await?;
-    leading.handle.propose_request(asked, event).await?;
+    let context = api.signed(context);
+    api.check_support(&event, context.address.is_some()).await?;
+    leading.handle.propose_request(context, event).await?;
     let progress = api.raft.take_step(step).await?;
     Ok(v1::ControllerChangeReply { done: None, progress })
 }

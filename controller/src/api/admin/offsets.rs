@@ -31,8 +31,10 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     let route: RouteName = parse::name(&asked.route)?;
     let other_writers = api.look(move |leading| other_writers(leading, &route)).await?;
     let (lookup, is_running) = api.look(move |leading| lookup(leading, &asked)).await??;
-    let (lookup, access) = (Arc::new(lookup), api.probes.access());
-    let (to_search, to_estimate) = (lookup.clone(), lookup.clone());
+    let lookup = Arc::new(lookup);
+    let access = api.probes.access();
+    let to_search = lookup.clone();
+    let to_estimate = lookup.clone();
     let _cancel_on_drop = lookup.cancellation.on_drop();
     let target_access = access.clone();
     // At the same time, because a lost source uses up the patience.
@@ -72,7 +74,8 @@ fn other_writers(leading: &Leadership, route: &RouteName) -> BTreeMap<TopicName,
 
 /// Also returns whether all the topics are still being copied.
 fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(Lookup, bool), ApiError> {
-    let (name, state): (RouteName, _) = (parse::name(&asked.route)?, leading.handle.state());
+    let name: RouteName = parse::name(&asked.route)?;
+    let state = leading.handle.state();
     let route = lookup::route(&state, &name)?;
     if route.settings.has_provenance() {
         return Err(ApiError::Conflict(format!(
@@ -80,8 +83,10 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
         )));
     }
     leading.handle.prune_reached(&state);
-    let (mut offsets, mut topics, mut reached, mut is_running) =
-        (Vec::new(), BTreeMap::new(), BTreeMap::new(), !route.paused);
+    let mut offsets = Vec::new();
+    let mut topics = BTreeMap::new();
+    let mut reached = BTreeMap::new();
+    let mut is_running = !route.paused;
     for &v1::SourceOffset { ref topic, partition, offset } in &asked.offsets {
         let id = RoutePartition { route: name.clone(), topic: parse::name(topic)?, partition: Partition(partition) };
         if offset < 0 {

@@ -22,7 +22,8 @@ pub async fn plan(api: &Api, asked: v1::PlanRebalanceRequest) -> Result<v1::Plan
 /// Moves partitions until each worker has its even share. Starts nothing if there is nothing to move. A repeated
 /// request gets the same answer as the first one, even if nothing is left to move.
 pub async fn run(api: &Api, asked: v1::RunRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
-    let (context, moves_max) = (parse::asked(asked.context)?, moves_max(asked.moves_max)?);
+    let context = parse::asked(asked.context)?;
+    let moves_max = moves_max(asked.moves_max)?;
     let request = context.request;
     let look = move |leading: &Leadership| {
         let state = leading.handle.state();
@@ -64,7 +65,8 @@ pub fn state(state: &State) -> v1::RebalanceState {
         Balance::Running(run) => ("running", run.since.0, Some(run)),
         Balance::Frozen { since } => ("frozen", since.0, None),
     };
-    let (moves, moves_max) = (run.map_or(0, |run| run.moves), run.and_then(|run| run.moves_max));
+    let moves = run.map_or(0, |run| run.moves);
+    let moves_max = run.and_then(|run| run.moves_max);
     v1::RebalanceState { state: word.to_owned(), since, moves, moves_max }
 }
 
@@ -88,7 +90,8 @@ fn shifts(state: &State, moves_max: Option<u32>) -> Vec<Shift> {
 
 fn describe(state: &State, Shift { partition, from, to, cause }: Shift) -> v1::PlannedMove {
     let worker = |session: SessionId| state.sessions()[&session].worker.to_string();
-    let (from, to) = (worker(from), worker(to));
+    let from = worker(from);
+    let to = worker(to);
     let text = if cause == Cause::Pinned { format!("{cause} to worker {to}") } else { cause.to_string() };
     v1::PlannedMove { partition: Some(partition.into()), from, to, cause: cause.name().to_owned(), text }
 }

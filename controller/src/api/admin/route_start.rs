@@ -19,7 +19,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Waits until the offsets of an earlier route with this name are deleted. New ones would be deleted with them.
 pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiError> {
-    let (leading, deadline) = (api.leading().await?, Instant::now() + TIMEOUT);
+    let leading = api.leading().await?;
+    let deadline = Instant::now() + TIMEOUT;
     while leading.handle.state().retired().contains_key(route) {
         if Instant::now() > deadline {
             let text = format!("the offsets of an earlier route {route} are not deleted yet: see `replisome status`");
@@ -33,7 +34,8 @@ pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiEr
 /// Lets a new route continue at the offsets of a consumer group.
 pub async fn take_over(api: &Api, group: String, own: String, source: ClusterConfig) -> Result<String, ApiError> {
     let failed = |text: String| ApiError::Conflict(format!("--take-over-group {group}: {text}"));
-    let (from, cluster) = (group.clone(), source.name.clone());
+    let from = group.clone();
+    let cluster = source.name.clone();
     let question = move |admin: &dyn ClusterAdmin| {
         if !admin.group_members(&from)?.is_empty() {
             return Ok(None);

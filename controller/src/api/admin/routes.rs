@@ -364,7 +364,8 @@ pub async fn resume(api: &Api, asked: v1::ResumeRouteRequest) -> Result<v1::Chan
 pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, ApiError> {
     let only: Option<RouteName> = parse::filter(&asked.name)?;
     let listed = api.look(move |leading| {
-        let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.topic_errors());
+        let observed = Observed::of(&leading.handle);
+        let troubles = leading.handle.topic_errors();
         let state = leading.handle.state();
         if let Some(only) = &only {
             lookup::route(&state, only)?;

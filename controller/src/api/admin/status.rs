@@ -48,7 +48,8 @@ pub async fn get(api: &Api) -> v1::GetStatusReply {
     page.problems = condition::problems(&conditions);
     page.controllers = controllers;
     if let Some(Caller { member, .. }) = &api.caller {
-        (page.caller, page.read_only) = (member.to_string(), member.role != Role::Operator);
+        page.caller = member.to_string();
+        page.read_only = member.role != Role::Operator;
     }
     page
 }
@@ -71,12 +72,14 @@ pub fn all_conditions(
 
 /// Visits each partition of the table.
 pub fn survey(leading: &Leadership) -> Survey {
-    let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.topic_errors());
+    let observed = Observed::of(&leading.handle);
+    let troubles = leading.handle.topic_errors();
     let state = leading.handle.state();
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
     let mut stalls: Vec<Stall> = stalls::standing_topics(&state, &notes).collect();
-    let (mut quotas, mut offsets) = (Quotas::default(), identical::Findings::default());
+    let mut quotas = Quotas::default();
+    let mut offsets = identical::Findings::default();
     let mut copying = CopyingRoutes::default();
     let mut slow = rolling::SlowTopics::default();
     leading.handle.prune_reached(&state);

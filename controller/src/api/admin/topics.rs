@@ -117,8 +117,8 @@ pub async fn pause(api: &Api, asked: v1::PauseTopicRequest) -> Result<v1::Change
 
 /// Lists topics.
 pub async fn list(api: &Api, asked: v1::ListTopicsRequest) -> Result<v1::ListTopicsReply, ApiError> {
-    let (route, topic): (Option<RouteName>, Option<TopicName>) =
-        (parse::filter(&asked.route)?, parse::filter(&asked.topic)?);
+    let route: Option<RouteName> = parse::filter(&asked.route)?;
+    let topic: Option<TopicName> = parse::filter(&asked.topic)?;
     api.look(move |leading| found(leading, route.as_ref(), topic.as_ref(), Page::new(asked.skip, asked.limit))).await?
 }
 
@@ -136,7 +136,8 @@ fn found(
     let is_wanted = |(its_route, its_name): &(RouteName, TopicName)| {
         route.is_none_or(|route| route == its_route) && topic.is_none_or(|topic| topic == its_name)
     };
-    let (mut topics, pauses) = (Vec::new(), Pauses::of(&state));
+    let mut topics = Vec::new();
+    let pauses = Pauses::of(&state);
     let incidents = leading.handle.incidents(&state);
     for ((its_route, name), row) in state.topics().iter().filter(|(key, _)| is_wanted(key) && page.takes_next()) {
         let mut standing = Vec::new();

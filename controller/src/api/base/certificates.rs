@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn only_connected_workers_with_old_certificates_are_problems() {
-        let (now, day) = (SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000), Duration::from_secs(86_400));
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000);
+        let day = Duration::from_secs(86_400);
         let peer = |name: &str, left: u32| {
             let life = (now - 300 * day, now + left * day);
             Peer::new(None, Who::Member { member: name.parse().unwrap(), life })

@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn a_route_has_the_samples_of_the_last_hour_until_it_is_removed() {
-        let (history, begin) = (History::default(), Instant::now());
+        let history = History::default();
+        let begin = Instant::now();
         let routes = [v1::Route { name: "r".into(), lag: Some(7), ..v1::Route::default() }];
         let record = |routes, second: u32| {
             history.record(routes, begin + Duration::from_secs(second.into()), i64::from(second) * 1_000);

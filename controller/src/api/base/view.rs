@@ -118,7 +118,8 @@ impl Default for Sum {
 
 impl Observed {
     pub fn of(handle: &LeaderHandle) -> Self {
-        let (liveness, missing_after) = (handle.liveness(), handle.config().missing_after());
+        let liveness = handle.liveness();
+        let missing_after = handle.config().missing_after();
         Self { handle: handle.clone(), served: OnceLock::new(), deleted: OnceLock::new(), liveness, missing_after }
     }
 
@@ -135,7 +136,8 @@ impl Observed {
 
     /// The rate of each session with partitions in bytes per second; `None` while none of them is measured.
     pub fn rates_of_sessions(&self, state: &State) -> BTreeMap<SessionId, Option<u64>> {
-        let (all, mut rates) = (self.handle.rates(), BTreeMap::new());
+        let all = self.handle.rates();
+        let mut rates = BTreeMap::new();
         for (id, slot) in state.slots() {
             let Some((session, _)) = slot.life.owner() else { continue };
             let sum: &mut Option<u64> = rates.entry(session).or_default();
@@ -175,7 +177,8 @@ impl Observed {
         };
         let mut sum = Sum { lag: beyond, ..Sum::default() };
         for (id, slot) in state.slots_of(route, name).filter(|(id, slot)| state.is_listed(id, slot)) {
-            let (row, owner) = (self.row(state, topic, id, slot), slot.life.owner());
+            let row = self.row(state, topic, id, slot);
+            let owner = slot.life.owner();
             sum.add(Sum {
                 partitions: 1,
                 lag: row.lag,
@@ -265,7 +268,8 @@ impl Observed {
             return None;
         }
         let session = &state.sessions()[&owner];
-        let (worker, pool) = (&session.worker, &session.pool);
+        let worker = &session.worker;
+        let pool = &session.pool;
         let text = match state.holds().contains_key(pool) {
             true => format!(
                 "worker {worker} can't be heard, and many of pool {pool} were lost at once: its partitions stay with it"
@@ -419,7 +423,8 @@ mod tests {
 
     #[test]
     fn what_stands_still_waits_if_it_heals_and_has_failed_if_not() {
-        let (session, epoch) = (SessionId::from_number(1), Epoch(1));
+        let session = SessionId::from_number(1);
+        let epoch = Epoch(1);
         let assigned = AssignmentState::Assigned { session, epoch };
         let releasing = AssignmentState::Releasing { session, epoch, since: Revision(1) };
         let vacant = AssignmentState::Unassigned(UnassignedReason::New);

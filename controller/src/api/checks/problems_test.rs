@@ -29,7 +29,8 @@ fn worker(id: &str, state: &str) -> v1::Worker {
 }
 
 fn stall(partition: Option<u32>, reason: Reason) -> Stall {
-    let (route, topic) = (RouteName::new("r").unwrap(), TopicName::new("t").unwrap());
+    let route = RouteName::new("r").unwrap();
+    let topic = TopicName::new("t").unwrap();
     Stall { route, topic, partition: partition.map(Partition), reason, similar: Vec::new() }
 }
 
@@ -111,7 +112,8 @@ fn a_learner_counts_for_no_majority_and_an_even_number_is_told() {
 #[test]
 fn workers_are_missed_only_where_their_pool_has_work() {
     let in_pool = |pool: &str, worker| v1::Worker { pool: pool.to_owned(), ..worker };
-    let (ours, theirs) = (|worker| in_pool("default", worker), |worker| in_pool("near", worker));
+    let ours = |worker| in_pool("default", worker);
+    let theirs = |worker| in_pool("near", worker);
     let unassigned = [(PoolName::default(), 3)].into();
     assert_eq!(of_pools(&fleet(), &BTreeMap::new(), &[]), []);
     assert_eq!(of_pools(&fleet(), &unassigned, &[ours(worker("w1", "live")), theirs(worker("w2", "drained"))]), []);

@@ -184,7 +184,9 @@ impl RouteView {
         let settings = lookup::route(state, route)?.settings.clone();
         let clusters = (lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?);
         let originals = originals(state, &settings);
-        let (mut topics, mut source_ids, mut target_ids) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let mut topics = BTreeMap::new();
+        let mut source_ids = BTreeMap::new();
+        let mut target_ids = BTreeMap::new();
         let deleted = state.deleted_topics(route);
         for (name, topic) in state.switchable_topics(route).filter(|(name, _)| !deleted.contains(*name)) {
             topics.insert(name.clone(), topic.target.clone());
@@ -208,7 +210,8 @@ async fn identity(
     cluster: ClusterConfig,
     known: BTreeMap<TopicName, TopicId>,
 ) -> Condition {
-    let (name, topics) = (cluster.name.clone(), known.clone());
+    let name = cluster.name.clone();
+    let topics = known.clone();
     // The id is only requested so that a cluster without topics has to answer, too.
     let question = move |admin: &dyn ClusterAdmin| admin.cluster_id().and_then(|_| describe(admin, topics.keys()));
     let found = api.probes.ask(cluster, TIMEOUT, question).await.and_then(|(found, _)| replaced(&known, found));

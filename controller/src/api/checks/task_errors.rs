@@ -62,7 +62,8 @@ pub fn of_clusters(errors: Vec<Error>) -> impl Iterator<Item = Condition> {
 pub fn of_routes(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
     let describe = |(route, error): (&RouteName, &Error)| {
         let settings = &state.routes().get(route)?.settings;
-        let (source, target) = (&settings.source, &settings.target);
+        let source = &settings.source;
+        let target = &settings.target;
         let remedy = match error.kind {
             ErrorKind::Unreachable => {
                 format!(

@@ -50,7 +50,8 @@ fn push(state: &State, registry: &Registry, pushed: Option<Revision>) -> Revisio
         let mut named: Vec<_> = grants.iter().map(|grant| &grant.partition.route).collect();
         named.dedup();
         let routes = named.into_iter().filter_map(|route| routes.get(route).cloned()).collect();
-        let (granted, revision) = (grants.len(), version.revision);
+        let granted = grants.len();
+        let revision = version.revision;
         if registry.push(Snapshot { session, fleet: state.fleet().clone(), version, routes, grants }, digest) {
             debug!(%session, %revision, granted, "pushed a snapshot");
         }

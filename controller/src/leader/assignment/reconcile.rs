@@ -27,7 +27,8 @@ const AFTER_FAILURE: Duration = Duration::from_millis(200);
 
 /// Runs a round whenever the table or an inventory has changed. Combines changes that arrive together.
 pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Option<End> {
-    let (mut changes, mut work) = (Changes::of(&context), context.table_work());
+    let mut changes = Changes::of(&context);
+    let mut work = context.table_work();
     let mut settled_at = None;
     loop {
         work.rested().await;
@@ -52,7 +53,8 @@ async fn reconcile(
     work: &mut TableWork,
     settled_at: &mut Option<Revision>,
 ) -> Result<bool, End> {
-    let (of, observed) = (context.clone(), observations.clone());
+    let of = context.clone();
+    let observed = observations.clone();
     let Seen { released, superseded } = work.run(move || observe(&of, &observed)).await;
     let mut all_stand = true;
     for entry in entries(released, |_| 1) {
@@ -70,7 +72,8 @@ async fn reconcile(
     if *settled_at == Some(revision) {
         return Ok(all_stand);
     }
-    let (of, observed) = (context.clone(), observations.clone());
+    let of = context.clone();
+    let observed = observations.clone();
     let (moves, settled) = work.run(move || replan(&of, &observed)).await;
     // During a hold, the plan also depends on which sessions are connected.
     if moves.is_empty() && settled.is_none() && context.log.read().holds().is_empty() {

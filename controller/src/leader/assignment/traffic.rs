@@ -38,7 +38,10 @@ pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Op
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let (of, observed, now, before) = (context.clone(), observations.clone(), Instant::now(), under_way.clone());
+        let of = context.clone();
+        let observed = observations.clone();
+        let now = Instant::now();
+        let before = under_way.clone();
         let plans = work.run(move || {
             observe(&of, &observed, now);
             let even_out = |(pool, traffic)| (pool, even_out(&traffic));
@@ -112,7 +115,8 @@ fn traffic(
         Some(Flow { partition, epoch: candidate.epoch, session, rate: meter.map_or(0, |meter| meter.rate), is_free })
     };
     let traffic = |input: PlanInput| {
-        let (sessions, flows) = (input.working().collect(), input.partitions.iter().filter_map(flow).collect());
+        let sessions = input.working().collect();
+        let flows = input.partitions.iter().filter_map(flow).collect();
         let is_under_way = under_way.contains(&input.pool);
         (input.pool, Traffic { sessions, flows, is_under_way, budget: input.wave })
     };

@@ -12,9 +12,11 @@ const BYTES_MAX: usize = 120_000;
 /// entry.
 pub(crate) fn entries<T: Item>(items: Vec<T>, weight: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let mut entries: Vec<Vec<T>> = Vec::new();
-    let (mut count, mut bytes) = (usize::MAX, usize::MAX);
+    let mut count = usize::MAX;
+    let mut bytes = usize::MAX;
     for item in items {
-        let (more, size) = (weight(&item), item.stored_len());
+        let more = weight(&item);
+        let size = item.stored_len();
         count = count.saturating_add(more);
         bytes = bytes.saturating_add(size);
         if count > ITEMS_MAX || bytes > BYTES_MAX {

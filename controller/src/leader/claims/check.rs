@@ -54,7 +54,8 @@ pub(super) struct Claim {
 
 impl Check {
     pub fn new(context: &Context, (route, incarnation): &Incarnation, claims: Vec<Claim>) -> Self {
-        let (log, incarnation) = (context.log.clone(), *incarnation);
+        let log = context.log.clone();
+        let incarnation = *incarnation;
         let (fleet, offsets_since) = {
             let state = log.read();
             let known = state.routes().get(route).filter(|known| known.incarnation == incarnation);

@@ -183,7 +183,8 @@ impl RouteClaims {
     fn ends(&mut self, open: &[Open], found: Result<Vec<ClaimStatus>, Error>) -> Vec<ClaimEnd> {
         let now = Instant::now();
         let found = found.unwrap_or_else(|error| vec![ClaimStatus::Failed(error); open.len()]);
-        let (mut ends, mut trouble) = (Vec::new(), None);
+        let mut ends = Vec::new();
+        let mut trouble = None;
         for (open, found) in open.iter().zip(found) {
             let seen = self.seen.get_mut(&open.key()).expect("each open claim was seen");
             let stands = match found {

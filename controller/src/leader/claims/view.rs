@@ -30,8 +30,10 @@ impl View {
     /// The claims of a route; `None` if the route no longer exists in this incarnation.
     pub fn of(state: &State, (route, incarnation): &Incarnation) -> Option<Self> {
         let settings = &state.routes().get(route).filter(|found| found.incarnation == *incarnation)?.settings;
-        let (source, group) = (state.clusters().get(&settings.source)?.clone(), settings.group.clone());
-        let (mut owed, mut open) = (Vec::new(), Vec::new());
+        let source = state.clusters().get(&settings.source)?.clone();
+        let group = settings.group.clone();
+        let mut owed = Vec::new();
+        let mut open = Vec::new();
         for (id, slot) in state.slots_of_route(route) {
             let epoch = slot.epoch;
             if let Some(claim) = slot.leader_claim {

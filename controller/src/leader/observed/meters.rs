@@ -98,7 +98,9 @@ impl Sorted {
 
 impl Meter {
     fn new(progress: &Progress, now: Instant) -> Self {
-        let (epoch, bytes, end) = (progress.epoch, progress.bytes, progress.source_end.into());
+        let epoch = progress.epoch;
+        let bytes = progress.bytes;
+        let end = progress.source_end.into();
         Self { epoch, granted: now, rate: 0, samples: 0, sampled: now, bytes, end, record_bytes: 0 }
     }
 
@@ -108,7 +110,8 @@ impl Meter {
             (self.epoch, self.granted, self.bytes) = (progress.epoch, now, 0);
         }
         self.record_bytes = progress.bytes.checked_div(progress.records).unwrap_or(self.record_bytes);
-        let (before, end) = (self.end.get(), progress.source_end);
+        let before = self.end.get();
+        let end = progress.source_end;
         let passed = before.zip(end).map_or(0, |(before, end)| before.lag_to(end));
         let copied = progress.bytes.saturating_sub(self.bytes);
         let millis = now.saturating_duration_since(self.sampled).as_millis();
@@ -138,7 +141,8 @@ mod tests {
     use common::offsets::NextOffset;
 
     fn id() -> RoutePartition {
-        let (route, topic) = (RouteName::new("r").unwrap(), TopicName::new("t").unwrap());
+        let route = RouteName::new("r").unwrap();
+        let topic = TopicName::new("t").unwrap();
         RoutePartition { route, topic, partition: Partition(0) }
     }
 
@@ -153,7 +157,8 @@ mod tests {
 
     /// The rate after five minutes in which so many records are copied and arrive each second.
     fn after(copied: u64, arrive: i64) -> u64 {
-        let (meters, begin) = (Meters::default(), Instant::now());
+        let meters = Meters::default();
+        let begin = Instant::now();
         meters.align([&id()].into_iter());
         for observe in 0..=30 {
             let seconds = observe * 10;
@@ -189,7 +194,8 @@ mod tests {
 
     #[test]
     fn a_partition_that_moved_is_as_busy_as_before_and_cools_down() {
-        let (meters, begin) = (Meters::default(), Instant::now());
+        let meters = Meters::default();
+        let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
         meters.align([&id()].into_iter());
         let cool_down = Duration::from_secs(100);

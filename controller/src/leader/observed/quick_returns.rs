@@ -71,8 +71,10 @@ mod tests {
 
     #[test]
     fn a_worker_may_return_three_times_a_minute() {
-        let (returns, start) = (QuickReturns::default(), Instant::now());
-        let (one, other) = (WorkerId::new("w1").expect("legal"), WorkerId::new("w2").expect("legal"));
+        let returns = QuickReturns::default();
+        let start = Instant::now();
+        let one = WorkerId::new("w1").expect("legal");
+        let other = WorkerId::new("w2").expect("legal");
         let at = |second| start + Duration::from_secs(second);
         let judge = |worker, session, second| returns.judge(worker, SessionId::from_number(session), at(second));
         for second in 0..3 {

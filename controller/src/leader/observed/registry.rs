@@ -190,7 +190,8 @@ impl Registry {
     /// Stores progress, and returns what was copied since the previous report. The first report under a grant is announced,
     /// because it shows whether the claim has succeeded.
     pub fn add_progress(&self, session: SessionId, progress: Vec<Progress>) -> BTreeMap<RouteName, Copied> {
-        let (mut is_first, mut copied) = (false, BTreeMap::new());
+        let mut is_first = false;
+        let mut copied = BTreeMap::new();
         if let Some(live) = self.live().get_mut(&session) {
             copied = live.reports.count(&progress);
             for progress in progress {
@@ -208,7 +209,8 @@ impl Registry {
     pub fn remove(&self, session: SessionId, why: &str) {
         let link = self.live().remove(&session).and_then(|live| live.link);
         if let Some(link) = link {
-            let (kind, lease) = (RefusalKind::SessionEnded, Duration::ZERO);
+            let kind = RefusalKind::SessionEnded;
+            let lease = Duration::ZERO;
             link.down.send(Down::Refused(Refusal { kind, lease, text: why.to_owned() }));
         }
         self.announce();
@@ -403,8 +405,10 @@ mod tests {
 
     #[test]
     fn who_is_back_before_its_old_connection_is_seen_to_end_is_not_lost_for_that() {
-        let (registry, session) = (Registry::default(), SessionId::from_number(1));
-        let (begun, second) = (Instant::now(), Duration::from_secs(1));
+        let registry = Registry::default();
+        let session = SessionId::from_number(1);
+        let begun = Instant::now();
+        let second = Duration::from_secs(1);
         let (_up, down) = in_process();
         let number = registry.attach(session, Abilities::ALL, down.split().1, begun + second * 5);
         registry.hold(session, begun + second * 5);
@@ -419,8 +423,10 @@ mod tests {
 
     #[test]
     fn after_a_standstill_of_the_leader_nobody_is_overdue_before_all_deadlines_were_put_off() {
-        let (registry, session) = (Registry::default(), SessionId::from_number(1));
-        let (begun, second) = (Instant::now(), Duration::from_secs(1));
+        let registry = Registry::default();
+        let session = SessionId::from_number(1);
+        let begun = Instant::now();
+        let second = Duration::from_secs(1);
         let (_up, down) = in_process();
         registry.attach(session, Abilities::ALL, down.split().1, begun + second * 5);
         registry.overdue(begun);

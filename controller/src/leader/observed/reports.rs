@@ -104,7 +104,8 @@ impl Reports {
 
     /// Stores the progress of a partition. Returns whether it is the first under its grant.
     pub fn add_progress(&mut self, progress: Progress) -> bool {
-        let (epoch, compact) = (progress.epoch, CompactProgress::from(&progress));
+        let epoch = progress.epoch;
+        let compact = CompactProgress::from(&progress);
         match self.place(&progress.partition) {
             Ok(place) => {
                 let before = self.rows[place].progress.replace(compact);

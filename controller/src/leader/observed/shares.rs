@@ -45,7 +45,8 @@ impl Shares {
         let mut routes = self.routes();
         routes.retain(|route, _| limit_of(route).is_some());
         let share = |(route, demand): (&RouteName, &Demand)| {
-            let (limit, workers) = (limit_of(route)?, routes.entry(route.clone()).or_default());
+            let limit = limit_of(route)?;
+            let workers = routes.entry(route.clone()).or_default();
             workers.0.retain(|_, worker| now < worker.until);
             Some((route.clone(), workers.grant(session, *demand, limit, now + lasts)))
         };
@@ -73,7 +74,8 @@ impl Workers {
         let limit = limit.bytes();
         self.0.insert(session, Worker { demand, share: 0, until });
         let sum = |of: &dyn Fn(&Worker) -> u64| self.0.values().map(of).fold(0, u64::saturating_add);
-        let (needed, waiting) = (sum(&|worker| need(worker.demand)), sum(&|worker| worker.demand.has_waited.into()));
+        let needed = sum(&|worker| need(worker.demand));
+        let waiting = sum(&|worker| worker.demand.has_waited.into());
         let rest = limit.saturating_sub(needed);
         let fitted = (u128::from(need(demand)) * u128::from(limit) / u128::from(needed.max(limit))) as u64;
         let share = if demand.has_waited {

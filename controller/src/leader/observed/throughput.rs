@@ -100,8 +100,9 @@ mod tests {
 
     #[test]
     fn a_rate_is_unknown_at_first_and_then_the_mean_of_the_last_seconds() {
-        let (throughput, route, begin) =
-            (Throughput::<RouteName>::default(), RouteName::new("r").unwrap(), Instant::now());
+        let throughput = Throughput::<RouteName>::default();
+        let route = RouteName::new("r").unwrap();
+        let begin = Instant::now();
         let at = |millis| begin + Duration::from_millis(millis);
         let records = |millis| throughput.per_second(&route, at(millis)).map(|rate| rate.records);
         for millis in (0..30_000).step_by(500) {

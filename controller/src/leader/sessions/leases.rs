@@ -84,7 +84,8 @@ pub(crate) async fn watch(context: Context) -> Option<End> {
 /// Observes each pool that has sessions or a hold.
 fn observe(context: &Context, now: Instant) -> BTreeMap<PoolName, PoolSessions> {
     let Context { registry, config, .. } = context;
-    let (overdue, missing) = (registry.overdue(now), registry.missing(now, config.missing_after()));
+    let overdue = registry.overdue(now);
+    let missing = registry.missing(now, config.missing_after());
     let state = context.log.read();
     let held = |pool: &PoolName| (pool.clone(), PoolSessions { held: true, ..PoolSessions::default() });
     let mut pools: BTreeMap<PoolName, PoolSessions> = state.holds().keys().map(held).collect();
@@ -130,7 +131,8 @@ async fn expire(
         if begun.elapsed() >= TICK {
             break;
         }
-        let (of, all) = (context.clone(), all.clone());
+        let of = context.clone();
+        let all = all.clone();
         let moves = work.run(move || moves_of(&of, session, &all)).await;
         // The session may have reconnected meanwhile.
         if !context.registry.is_overdue(session, Instant::now()) {

@@ -51,7 +51,8 @@ fn has_left(context: &Context, session: SessionId) -> bool {
 
 /// The releases that the table does not contain yet, and the moves of all partitions of the session.
 async fn handover(context: &Context, session: SessionId) -> (Vec<Release>, Vec<Move>) {
-    let (of, mut work) = (context.clone(), context.table_work());
+    let of = context.clone();
+    let mut work = context.table_work();
     let observe = move || {
         let mut moves = moves_of(&of, session, &BTreeSet::from([session])).unwrap_or_default();
         moves.iter_mut().filter(|step| step.cause == Cause::SessionLost).for_each(|step| step.cause = Cause::Released);

@@ -56,7 +56,9 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
         }
         Ok(None) | Err(_) => return None,
     };
-    let (session, worker, abilities) = (hello.session, hello.worker.clone(), hello.abilities);
+    let session = hello.session;
+    let worker = hello.worker.clone();
+    let abilities = hello.abilities;
     // The worker is connected, so its session must not expire during the registration.
     context.registry.hold(session, Instant::now() + context.config.lease);
     match register(&context, &server, hello).await {

@@ -46,7 +46,8 @@ impl WorkerEvents {
             texts.filter_map(move |(kind, text)| Some((partition, kind, text.as_ref()?)))
         });
         for (partition, kind, text) in texts {
-            let (mut reports, key) = (self.reports(), (partition.clone(), kind));
+            let mut reports = self.reports();
+            let key = (partition.clone(), kind);
             if reports.latest.get(&key) == Some(text) || reports.pending.len() >= PENDING_MAX {
                 continue;
             }

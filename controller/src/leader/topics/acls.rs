@@ -157,7 +157,8 @@ impl Acls {
                 .acls()?
                 .ok_or_else(|| Error::new(ErrorKind::Unsupported, format_args!("the {side} has no authorizer")))
         };
-        let (here, there) = (read(source, "source")?, read(target, "target")?);
+        let here = read(source, "source")?;
+        let there = read(target, "target")?;
         let groups = if view.settings.groups.is_some() { source.groups()? } else { &[] };
         let topics: BTreeMap<_, _> = topics.collect();
         let names = Names::new(&view.settings, topics.clone().into_iter(), groups, here.iter().chain(there));
@@ -199,7 +200,8 @@ impl Acls {
             tell(&steps.remove, "withdrawn at the source, and removed");
         }
         steps.withheld.retain(|acl| !is_for_fleet(acl, &view.source));
-        let (source, target) = (&view.settings.source, &view.settings.target);
+        let source = &view.settings.source;
+        let target = &view.settings.target;
         let plan = command!("replisome route plan {}", view.route);
         let remaining = (
             format!("{} at cluster {source}, but not at cluster {target}", counted(&steps.remaining, "withdrawn")),
@@ -342,7 +344,8 @@ mod tests {
 
     #[test]
     fn a_withdrawn_acl_is_removed_if_the_route_has_added_it_and_reported_otherwise() {
-        let (history, own) = (&mut History::default(), "local topic orders");
+        let history = &mut History::default();
+        let own = "local topic orders";
         assert_eq!(compare(history, &[APP, OLD], &[OLD, own], false), Steps { add: list(&[APP]), ..Steps::default() });
         let expected = Steps { remove: list(&[APP]), remaining: list(&[OLD]), ..Steps::default() };
         assert_eq!(compare(history, &[], &[APP, OLD, own], false), expected);

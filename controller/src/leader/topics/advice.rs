@@ -45,7 +45,8 @@ impl Advisor {
         has_run: bool,
         adopted: &[TopicName],
     ) -> Vec<NewEvent> {
-        let (topics, mut warnings) = (&observed.selected.topics, Vec::new());
+        let topics = &observed.selected.topics;
+        let mut warnings = Vec::new();
         if !std::mem::replace(&mut self.has_inspected, true) && has_run {
             let is_new = |topic: &&TopicName| {
                 let has_offsets = || observed.stored.range(partitions_of(topic)).next().is_some();

@@ -61,17 +61,20 @@ pub(super) fn rows(
         _ => OffsetQuery::Earliest,
     };
     // The target before the stored offsets, so that a running route seems to be at most a commit ahead.
-    let (target_starts, target_ends) =
-        (ask(target, &there, OffsetQuery::Earliest)?, ask(target, &there, OffsetQuery::HighWatermark)?);
-    let (firsts, ends) = (ask(source, &here, first)?, ask(source, &here, OffsetQuery::HighWatermark)?);
+    let target_starts = ask(target, &there, OffsetQuery::Earliest)?;
+    let target_ends = ask(target, &there, OffsetQuery::HighWatermark)?;
+    let firsts = ask(source, &here, first)?;
+    let ends = ask(source, &here, OffsetQuery::HighWatermark)?;
     let stored = BTreeMap::from_iter(source.group_offsets(&view.settings.group)?);
     let mut sums = BTreeMap::<&TopicName, Sums>::new();
     for place in &here {
         let copy = TopicPartition::new(topics[&place.topic].clone(), place.partition);
         let of_copy = |all: &BTreeMap<_, Result<_, Error>>| all.get(&copy).cloned().transpose();
-        let (start, end) = (of_copy(&target_starts)?, of_copy(&target_ends)?);
+        let start = of_copy(&target_starts)?;
+        let end = of_copy(&target_ends)?;
         let next = stored.get(place).map_or_else(|| firsts[place].clone(), |stored| Ok(stored.next_offset))?;
-        let (sum, source_end) = (sums.entry(&place.topic).or_default(), ends[place].clone()?);
+        let sum = sums.entry(&place.topic).or_default();
+        let source_end = ends[place].clone()?;
         *(if start == end { &mut sum.empty } else { &mut sum.others }) +=
             end.map_or(next.0.unsigned_abs(), |end| end.lag_to(next));
         sum.rest += next.lag_to(source_end);

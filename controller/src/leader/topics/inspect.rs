@@ -126,7 +126,8 @@ impl Inspector {
         inspection.warnings.extend(self.advisor.left_out(view, &left_out));
         inspection.notes.conditions.extend(left_out.iter().map(|topic| topic.condition(view, self.may_have_rival)));
 
-        let (first, created) = (self.observer.first.as_ref(), &self.creator.created);
+        let first = self.observer.first.as_ref();
+        let created = &self.creator.created;
         let planner = Planner { view, observed: &observed, first, created, may_have_rival: self.may_have_rival };
         let Plan { mut findings, mut create, grow: too_small, adopted } = planner.plan();
         let has_run = view.surveyed || first.is_some_and(|first| !first.is_fresh);
@@ -332,7 +333,8 @@ impl Inspector {
         // Only answers from after an announcement count.
         let fresh = (!announced.is_empty()).then(|| target.fresh());
         self.opposite.announced(announced);
-        let (target, now) = (fresh.as_ref().unwrap_or(target), Instant::now());
+        let target = fresh.as_ref().unwrap_or(target);
+        let now = Instant::now();
         if let Err(error) = self.opposite.search(target, observed.ids(), &view.groups_at_target, now) {
             debug!(route = %view.route, %error, "no search for copiers in the opposite direction");
         }

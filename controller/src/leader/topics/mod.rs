@@ -267,7 +267,8 @@ impl TopicsTask {
         if last.as_ref().is_some_and(|view| view.revision == self.context.log.read().revision()) {
             return last;
         }
-        let (log, (route, incarnation)) = (self.context.log.clone(), self.route.clone());
+        let log = self.context.log.clone();
+        let (route, incarnation) = self.route.clone();
         // The last view is dropped afterwards, so its compiled patterns are reused.
         self.work.run(move || RouteView::of(&log.read(), &route, incarnation).map(Arc::new)).await
     }
@@ -275,7 +276,9 @@ impl TopicsTask {
     /// `None` if the route has ended, or has other clusters now.
     async fn inspect(&mut self, view: &Arc<RouteView>) -> Result<Option<Inspection>, Error> {
         let [to_expect, (inspector, earlier)] = [(); 2].map(|()| (self.inspector.clone(), view.clone()));
-        let (log, (route, incarnation), begun) = (self.context.log.clone(), self.route.clone(), Instant::now());
+        let log = self.context.log.clone();
+        let (route, incarnation) = self.route.clone();
+        let begun = Instant::now();
         let inspect = move |clusters: &[Cluster; 2]| {
             if begun.elapsed() < REUSE_MAX || earlier.revision == log.read().revision() {
                 return inspector.lock().inspect(&earlier, clusters).map(Some);
@@ -302,7 +305,8 @@ impl TopicsTask {
         if !is_thorough && inspection.reports.is_empty() {
             return inspection;
         }
-        let (log, route) = (self.context.log.clone(), self.route.0.clone());
+        let log = self.context.log.clone();
+        let route = self.route.0.clone();
         let compared = self.work.run(move || {
             loops::hold_back(&log.read(), &route, &mut inspection, is_thorough);
             inspection
@@ -342,7 +346,8 @@ impl TopicsTask {
             if timeout_at(watch_at.min(next), is_needed).await.is_ok() || watch_at >= next {
                 return;
             }
-            let (inspector, own) = (self.inspector.clone(), view.clone());
+            let inspector = self.inspector.clone();
+            let own = view.clone();
             // These quick requests must not hide that the inspections of the route are slow.
             let mut pools = self.pools.clone();
             let has_moved = pools.run(
@@ -361,7 +366,8 @@ impl TopicsTask {
 
     /// Whether a topic is pending that was not inspected, or the route is being removed.
     fn is_needed(&self, inspected: &PendingTopics) -> bool {
-        let (state, (route, incarnation)) = (self.context.log.read(), &self.route);
+        let state = self.context.log.read();
+        let (route, incarnation) = &self.route;
         let is_there =
             state.routes().get(route).is_some_and(|found| found.incarnation == *incarnation && !found.leaving);
         !is_there || !RouteView::pending_topics(&state, route).is_subset(inspected)

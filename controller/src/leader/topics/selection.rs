@@ -32,8 +32,11 @@ impl Selected {
             !view.topics.contains_key(*name) && matcher.matches(name) && !view.removed_topics.contains(*name)
         });
         let known = view.topics.iter().filter(|(_, topic)| !topic.leaving).map(|(name, _)| name);
-        let (route, mut sources) = (&view.route, view.sources.clone());
-        let (mut topics, mut misnamed, mut returning) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let route = &view.route;
+        let mut sources = view.sources.clone();
+        let mut topics = BTreeMap::new();
+        let mut misnamed = BTreeMap::new();
+        let mut returning = Vec::new();
         for topic in known.chain(matched) {
             let known = view.topics.get(topic);
             let by_name = known.is_some_and(|known| known.by_name);

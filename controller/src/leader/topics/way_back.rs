@@ -39,7 +39,8 @@ pub(super) fn check(
     if view.settings.way_back_of.is_none() {
         return Ok(());
     }
-    let (targets, stored) = (&observed.selected.topics, &observed.stored);
+    let targets = &observed.selected.topics;
+    let stored = &observed.stored;
     let first_offsets = |topic: &TopicName| {
         stored.range(partitions_of(topic)).filter(|(_, offset)| offset.committed_by == CommittedBy::OtherTool)
     };

@@ -61,7 +61,8 @@ fn write(settings: &RaftSettings, backup: Backup) -> Result<BackupOf, OpenError>
     let Backup { of, mut table } = backup;
     let time_ms = now_ms();
     table.restore(time_ms, ACTOR);
-    let (id, term) = (StoreId::generate(settings.node), beyond(of.term, time_ms));
+    let id = StoreId::generate(settings.node);
+    let term = beyond(of.term, time_ms);
     let last = LogId { leader_id: CommittedLeaderId::new(term, id.node), index: of.applied };
     let member = Member { address: settings.advertise.clone(), store: id.store.clone() };
     let membership = Membership::new(vec![[id.node].into()], BTreeMap::from([(id.node, member)]));

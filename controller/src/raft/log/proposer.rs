@@ -50,7 +50,8 @@ impl RaftLog {
     /// Starts the task that proposes entries. It ends when the log is dropped.
     pub fn start(raft: Raft, table: Arc<Table>) -> Self {
         let (queue, proposals) = mpsc::channel(QUEUE);
-        let (written_term, shown) = (Arc::new(AtomicU64::new(0)), raft.metrics());
+        let written_term = Arc::new(AtomicU64::new(0));
+        let shown = raft.metrics();
         tokio::spawn(propose_all(raft, proposals, written_term.clone()));
         Self { table, queue, written_term, shown, lease_end: Mutex::default() }
     }

@@ -192,7 +192,8 @@ impl RaftSnapshotBuilder<Types> for Builder {
         let failed =
             |error: io::Error| StorageIOError::write_snapshot(Some(self.meta.signature()), AnyError::new(&error));
         let table = self.table.take().expect("openraft builds one snapshot with a builder").map_err(failed)?;
-        let (meta, file) = (self.meta.clone(), self.file.clone());
+        let meta = self.meta.clone();
+        let file = self.file.clone();
         let keep = move || {
             file.save(&meta, &table)?;
             Ok(table)

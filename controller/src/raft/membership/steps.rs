@@ -52,7 +52,8 @@ pub(crate) struct Members {
 
 impl From<&EffectiveMembership> for Members {
     fn from(effective: &EffectiveMembership) -> Self {
-        let (membership, configs) = (effective.membership(), effective.membership().get_joint_config());
+        let membership = effective.membership();
+        let configs = effective.membership().get_joint_config();
         Self {
             nodes: membership.nodes().map(|(id, member)| (*id, member.clone())).collect(),
             voters: configs.last().cloned().unwrap_or_default(),
@@ -137,7 +138,8 @@ impl Members {
         }
         let missing: Vec<String> =
             rest.iter().filter(|voter| !self.is_there(**voter, answers)).map(|voter| self.named(*voter)).collect();
-        let (there, majority) = (rest.len() - missing.len(), rest.len() / 2 + 1);
+        let there = rest.len() - missing.len();
+        let majority = rest.len() / 2 + 1;
         if there < majority {
             return Err(Refused(format!(
                 "without controller {id}, decisions would need {majority} of the other {}, and only {there} can take \

@@ -40,7 +40,8 @@ enum FoundingCheck {
 
 /// Waits until this node belongs to a fleet. Creates the fleet if this is the node's task.
 pub(crate) async fn found(node: &Inner) {
-    let (started, mut knows_a_fleet) = (Instant::now(), false);
+    let started = Instant::now();
+    let mut knows_a_fleet = false;
     loop {
         match node.service.who(&node.asker()).await {
             Ok(own) if !own.empty => break,
@@ -71,7 +72,8 @@ pub(crate) async fn warn_if_outgrown(node: &Inner) -> Infallible {
 /// Asks the initial members, and creates the fleet if it may. Returns why this node does not belong to a fleet yet.
 /// `knows_a_fleet` remembers any sign of an existing fleet, because its members may fall silent.
 async fn attempt(node: &Inner, is_late: bool, knows_a_fleet: &mut bool) -> Option<Absence> {
-    let (own, initial) = (node.own.node, &node.settings.initial_members);
+    let own = node.own.node;
+    let initial = &node.settings.initial_members;
     let add = command!("replisome controller add {} --address {}", own, &node.settings.advertise);
     let waits = format!("controller {own} waits until a fleet adds it: {add}");
     let Some(&founder) = initial.keys().next() else {
@@ -115,7 +117,8 @@ async fn attempt(node: &Inner, is_late: bool, knows_a_fleet: &mut bool) -> Optio
 
 fn decide(initial: &BTreeMap<u64, String>, answers: &BTreeMap<u64, Result<ProbeReply, String>>) -> FoundingCheck {
     let mut members = BTreeMap::new();
-    let (mut silent, mut taken) = (Vec::new(), Vec::new());
+    let mut silent = Vec::new();
+    let mut taken = Vec::new();
     for (id, address) in initial {
         match answers.get(id) {
             Some(Ok(reply)) if reply.node != *id => {

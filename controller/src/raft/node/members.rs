@@ -137,7 +137,8 @@ impl RaftNode {
                     if let bytes @ 1.. = node.snapshot_bytes(id) {
                         return Ok(format!("controller {id} is catching up: {} KiB of a snapshot", bytes / 1024));
                     }
-                    let (sent, last) = (sent.unwrap_or_default(), last.unwrap_or_default());
+                    let sent = sent.unwrap_or_default();
+                    let last = last.unwrap_or_default();
                     return Ok(format!("controller {id} is catching up: {sent} of {last} entries"));
                 }
                 (
@@ -182,10 +183,13 @@ impl Inner {
     }
 
     async fn ask_within(&self, members: &BTreeMap<u64, String>, limit: Duration) -> BTreeMap<u64, Answer> {
-        let (mut asked, asker) = (JoinSet::new(), self.asker());
+        let mut asked = JoinSet::new();
+        let asker = self.asker();
         for (id, address) in members.clone() {
-            let (service, network) = (self.service.clone(), self.network.clone());
-            let (asker, is_own) = (asker.clone(), id == self.own.node && address == self.settings.advertise);
+            let service = self.service.clone();
+            let network = self.network.clone();
+            let asker = asker.clone();
+            let is_own = id == self.own.node && address == self.settings.advertise;
             asked.spawn(async move {
                 let reply =
                     if is_own { service.who(&asker).await } else { network.probe(&address, asker, limit).await };

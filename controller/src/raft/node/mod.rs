@@ -75,7 +75,8 @@ impl RaftNode {
         tuning: RaftTuning,
     ) -> Result<Self, OpenError> {
         settings.validate()?;
-        let (dir, node) = (settings.dir.clone(), settings.node);
+        let dir = settings.dir.clone();
+        let node = settings.node;
         // sled may also panic on data that it cannot read.
         let open = move || DataDir::open(&dir, node).and_then(|opened| opened.measure(&dir).map(|()| opened));
         let opened = spawn_blocking(open).await;
@@ -106,22 +107,28 @@ impl RaftNode {
         tuning: RaftTuning,
     ) -> Result<Self, OpenError> {
         let node = settings.node;
-        let (dir, fsync_p99_ms) = (settings.dir.display(), health.sync_p99_ms());
+        let dir = settings.dir.display();
+        let fsync_p99_ms = health.sync_p99_ms();
         info!(controller = node, store = id.store, %dir, fsync_p99_ms, "opened the data directory");
 
         let failed = |text: String| OpenError::Log { dir: settings.dir.clone(), text };
-        let (own, disk, file, table) =
-            (Arc::new(id), Arc::new(disk), Arc::new(file), Arc::new(Table::empty(tuning.checks_entries)));
+        let own = Arc::new(id);
+        let disk = Arc::new(disk);
+        let file = Arc::new(file);
+        let table = Arc::new(Table::empty(tuning.checks_entries));
         let format = disk.format().max(file.format());
         if format > tuning.newest_format {
             let problem = Unreadable::Format(format).to_string();
             return Err(OpenError::Refused { dir: settings.dir.clone(), problem });
         }
-        let (storage, log, snapshot) = (Arc::downgrade(&disk.storage), Arc::downgrade(&disk), Arc::downgrade(&file));
+        let storage = Arc::downgrade(&disk.storage);
+        let log = Arc::downgrade(&disk);
+        let snapshot = Arc::downgrade(&file);
         let machine =
             StateMachine::new(table.clone(), file.clone(), node, held).map_err(|error| failed(error.to_string()))?;
         let network = Network::new(own.clone(), wire.clone());
-        let (acts_for, newest_format) = (tuning.acts_for, tuning.newest_format);
+        let acts_for = tuning.acts_for;
+        let newest_format = tuning.newest_format;
         let config = Arc::new(config(tuning).validate().map_err(|error| failed(error.to_string()))?);
         let raft = Raft::new(node, config, network.clone(), LogStore::new(disk, file), machine)
             .await

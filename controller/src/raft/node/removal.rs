@@ -48,7 +48,8 @@ async fn told_by(node: &Inner) -> Option<String> {
 }
 
 fn removal_notice(node: &Inner, member: String) -> Absence {
-    let (id, address) = (node.own.node, &node.settings.advertise);
+    let id = node.own.node;
+    let address = &node.settings.advertise;
     let why = format!(
         "controller {id} was removed from the fleet: stop it. To add it again, empty its data directory, start it, and \
          run: {}",

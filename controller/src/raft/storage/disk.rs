@@ -48,7 +48,8 @@ impl Disk {
     /// Opens the log of a medium, which may be empty.
     pub fn open(storage: Arc<dyn Storage>) -> io::Result<Self> {
         let disk = Self { storage, log_bytes: AtomicU64::new(0), format: AtomicU8::new(FORMAT) };
-        let (first, last) = (key(0, 0), key(u64::MAX, u32::MAX));
+        let first = key(0, 0);
+        let last = key(u64::MAX, u32::MAX);
         for pair in disk.storage.range(Tree::Log, &first..=&last) {
             let (key, piece) = pair?;
             disk.log_bytes.fetch_add(piece.len() as u64, Ordering::Relaxed);
@@ -105,7 +106,8 @@ impl Disk {
     /// The last entry, or the last purged one if the log is empty.
     pub fn last(&self) -> io::Result<Option<LogId>> {
         let purged = self.purged()?;
-        let (first, last) = (key(0, 0), key(u64::MAX, u32::MAX));
+        let first = key(0, 0);
+        let last = key(u64::MAX, u32::MAX);
         let Some(pair) = self.storage.range(Tree::Log, &first..=&last).next_back() else { return Ok(purged) };
         let index = index_of(&pair?.0)?;
         if purged.is_some_and(|purged| purged.index >= index) {
@@ -127,10 +129,12 @@ impl Disk {
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut open: Option<(u64, Vec<u8>, u32)> = None;
-        let (first, last) = (key(*range.start(), 0), key(*range.end(), u32::MAX));
+        let first = key(*range.start(), 0);
+        let last = key(*range.end(), u32::MAX);
         for pair in self.storage.range(Tree::Log, &first..=&last) {
             let (key, piece) = pair?;
-            let (index, number) = (index_of(&key)?, piece_of(&key)?);
+            let index = index_of(&key)?;
+            let number = piece_of(&key)?;
             match &mut open {
                 Some((open_index, encoded, next)) if *open_index == index && *next == number => {
                     encoded.extend_from_slice(&piece);
@@ -162,7 +166,8 @@ impl Disk {
     /// Reads all entries and returns the index of the first and the last one, if any. Fails if an entry is missing or
     /// unreadable.
     pub fn check(&self) -> io::Result<Option<(u64, u64)>> {
-        let (first, last) = (key(0, 0), key(u64::MAX, u32::MAX));
+        let first = key(0, 0);
+        let last = key(u64::MAX, u32::MAX);
         let Some(pair) = self.storage.range(Tree::Log, &first..=&last).next() else { return Ok(None) };
         let first = self.purged()?.map_or(index_of(&pair?.0)?, |purged| purged.index + 1);
         let mut next = first;
@@ -182,7 +187,8 @@ impl Disk {
 
     /// Appends and syncs entries, all or none.
     pub fn append(&self, entries: &[Entry]) -> io::Result<()> {
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         for entry in entries {
             let encoded = encode_entry(entry);
             self.format.fetch_max(encoded[0], Ordering::Relaxed);
@@ -212,7 +218,8 @@ impl Disk {
     }
 
     fn remove(&self, first: [u8; 12], last: [u8; 12]) -> io::Result<()> {
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         for pair in self.storage.range(Tree::Log, &first..=&last) {
             let (key, piece) = pair?;
             bytes += piece.len() as u64;

@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn a_slow_disk_is_reported_periodically_until_it_recovers() {
-        let (mut times, start) = (SyncTimes::default(), Instant::now());
+        let mut times = SyncTimes::default();
+        let start = Instant::now();
         let mut add = |took, after: u64| times.add(took, start + Duration::from_secs(after));
         assert_eq!([(); ENOUGH - 1].map(|()| add(SLOW, 0)), [None; ENOUGH - 1]);
         assert_eq!(add(SLOW, 0), Some(DiskSpeed::Slow(SLOW)));
@@ -103,7 +104,8 @@ mod tests {
 
     #[test]
     fn three_slow_syncs_in_two_hundred_make_a_slow_disk() {
-        let (mut times, now) = (SyncTimes::default(), Instant::now());
+        let mut times = SyncTimes::default();
+        let now = Instant::now();
         for _ in 0..WINDOW {
             assert_eq!(times.add(FAST, now), None);
         }

@@ -120,7 +120,10 @@ impl State {
             Command::SurveyRoute { route, incarnation } => self.survey_route(&route, incarnation),
             Command::UpdateSynced { route, incarnation, changes } => self.update_synced(&route, incarnation, changes),
             Command::RegisterSession { session, worker, address, software, weight, pool, replaces } => {
-                let (draining, registered, owed, later) = (false, stamp.revision, 0, Later::default());
+                let draining = false;
+                let registered = stamp.revision;
+                let owed = 0;
+                let later = Later::default();
                 let registered = Session { worker, address, software, weight, pool, draining, registered, owed, later };
                 self.register_session(stamp, session, registered, replaces)
             }

@@ -99,7 +99,8 @@ impl State {
 
     /// Why the table refuses an optional release, if it does.
     pub(super) fn stays(&self, id: &RoutePartition, from: SessionId, cause: Cause) -> Option<&'static str> {
-        let (pin, pool) = (self.pinned_session(id, &self.slots[id]), &self.sessions[&from].pool);
+        let pin = self.pinned_session(id, &self.slots[id]);
+        let pool = &self.sessions[&from].pool;
         match cause {
             _ if cause.is_choice() && self.balance.is_frozen() => Some("moves for balance are frozen"),
             Cause::Balance if pin == Some(from) => Some("it is pinned to its current worker"),

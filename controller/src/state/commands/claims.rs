@@ -33,7 +33,8 @@ impl State {
         let ClaimBegin { partition: id, planned_on } = begin;
         let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
         if slot.epoch != *planned_on {
-            let (partition, planned_on) = (id.clone(), *planned_on);
+            let partition = id.clone();
+            let planned_on = *planned_on;
             return Err(Rejection::StaleEpoch { partition, planned_on, found: slot.epoch });
         }
         if !self.is_to_be_claimed(id, slot) {

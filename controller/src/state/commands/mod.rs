@@ -70,7 +70,8 @@ use super::types::outcome::{Effect, Refused, Rejection};
 
 /// Applies the items one by one, each completely or not at all, and returns the refused ones.
 fn batch<T>(items: Vec<T>, mut apply: impl FnMut(T) -> Result<(), Rejection>) -> Effect {
-    let (mut applied, mut refused) = (0, Vec::new());
+    let mut applied = 0;
+    let mut refused = Vec::new();
     for (index, item) in items.into_iter().enumerate() {
         match apply(item) {
             Ok(()) => applied += 1,

@@ -12,7 +12,8 @@ impl State {
     /// Checks one step of a plan against the current table and applies it.
     pub(super) fn apply_move(&mut self, stamp: &Stamp, step: &Move) -> Result<(), Rejection> {
         self.check_move(step)?;
-        let (id, why) = (&step.partition, self.why(step));
+        let id = &step.partition;
+        let why = self.why(step);
         match step.step {
             Step::Release { from } => {
                 if step.cause == Cause::Balance {
@@ -44,7 +45,8 @@ impl State {
         let id = &step.partition;
         let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
         if slot.epoch != step.planned_on {
-            let (partition, planned_on) = (id.clone(), step.planned_on);
+            let partition = id.clone();
+            let planned_on = step.planned_on;
             return Err(Rejection::StaleEpoch { partition, planned_on, found: slot.epoch });
         }
         match (slot.life, step.step) {

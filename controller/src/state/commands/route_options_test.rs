@@ -35,7 +35,8 @@ fn add_route(changed: &[RouteOption]) -> Command {
 fn each_option_is_stored_in_its_format_and_reaches_workers() {
     assert_eq!(format_of(&add_route(&[]), false), OLDEST);
     for option in EXTENDED_OPTIONS {
-        let (mut state, command) = (fleet(), add_route(std::slice::from_ref(option)));
+        let mut state = fleet();
+        let command = add_route(std::slice::from_ref(option));
         assert_eq!(format_of(&command, false), option.format, "{}", option.name);
         done(&mut state, command);
         let bytes = state.to_bytes();
@@ -67,7 +68,8 @@ fn an_older_route_with_whole_batches_does_not_get_the_codec_of_its_target() {
 fn the_audit_event_has_the_options_that_are_set() {
     let audited =
         |changed| fleet().audit(&add_route(changed), String::new(), RequestId(ulid::Ulid::nil())).change.unwrap().new;
-    let (none, all) = (audited(&[]), audited(EXTENDED_OPTIONS));
+    let none = audited(&[]);
+    let all = audited(EXTENDED_OPTIONS);
     assert!(EXTENDED_OPTIONS.iter().all(|option| !none.contains(option.name)), "{none}");
     for field in [
         r#""provenance":"header""#,
@@ -88,7 +90,8 @@ fn the_audit_event_has_the_options_that_are_set() {
 #[test]
 fn only_a_new_rate_limit_restarts_no_partition() {
     for option in EXTENDED_OPTIONS {
-        let (mut state, route) = (fleet(), route(1));
+        let mut state = fleet();
+        let route = route(1);
         let Command::AddRoute { settings: from, .. } = add_route(&[]) else { unreachable!() };
         let Command::AddRoute { settings: to, .. } = add_route(std::slice::from_ref(option)) else { unreachable!() };
         done(&mut state, add_route(&[]));

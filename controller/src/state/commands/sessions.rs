@@ -64,7 +64,8 @@ impl State {
     fn place_of(&self, session: SessionId, next: SessionId) -> Vec<(RoutePartition, Destination)> {
         let entry = |(id, slot): (&RoutePartition, &PartitionRow)| match (slot.life, &slot.destination) {
             (AssignmentState::Assigned { session: owner, .. }, _) if owner == session => {
-                let (cause, why) = (Cause::Returned, Cause::Returned.to_string());
+                let cause = Cause::Returned;
+                let why = Cause::Returned.to_string();
                 Some((id.clone(), Destination { session: next, cause, why }))
             }
             (_, Some(sent)) if sent.session == session => {
@@ -86,7 +87,8 @@ impl State {
         self.events.record(stamp, NewEvent::new(EventKind::Session, text));
         let release = |(partition, slot): (&RoutePartition, &PartitionRow)| match slot.life {
             AssignmentState::Assigned { session, epoch: planned_on } if session == id => {
-                let (partition, step) = (partition.clone(), Step::Release { from: id });
+                let partition = partition.clone();
+                let step = Step::Release { from: id };
                 Some(Move { partition, planned_on, step, cause: Cause::Drain })
             }
             _ => None,

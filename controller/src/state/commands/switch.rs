@@ -153,7 +153,8 @@ impl State {
         let SwitchCommand { route, back, .. } = command;
         let is_named = command.named.contains(name);
         let ours = &self.topics[&(route.clone(), name.clone())];
-        let (copy, ids) = (ours.target.clone(), ours.facts.map(|facts| facts.ids()));
+        let copy = ours.target.clone();
+        let ids = ours.facts.map(|facts| facts.ids());
         self.routes.include(back, &copy);
         let Some(theirs) = self.topics.get(&(back.clone(), copy.clone())) else {
             if is_named {

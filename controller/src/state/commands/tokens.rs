@@ -31,7 +31,8 @@ impl State {
         self.tokens.retain(|_, token| token.expires_ms > stamp.time_ms);
         let text = format!("token {name} created with the role {}", role.name());
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text));
-        let (created_ms, created_by) = (stamp.time_ms, stamp.actor.clone());
+        let created_ms = stamp.time_ms;
+        let created_by = stamp.actor.clone();
         self.tokens.insert(name, Token { role, hash, expires_ms, created_ms, created_by });
         Ok(Effect::Done)
     }

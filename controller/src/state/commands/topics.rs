@@ -199,7 +199,8 @@ impl State {
         new_partitions: &BTreeMap<Partition, PartitionFacts>,
     ) -> Result<(), Rejection> {
         if let Some(known) = known.filter(|known| known.ids() == facts.ids() && known.partitions > facts.partitions) {
-            let (known, found) = (known.partitions, facts.partitions);
+            let known = known.partitions;
+            let found = facts.partitions;
             return Err(Rejection::Shrunk { route: route.clone(), topic: name.clone(), known, found });
         }
         for partition in (0..facts.partitions).map(Partition) {
@@ -296,7 +297,8 @@ impl State {
     fn drop_slot(&mut self, id: &RoutePartition) -> Option<PartitionRow> {
         let topic = self.topics.get(&(id.route.clone(), id.topic.clone()))?;
         let keeps = if topic.leaving { 0 } else { topic.facts.map_or(0, |facts| facts.partitions) };
-        let (slot, route) = (self.slots.get(id)?, self.routes.get(&id.route)?);
+        let slot = self.slots.get(id)?;
+        let route = self.routes.get(&id.route)?;
         // A lost owner also stops when its stored offset is deleted, so no claim is needed.
         let offsets_go = route.leaving && !route.keep_offsets;
         let is_vacant = matches!(slot.life, AssignmentState::Unassigned(_));
@@ -334,7 +336,8 @@ impl State {
             let Some(source) = other.sources.get(&topic.target) else { continue };
             let key = (other_name.clone(), source.clone());
             let Some(other_facts) = self.topics.get(&key).and_then(|topic| topic.facts) else { continue };
-            let (ours, theirs) = (&removed.settings, &other.settings);
+            let ours = &removed.settings;
+            let theirs = &other.settings;
             let shares_target =
                 ours.target == theirs.target || is_same(facts.target_topic_id, other_facts.target_topic_id);
             let shares_source = ours.source == theirs.source && source == name;

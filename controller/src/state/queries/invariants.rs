@@ -59,7 +59,8 @@ pub fn check(state: &State) -> Result<(), Violation> {
     routes_and_clusters(state)?;
     slots_and_topics(state)?;
     rolling_switches(state)?;
-    let (requests, events) = (state.requests.len(), state.events.longest());
+    let requests = state.requests.len();
+    let events = state.events.longest();
     let absent = state.forgettable_workers().count();
     let ended = state.ended_sessions.len();
     let is_bounded = requests <= REQUESTS_MAX
@@ -119,7 +120,8 @@ pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
 fn notes_fit(states: [&State; 2], id: &RoutePartition, [old, new]: [&PartitionRow; 2]) -> Result<(), Violation> {
     let [source_before, source_after] = states.map(|state| source(state, id));
     let is_same = source_before == source_after;
-    let (was, is) = (old.noted_offset.get(), new.noted_offset.get());
+    let was = old.noted_offset.get();
+    let is = new.noted_offset.get();
     let is_granted_still = matches!(new.life, AssignmentState::Assigned { .. }) && old.life == new.life;
     let may_change = if is.is_some() { is_granted_still } else { !is_same };
     ensure(was == is || may_change, S11, || format!("{id} went from {was:?} to {is:?}"))?;
@@ -262,7 +264,8 @@ fn slots_and_topics(state: &State) -> Result<(), Violation> {
         let wanted = if topic.leaving { 0 } else { topic.facts.map_or(0, |facts| facts.partitions) };
         let writer = state.routes[route].sources.get(&topic.target);
         ensure(topic.facts.is_none() || writer == Some(name), S2, || format!("{writer:?} and {name} write {key:?}"))?;
-        let (mut present, mut own) = (0, 0);
+        let mut present = 0;
+        let mut own = 0;
         while let Some((id, slot)) = slots.next_if(|(id, _)| id.route == *route && id.topic == *name) {
             own += 1;
             present += u32::from(id.partition.0 < wanted);

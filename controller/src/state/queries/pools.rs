@@ -51,11 +51,13 @@ impl State {
 
     /// Refuses a partition if the worker's last known pool is not the pool of the partition's route.
     pub(in crate::state) fn check_pool(&self, worker: &WorkerId, id: &RoutePartition) -> Result<(), Rejection> {
-        let (of_worker, of_route) = (&self.workers[worker].pool, &self.routes[&id.route].settings.pool);
+        let of_worker = &self.workers[worker].pool;
+        let of_route = &self.routes[&id.route].settings.pool;
         if of_worker == of_route {
             return Ok(());
         }
-        let (of_worker, of_route) = (of_worker.clone(), of_route.clone());
+        let of_worker = of_worker.clone();
+        let of_route = of_route.clone();
         Err(Rejection::OtherPool { worker: worker.clone(), of_worker, route: id.route.clone(), of_route })
     }
 }

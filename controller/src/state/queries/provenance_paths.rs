@@ -79,7 +79,8 @@ pub fn left_out(hops: &BTreeSet<Hop<'_>>, (source, target): Hop<'_>) -> BTreeSet
 
 /// For each other cluster that the records of `origin` reach: the cluster from which they arrive. A breadth-first search.
 fn predecessors<'a>(hops: &BTreeSet<Hop<'a>>, origin: &'a ClusterName) -> BTreeMap<&'a ClusterName, &'a ClusterName> {
-    let (mut open, mut previous) = (VecDeque::from([origin]), BTreeMap::new());
+    let mut open = VecDeque::from([origin]);
+    let mut previous = BTreeMap::new();
     while let Some(cluster) = open.pop_front() {
         for (_, next) in hops.iter().filter(|(from, to)| *from == cluster && *to != origin) {
             previous.entry(*next).or_insert_with(|| {
@@ -101,7 +102,8 @@ mod tests {
         origin: &'a ClusterName,
         copies: impl Fn(Hop<'a>) -> bool,
     ) -> Vec<&'a ClusterName> {
-        let (mut open, mut arrivals) = (vec![vec![origin]], Vec::new());
+        let mut open = vec![vec![origin]];
+        let mut arrivals = Vec::new();
         while let Some(path) = open.pop() {
             for hop in hops.iter().filter(|hop| path.last() == Some(&hop.0) && !path.contains(&hop.1) && copies(**hop))
             {

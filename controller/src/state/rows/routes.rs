@@ -134,7 +134,8 @@ impl Rows<RouteName, Route> {
 
     pub fn set_switched(&mut self, name: &RouteName) {
         let route = self.row(name);
-        (route.paused, route.switched) = (true, true);
+        route.paused = true;
+        route.switched = true;
         route.groups_at_target.clear();
     }
 
@@ -197,7 +198,8 @@ impl Rows<RouteName, Route> {
     /// Ends a pause, also that of a switch.
     pub fn run_again(&mut self, name: &RouteName) {
         let route = self.row(name);
-        (route.paused, route.switched) = (false, false);
+        route.paused = false;
+        route.switched = false;
     }
 
     /// Records that the table contains all topics from the first complete inspection.

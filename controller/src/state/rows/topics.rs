@@ -228,7 +228,10 @@ impl Rows<(RouteName, TopicName), Topic> {
     /// Lets a topic start again with the next report.
     pub fn forget_facts(&mut self, route: &RouteName, name: &TopicName) {
         let topic = self.topic(route, name);
-        (topic.facts, topic.waiting, topic.beyond, topic.accepting) = (None, None, None, None);
+        topic.facts = None;
+        topic.waiting = None;
+        topic.beyond = None;
+        topic.accepting = None;
     }
 
     pub fn set_first_rolling(&mut self, route: &RouteName, name: &TopicName, first: FirstRolling) {

@@ -211,7 +211,8 @@ fn continued(
     is_whole: bool,
 ) -> RouteSettings {
     if is_whole && known.filter.include.is_empty() && known.way_back_of.is_some() {
-        (known.filter.include, known.filter.exclude) = (proposed.include, proposed.exclude);
+        known.filter.include = proposed.include;
+        known.filter.exclude = proposed.exclude;
     }
     if is_whole || is_paused {
         known.way_back_of = Some(route.clone());

@@ -132,13 +132,15 @@ impl Stored<Option<m::Step>> for Step {
 impl Stored<m::Exchange> for Exchange {
     fn store(&self) -> m::Exchange {
         let Self { from, to, gives, gets, rates: (from_rate, to_rate) } = self;
-        let (from_rate, to_rate) = (*from_rate, *to_rate);
+        let from_rate = *from_rate;
+        let to_rate = *to_rate;
         m::Exchange { from: from.store(), to: to.store(), gives: gives.store(), gets: gets.store(), from_rate, to_rate }
     }
 
     fn load(message: m::Exchange) -> Result<Self, Unreadable> {
         let m::Exchange { from, to, gives, gets, from_rate, to_rate } = message;
-        let (from, to) = (Stored::load(from)?, Stored::load(to)?);
+        let from = Stored::load(from)?;
+        let to = Stored::load(to)?;
         Ok(Self { from, to, gives: Stored::load(gives)?, gets: Stored::load(gets)?, rates: (from_rate, to_rate) })
     }
 }

@@ -197,7 +197,8 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
 /// Decodes the output of `encode_table`.
 pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
     let mut state = State::unfounded();
-    let (mut slots, mut unknown) = (Vec::new(), Vec::new());
+    let mut slots = Vec::new();
+    let mut unknown = Vec::new();
     let mut rest = bytes;
     while !rest.is_empty() {
         let start = rest;
