@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A *lane* is a thread that copies several partitions; `lane` is its event loop, and `fetch_scheduler` applies rate
-//! limits. All other modules are *pure*: they read no clock and do no I/O. `gaps` and `placement` serve routes with
-//! identical offsets. `docs/design/batches.md` explains why each record arrives once.
+//! limits. All other modules are *pure*: they read no clock and do no I/O. `identical_offsets` holds the further state
+//! of routes that keep offsets identical. `docs/design/batches.md` explains why each record arrives once.
 //!
 //! Terms in this folder:
 //!
@@ -27,6 +27,7 @@ mod fetch_scheduler;
 mod foreign_markers;
 mod foreign_tail;
 mod gaps;
+mod identical_offsets;
 mod known_ids;
 mod lane;
 mod marker_producer;

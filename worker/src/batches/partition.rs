@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Identical offsets add the stage `Comparing`. They also add *filling* within `Copying` and `Draining`: batches wait
-//! while `Gaps` brings the target to the source offset of the next record.
+//! while `Gaps` brings the target to the source offset of the next record. The state for both is in `IdenticalOffsets`.
 //!
 //! ```text
 //!   Stopped or Searching ── the target has records of unknown origin or position ──> Comparing ──> Stopped
@@ -59,7 +59,8 @@ use tracing::Level;
 use super::fetch_scheduler::{FetchDemand, Permit};
 use super::foreign_markers::ForeignMarkers;
 use super::foreign_tail::ForeignTail;
-use super::gaps::{Action, GapStatus, Gaps, Observation, Outcome};
+use super::gaps::{Action, GapStatus, Observation, Outcome};
+use super::identical_offsets::IdenticalOffsets;
 use super::marker_producer::Owner;
 use super::memory::{MemoryBudget, Usage};
 use super::outage::Outage;
@@ -67,8 +68,6 @@ use super::prefix::PrefixComparison;
 use super::read_back::{BatchResult, InFlightFetch, WriteResult};
 use super::reader::{ReadError, ReadResult, Reader};
 use super::recovery::{Recovery, ResumePoint};
-use super::retention::RetentionGuard;
-use super::returned_fillers::ReturnedFillers;
 use super::search::{Search, SearchResult, Step};
 use super::sequence_check::{SequenceCheck, SequenceVisibility};
 use super::source_start::SourceStart;
@@ -100,14 +99,8 @@ pub struct Partition {
     writer: Writer,
     recovery: Recovery,
     sequence_check: SequenceCheck,
-    /// Set if offsets are kept identical.
-    gaps: Option<Gaps>,
-    /// Deletes fillers that reappear after a broker crash. It is set together with `gaps`.
-    returned_fillers: Option<ReturnedFillers>,
-    /// Whether this owner has moved the log start offset of the target, and has not fetched from the source since.
-    has_moved_log_start: bool,
-    /// Set until the records that the target already has are compared.
-    prefix: Option<Box<PrefixComparison>>,
+    /// Set when the claim succeeds, if offsets are kept identical.
+    identical: Option<IdenticalOffsets>,
     source_start: SourceStart,
     /// Whether the partition stays stopped until the acked offset is committed.
     awaits_commit: bool,
@@ -116,7 +109,6 @@ pub struct Partition {
     /// Set while the transaction markers of other producers at the target are counted.
     foreign_markers: Option<ForeignMarkers>,
     foreign_tail: ForeignTail,
-    retention: RetentionGuard,
     outage: Outage,
     /// The in-flight fetch of the current stage.
     fetch: Option<RequestId>,
@@ -133,7 +125,7 @@ pub struct Partition {
 #[derive(Debug)]
 enum Stage {
     Stopped,
-    /// Records that the target already has are compared with the source; see `Partition::prefix`.
+    /// Records that the target already has are compared with the source; see `IdenticalOffsets::prefix`.
     Comparing,
     /// The search fetches the target from `next_offset` on.
     Searching {
@@ -248,16 +240,12 @@ impl Partition {
             writer: Writer::default(),
             recovery: Recovery::default(),
             sequence_check: SequenceCheck::default(),
-            gaps: None,
-            returned_fillers: None,
-            has_moved_log_start: false,
-            prefix: None,
+            identical: None,
             source_start: SourceStart::default(),
             awaits_commit: false,
             has_checked_loss: false,
             foreign_markers: None,
             foreign_tail: ForeignTail::Empty,
-            retention: RetentionGuard::default(),
             outage: Outage::default(),
             fetch: None,
             source_end: None,
@@ -319,10 +307,9 @@ impl Partition {
         self.acked_offset = start.position;
         self.writer.tag = self.claim.assignment.origin_tag();
         self.recovery = Recovery::new(offset_syncs, self.writer.tag);
-        self.gaps = Gaps::new(&offset_syncs, now);
-        if self.gaps.is_some() {
+        self.identical = IdenticalOffsets::new(&offset_syncs, now);
+        if self.identical.is_some() {
             self.writer.limits.splits_at_gaps = true;
-            self.returned_fillers = Some(ReturnedFillers::new(offset_syncs.identical_from(), now));
         }
         self.begin_comparison(false);
         self.on_rules_claimed(now);
@@ -401,7 +388,7 @@ impl Partition {
         }
         if matches!(self.stage, Stage::Stopped) && self.claim.may_copy() && !self.sequence_check.is_awaited() {
             self.awaits_commit = self.awaits_commit && !self.claim.is_committed(self.state());
-            if self.prefix.is_some() {
+            if self.prefix().is_some() {
                 self.stage = Stage::Comparing;
             } else if !self.awaits_commit {
                 self.start_search(cx);
@@ -463,9 +450,10 @@ fn target_position(offset: i64) -> FetchPosition {
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
-        let search = match &self.gaps {
-            Some(gaps) => {
-                self.recovery.search_with_identical_offsets(gaps.status().diverged, self.claim.limits().compacted)
+        let search = match &self.identical {
+            Some(identical) => {
+                let diverged = identical.gaps.status().diverged;
+                self.recovery.search_with_identical_offsets(diverged, self.claim.limits().compacted)
             }
             None => self.recovery.search(),
         };
@@ -515,7 +503,7 @@ impl Partition {
         let newest = self.recovery.offset_syncs().newest();
         self.notify_gaps(Observation::SearchDenied(newest), now);
         let must_fill_before_first_record = newest.sequence == 0 && newest.target < newest.source;
-        if self.gaps.is_some() && must_fill_before_first_record {
+        if self.identical.is_some() && must_fill_before_first_record {
             let text = "identical offsets need Read on the target topic; grant it, or set --offsets translated";
             self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
             return;
@@ -540,10 +528,10 @@ impl Partition {
             self.sequence_check.repeat(now.instant);
         }
         self.note_searched_records(&result);
-        if let Some(gaps) = &mut self.gaps {
+        if let Some(identical) = &mut self.identical {
             // A reverse route starts at an offset, and the records before it are the originals.
             let earlier_records_diverge = !matches!(self.claim.assignment.grant.start, StartPosition::Offset(_));
-            gaps.after_search(&result, earlier_records_diverge, now);
+            identical.gaps.after_search(&result, earlier_records_diverge, now);
         }
         if let Some(offsets) = result.placement.offsets_to_compare.clone() {
             self.recovery.start_comparison(offsets);
@@ -627,14 +615,13 @@ impl Partition {
         if fetched.batches.is_empty() {
             self.retry_at = Some(now.instant + BACKOFF.first);
         }
-        let fills_gaps =
-            !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.status().diverged.until <= next_offset);
-        if fills_gaps && let Some(limit) = self.claim.limits().retention_bytes {
+        if !reader.is_skipping()
+            && let Some(identical) = &mut self.identical
+        {
             // The target of a reverse route has the earlier records from the start.
             let has_copies =
                 self.writer.next_sequence().sequence > 0 || self.recovery.offset_syncs().first().target > 0;
-            self.retention.is_compacted = self.claim.limits().compacted;
-            if let Err(reason) = self.retention.admit(&fetched, next_offset, has_copies, limit) {
+            if let Err(reason) = identical.admit(&fetched, next_offset, has_copies, self.claim.limits()) {
                 self.claim.hold(reason, None, self.state(), now);
                 return;
             }
@@ -757,7 +744,7 @@ impl Partition {
     }
 
     fn on_written(&mut self, id: RequestId, outcome: Result<Written, Error>, cx: &mut Context<'_>) {
-        let fill_outcome = self.gaps.as_mut().and_then(|gaps| gaps.after_response(id, &outcome, cx.now));
+        let fill_outcome = self.identical.as_mut().and_then(|identical| identical.on_written(id, &outcome, cx.now));
         if let Some(outcome) = fill_outcome {
             self.on_fill_outcome(outcome, cx);
             return;
@@ -861,12 +848,17 @@ impl Partition {
 /// Identical offsets.
 impl Partition {
     fn gap_status(&self) -> GapStatus {
-        self.gaps.as_ref().map(Gaps::status).unwrap_or_default()
+        self.identical.as_ref().map(|identical| identical.gaps.status()).unwrap_or_default()
+    }
+
+    /// The unfinished comparison, in any stage.
+    fn prefix(&self) -> Option<&PrefixComparison> {
+        self.identical.as_ref()?.prefix.as_deref()
     }
 
     fn notify_gaps(&mut self, observation: Observation<'_>, now: Now) {
-        if let Some(gaps) = &mut self.gaps {
-            gaps.observe(observation, now);
+        if let Some(identical) = &mut self.identical {
+            identical.gaps.observe(observation, now);
         }
     }
 
@@ -877,7 +869,7 @@ impl Partition {
 
     /// Fills the target up to the source offset of the next unsent batch, or up to the fetch position if there is none.
     fn fill_gap(&mut self, cx: &mut Context<'_>) {
-        let Some(gaps) = &mut self.gaps else { return };
+        let Some(IdenticalOffsets { gaps, .. }) = &mut self.identical else { return };
         if self.writer.records_in_flight() > 0 && !bug::is(Bug::EarlyMarkers) {
             return;
         }
@@ -920,12 +912,7 @@ impl Partition {
     fn on_fill_outcome(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
         match outcome {
             Outcome::Progress => self.on_fill_progress(cx.now),
-            Outcome::FilledUntil(offset) => {
-                self.recovery.on_filled(offset);
-                self.on_fill_progress(cx.now);
-            }
-            Outcome::LogStartMoved { offset, is_target_empty } => {
-                self.has_moved_log_start = is_target_empty;
+            Outcome::FilledUntil(offset) | Outcome::LogStartMoved { offset, .. } => {
                 self.recovery.on_filled(offset);
                 self.on_fill_progress(cx.now);
             }
@@ -971,8 +958,8 @@ impl Partition {
 
     /// Adds what this owner has found out about the target, for the commit or the progress report.
     fn with_target_state(&self, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
-        offset_syncs.diverged =
-            self.gaps.as_ref().map(|gaps| gaps.status().diverged_range_to_commit(offset_syncs.first()));
+        let status = self.identical.as_ref().map(|identical| identical.gaps.status());
+        offset_syncs.diverged = status.map(|status| status.diverged_range_to_commit(offset_syncs.first()));
         offset_syncs.hides_sequences = self.hides_sequences();
         offset_syncs
     }
@@ -1016,7 +1003,7 @@ impl Partition {
         if self.fetch.is_some() || self.retry_at.is_some() {
             return None;
         }
-        let has_lag = match (&self.stage, &self.prefix) {
+        let has_lag = match (&self.stage, self.prefix()) {
             (Stage::Comparing, Some(prefix)) if prefix.side() == Side::Source => !prefix.is_target_ahead(),
             (Stage::Copying(reader), _) if !self.is_paused && self.may_fetch(budget) => {
                 let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0))?;
@@ -1037,7 +1024,7 @@ impl Partition {
 
     /// When the partition needs its next `Event::Timer`.
     pub(super) fn timer(&self, now: Now) -> Option<Instant> {
-        let fillers = self.returned_fillers.as_ref().and_then(|fillers| fillers.timer(now));
+        let fillers = self.identical.as_ref().and_then(|identical| identical.returned_fillers.timer(now));
         let schemas = self.transformer.schema_ids.timer();
         [self.retry_at, self.claim.deadline(now), self.sequence_check.deadline(), fillers, schemas]
             .into_iter()
@@ -1134,14 +1121,8 @@ impl crate::lane::Partition for Partition {
         progress.dropped = self.transformer.dropped_records();
         progress.schema_ids = self.written_ids();
         progress.offsets_to_fill = self.gap_status().offsets_to_fill;
-        let Some(prefix) = &self.prefix else { return };
-        let Some(offset_syncs) = &mut progress.offset_syncs else { return };
-        let unconfirmed_offsets = prefix.unconfirmed_offsets();
-        if prefix.is_target_ahead() {
-            // This is not committed, because the source can still get the same records.
-            offset_syncs.diverged = offset_syncs.diverged.map(|diverged| diverged.with(unconfirmed_offsets));
-        } else {
-            progress.offsets_to_fill = unconfirmed_offsets.end.abs_diff(unconfirmed_offsets.start);
+        if let Some(identical) = &self.identical {
+            identical.describe_comparison(progress);
         }
     }
 }

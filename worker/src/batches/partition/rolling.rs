@@ -15,7 +15,7 @@ use crate::clock::Now;
 /// Other producers at the target.
 impl Partition {
     pub(super) fn passes_foreign_records(&self) -> bool {
-        self.claim.assignment.route.tags_copies && self.gaps.is_none()
+        self.claim.assignment.route.tags_copies && self.identical.is_none()
     }
 
     /// Moves the start of the next search past the records of other producers. Called with each check of the claim.

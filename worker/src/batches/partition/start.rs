@@ -15,32 +15,28 @@ use super::{BACKOFF, Context, CopyError, Partition, Stage};
 use crate::batches::gaps::Observation;
 use crate::batches::outage::Outage;
 use crate::batches::prefix::{PrefixComparison, Step};
-use crate::batches::returned_fillers::ReturnedFillers;
 use crate::batches::source_start::Verdict;
-use crate::clock::Now;
 
 /// The backoff between fetches while the source does not yet have the record that a decision needs.
 const SOURCE_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Comparing.
 impl Partition {
-    /// Prepares a comparison if the offset syncs have a range that is not compared yet. `is_known_copy` is true if this
-    /// route is known to have written those records.
+    /// See `IdenticalOffsets::begin_comparison`.
     pub(super) fn begin_comparison(&mut self, is_known_copy: bool) {
-        let offset_syncs = self.recovery.offset_syncs();
-        let is_known_copy = is_known_copy || offset_syncs.newest().source > offset_syncs.first().source;
-        let offsets = offset_syncs.uncompared().filter(|_| self.gaps.is_some());
-        self.prefix = offsets
-            .map(|offsets| Box::new(PrefixComparison::new(offsets, self.claim.limits().compacted, is_known_copy)));
+        if let Some(identical) = &mut self.identical {
+            identical.begin_comparison(&self.recovery.offset_syncs(), self.claim.limits().compacted, is_known_copy);
+        }
     }
 
     /// The comparison, if the partition is in the stage `Comparing`.
     pub(super) fn comparison(&self) -> Option<&PrefixComparison> {
-        self.prefix.as_deref().filter(|_| matches!(self.stage, Stage::Comparing))
+        if matches!(self.stage, Stage::Comparing) { self.prefix() } else { None }
     }
 
     pub(super) fn on_comparison_fetched(&mut self, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
-        let Some(prefix) = &mut self.prefix else { return };
+        let Some(identical) = &mut self.identical else { return };
+        let Some(prefix) = &mut identical.prefix else { return };
         let step = match outcome {
             Ok(fetched) => {
                 if prefix.side() == Side::Source {
@@ -74,11 +70,12 @@ impl Partition {
     }
 
     fn end_comparison(&mut self, cx: &mut Context<'_>) {
-        let Some(prefix) = self.prefix.take() else { return };
+        let Some(identical) = &mut self.identical else { return };
+        let Some(prefix) = identical.prefix.take() else { return };
         let unconfirmed_offsets = prefix.unconfirmed_offsets();
         let next_offset = unconfirmed_offsets.start;
         if let Some(start) = prefix.deleted_until().filter(|start| *start <= next_offset) {
-            self.move_first_record(start, cx.now);
+            identical.move_first_record(start, cx.now);
             let text = format!("the target has deleted its records before offset {start}; they are not copied again");
             self.claim.report.log_event(text, cx.now);
         }
@@ -100,14 +97,6 @@ impl Partition {
         self.start_at(next_offset, unconfirmed_offsets.end, cx);
     }
 
-    /// With identical offsets, notes that the target's first record is at a higher offset than expected.
-    fn move_first_record(&mut self, offset: i64, now: Now) {
-        self.notify_gaps(Observation::StartMoved(offset), now);
-        if let Some(fillers) = &mut self.returned_fillers {
-            *fillers = ReturnedFillers::new(offset, now);
-        }
-    }
-
     /// Restarts the offset syncs at these offsets, with a new producer id. Nothing is written until they are committed,
     /// because the next worker that copies the partition needs that id.
     fn start_at(&mut self, source: i64, target: i64, cx: &mut Context<'_>) {
@@ -126,12 +115,10 @@ impl Partition {
         let verdict = self.source_start.on_fetched(next_offset, fetched, cx.now);
         let first = self.recovery.offset_syncs().first();
         let grant = &self.claim.assignment.grant;
-        let is_empty_from_start = verdict == Verdict::Empty && next_offset == 0;
         let may_follow = grant.start == StartPosition::Earliest
-            && self.gaps.is_some()
-            && (self.has_moved_log_start || is_empty_from_start);
-        if verdict != Verdict::Retry {
-            self.has_moved_log_start = false;
+            && self.identical.as_ref().is_some_and(|identical| identical.may_follow_source_start(verdict, next_offset));
+        if let Some(identical) = &mut self.identical {
+            identical.on_source_start_checked(verdict);
         }
         cx.fetched_bytes = Some(fetched.batches.len());
         let start = match verdict {
@@ -165,7 +152,9 @@ impl Partition {
                 return false;
             }
         };
-        self.move_first_record(start, cx.now);
+        if let Some(identical) = &mut self.identical {
+            identical.move_first_record(start, cx.now);
+        }
         self.start_at(start, first.target, cx);
         false
     }

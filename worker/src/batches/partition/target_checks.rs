@@ -23,9 +23,9 @@ impl Partition {
         if self.gap_status().is_moving_log_start {
             return;
         }
-        let Some(fillers) = &mut self.returned_fillers else { return };
+        let Some(identical) = &mut self.identical else { return };
         let id = cx.next_id();
-        match fillers.next_request(id, self.recovery.offset_syncs().newest().target, cx.now) {
+        match identical.returned_fillers.next_request(id, self.recovery.offset_syncs().newest().target, cx.now) {
             Some(CheckRequest::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, target_position(offset))),
             Some(CheckRequest::Delete { before }) => {
                 cx.send(Request::LogOperation(id, LogOperation::Delete { before }))
@@ -36,16 +36,17 @@ impl Partition {
 
     pub(super) fn cancel_target_checks(&mut self, cx: &mut Context<'_>) {
         cx.cancel(self.foreign_markers.as_mut().and_then(|markers| markers.request.take()));
-        cx.cancel(self.returned_fillers.as_mut().and_then(|fillers| fillers.cancel()));
+        cx.cancel(self.identical.as_mut().and_then(|identical| identical.returned_fillers.cancel()));
     }
 
     pub(super) fn is_target_check(&self, id: RequestId) -> bool {
         self.foreign_markers.as_ref().is_some_and(|markers| markers.request == Some(id))
-            || self.returned_fillers.as_ref().is_some_and(|fillers| fillers.awaits(id))
+            || self.identical.as_ref().is_some_and(|identical| identical.returned_fillers.awaits(id))
     }
 
     pub(super) fn on_target_check_response(&mut self, response: Event, now: Now) {
-        let fillers = self.returned_fillers.as_mut().filter(|fillers| fillers.awaits(response.request_id()));
+        let fillers = self.identical.as_mut().map(|identical| &mut identical.returned_fillers);
+        let fillers = fillers.filter(|fillers| fillers.awaits(response.request_id()));
         match (fillers, response) {
             (Some(fillers), Event::Fetched { outcome, .. }) => fillers.on_fetched(outcome.ok(), now),
             (Some(fillers), Event::Written { outcome, .. }) => {
