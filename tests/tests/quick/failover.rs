@@ -8,6 +8,7 @@ mod workers;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use replisome_tests::admin::Admin;
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::{Fleet, Place, Table};
 use replisome_tests::flow::Flow;
@@ -19,8 +20,11 @@ const PARTITIONS: i32 = 8;
 const ROWS: usize = 48;
 /// Partitions per worker, with three workers.
 const SHARE: usize = 16;
+/// The load of a partition in three heartbeats, or in half that time in a timed run. A worker that learns of a fault
+/// with its next heartbeat, and then pauses, has not copied that many.
+const NEW_RECORDS: u64 = 75;
 
-/// Three controllers and three workers that copy 48 partitions under a steady load.
+/// A fleet of three workers that copy 48 partitions under a steady load.
 struct Scene {
     fleet: Fleet,
     flow: Flow,
@@ -29,12 +33,17 @@ struct Scene {
 
 impl Scene {
     fn new(name: &str, engine: Engine) -> Self {
+        Self::on(Fleet::prepare(3, 3), name, engine)
+    }
+
+    /// Starts a prepared fleet that has three workers.
+    fn on(mut fleet: Fleet, name: &str, engine: Engine) -> Self {
         let route = engine.prefixed(name);
         let (source, target) = shared();
         let topics: Vec<String> = (0..TOPICS).map(|number| format!("{route}-{number}")).collect();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
         let flow = Flow::start(source, target, &topics, PARTITIONS, usual_pace());
-        let fleet = Fleet::start(3, 3);
+        fleet.start_all();
         let started = Instant::now();
         fleet.add_route(route, source, target, &["--include", &format!("{route}-[0-9]"), "--engine", engine.name()]);
         let scene = Self { fleet, flow, route };
@@ -54,6 +63,16 @@ impl Scene {
     #[track_caller]
     fn wait_until_caught_up(&self) {
         self.fleet.wait_until_caught_up(self.flow.source(), &self.flow.topics());
+    }
+
+    /// Waits until each partition except the `silent` ones has copied records that the source does not have yet.
+    #[track_caller]
+    fn wait_for_new_records(&self, silent: &BTreeSet<Place>) {
+        let mut ends = Admin::new(self.flow.source()).ends(&self.flow.topics());
+        assert_eq!(ends.len(), ROWS, "{ends:?}");
+        ends.retain(|place, _| !silent.contains(place));
+        let counts = ends.into_iter().map(|(place, end)| (place, end.cast_unsigned() + NEW_RECORDS));
+        self.flow.wait_for_more(&Vec::from_iter(counts));
     }
 
     /// The assignment table, in which every partition has an owner.

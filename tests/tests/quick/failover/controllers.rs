@@ -1,4 +1,7 @@
 //! Controllers die and return: no partition moves or pauses, even if all controllers are down.
+//!
+//! An election takes less time than a busy machine may stall, so only a timed run notices a pause during one. In all
+//! runs, the second test shows that workers copy without a leader: it starts no controller until they have.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

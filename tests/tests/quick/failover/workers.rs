@@ -1,9 +1,12 @@
 //! Workers die and return.
+//!
+//! A failover takes less time than a busy machine may stall, so only a timed run can tell from the length of a silence
+//! that others have paused. For all runs, a second test keeps the failover from ending until the others have copied.
 
 use std::time::Instant;
 
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::TIMEOUT;
+use replisome_tests::fleet::{Fleet, TIMEOUT, Table};
 use replisome_tests::process::is_full;
 use replisome_tests::random::Random;
 use replisome_tests::with_both_engines;
@@ -65,4 +68,41 @@ fn regain(scene: &mut Scene, round: usize, id: &str) {
     assert!(changes.iter().all(|change| change.is_one_move() && is_to_the_joiner(change)), "{changes:#?}");
     after.assert_unmoved(&scene.table());
     silences.check_others(&format!("{id} is back"));
+}
+
+with_both_engines!(no_others_pause_while_the_partitions_of_a_killed_worker_wait_and_move);
+fn no_others_pause_while_the_partitions_of_a_killed_worker_wait_and_move(engine: Engine) {
+    // A single controller, because a new leader would end the victim's session early.
+    let mut fleet = Fleet::prepare(1, 3);
+    // Both outlast the test, so the victim's partitions are silent until it starts again.
+    fleet.controllers[0].set_environment("REPLISOME_TIMING_LEASE", "1h");
+    fleet.controllers[0].set_environment("REPLISOME_TIMING_RECONNECT_GRACE", "1h");
+    let mut scene = Scene::on(fleet, "failover-silence", engine);
+    let victim = "w2";
+    let before = scene.table();
+    let own = before.of(victim);
+    assert_eq!(own.len(), SHARE, "{before:#?}");
+
+    scene.fleet.worker(victim).kill();
+    scene.fleet.wait_for_worker(victim, "suspect");
+    eprintln!("the leader misses {victim}; the others must copy");
+    scene.wait_for_new_records(&own);
+    before.assert_unmoved(&scene.table());
+
+    // A drain begins the moves. They cannot end, because a dead worker releases nothing.
+    let are_moving = |table: &Table| own.iter().all(|place| table.rows[place].state == "releasing");
+    scene.fleet.ok(&["worker", "drain", victim]);
+    scene.fleet.wait_for_table("the killed worker's partitions begin to move", TIMEOUT, are_moving);
+    eprintln!("the partitions of {victim} are moving; the others must copy");
+    scene.wait_for_new_records(&own);
+    let moving = scene.table();
+    assert!(are_moving(&moving), "{moving:#?}");
+
+    // The restart ends the old session, and the drained worker gets no partition back.
+    scene.fleet.worker(victim).start();
+    let after = scene.fleet.wait_for_table("other workers copy the killed worker's partitions", TIMEOUT, |table| {
+        table.of(victim).is_empty() && table.is_copying(ROWS)
+    });
+    assert_eq!(places(&before.changes(&after)), own, "the changed partitions must be those of {victim}");
+    engine.assert_duplicates_after_crash(scene.judge());
 }
