@@ -90,7 +90,7 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
         40 => Command::UndrainWorker { worker: WorkerId::new(format!("w{}", b % 5)).unwrap() },
         41 => {
             let run = state.balance.run().map(|run| run.since);
-            Command::Settle { sessions: vec![s], run: run.filter(|_| c.is_multiple_of(2)) }
+            Command::Settle { sessions: vec![s], run: if c.is_multiple_of(2) { run } else { None } }
         }
         42 => Command::HoldMoves { pool: pool(c), lost: 2, registered: 3, lasts: Duration::from_secs(30) },
         43 => Command::EndHold { pool: (c > 4).then(|| pool(c)), reason: "test".into() },

@@ -102,7 +102,10 @@ impl Topology<'_> {
     /// stores where the copies end, so a pause of that route does not suffice.
     fn not_switched(&self, flow: &Flow) -> Option<String> {
         let Flow { route, target, .. } = flow;
-        let other = self.state.routes().get(route)?.settings.way_back_of.as_ref().filter(|_| flow.rank.is_waiting)?;
+        if !flow.rank.is_waiting {
+            return None;
+        }
+        let other = self.state.routes().get(route)?.settings.way_back_of.as_ref()?;
         let copies = self.flow(other, &target.topic).filter(|copies| copies.is_opposite_of(flow))?;
         (copies.can_continue() && !copies.rank.is_waiting && !self.is_rolling(&copies)).then(|| {
             format!("route {other} has copied topic {} and not switched it, so its copies would return", target.topic)

@@ -94,14 +94,15 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
                 "partition {partition} of topic {topic}: offset {offset} is negative"
             )));
         }
-        let row = state.topics().get(&(name.clone(), id.topic.clone())).filter(|_| state.slots().contains_key(&id));
-        let Some((row, facts)) = row.and_then(|row| Some((row, row.facts?))) else {
+        let row = state.topics().get(&(name.clone(), id.topic.clone()));
+        let facts = row.and_then(|row| row.facts);
+        let (Some(row), Some(facts), Some(partition_row)) = (row, facts, state.slots().get(&id)) else {
             return Err(ApiError::NotFound(format!(
                 "route {name} does not copy partition {partition} of topic {topic}"
             )));
         };
         is_running &= !row.paused;
-        reached.extend(leading.handle.reached(&id, &state.slots()[&id]).map(|reached| (id.source(), reached)));
+        reached.extend(leading.handle.reached(&id, partition_row).map(|reached| (id.source(), reached)));
         offsets.push((id.source(), offset));
         topics.insert(id.topic, CopiedTopic { target_name: row.target.clone(), facts });
     }

@@ -73,7 +73,7 @@ pub async fn check_topic(
         let leading = api.leading().await?;
         let state = leading.handle.state();
         let is_known = Topology::of(&state).flow(route, topic).is_some_and(|flow| flow.target.topic == *target);
-        state.routes().get(route).filter(|_| !is_known).map(|known| known.settings.clone())
+        if is_known { None } else { state.routes().get(route).map(|known| known.settings.clone()) }
     };
     let Some(settings) = settings else { return Ok(Vec::new()) };
     check_writers(api, &settings, vec![Flow::requested(route, &settings, topic, target)]).await
@@ -177,7 +177,8 @@ fn added_flows(
         let row = state.topics().get(&(route.clone(), topic.clone()));
         let target = match row {
             Some(row) if row.by_name || is_matched => Some(row.target.clone()),
-            _ => matcher.renamed(settings.rename.as_deref(), topic).filter(|_| is_matched),
+            _ if is_matched => matcher.renamed(settings.rename.as_deref(), topic),
+            _ => None,
         };
         let Some(target) = target else { continue };
         let other = sources.entry(target.clone()).or_insert_with(|| topic.clone());

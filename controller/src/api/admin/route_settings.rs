@@ -313,7 +313,10 @@ pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
 
 /// Refuses settings that only the engine for whole batches supports.
 pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
-    let Some(flag) = settings.needs_batches().filter(|_| settings.engine == Engine::Records) else { return Ok(()) };
+    if settings.engine != Engine::Records {
+        return Ok(());
+    }
+    let Some(flag) = settings.needs_batches() else { return Ok(()) };
     Err(ApiError::Conflict(format!(
         "route {route}: {flag} needs whole batches, but the route copies one record at a time: give --engine batches, which \
          tells if the clusters prevent it, or leave out {flag}"

@@ -68,7 +68,7 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     if !exists && !group.is_empty() {
         route_start::wait_for_deletion(api, &route).await?;
         notes.push(route_start::take_over(api, group, settings.group.clone(), source).await?);
-    } else if let Some(paused) = settings.way_back_of.as_ref().filter(|_| !exists) {
+    } else if !exists && let Some(paused) = &settings.way_back_of {
         route_start::wait_for_deletion(api, &route).await?;
         route_start::after_copies(api, paused, &settings, source).await?;
     }
@@ -385,10 +385,12 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
         Ok::<_, ApiError>(routes)
     });
     let mut routes = listed.await??;
-    for route in routes.iter_mut().filter(|_| asked.with_engine_reason) {
-        engines::explain(api, route).await?;
-        if !asked.name.is_empty() {
-            filters::confirm_counts(api, route).await?;
+    if asked.with_engine_reason {
+        for route in &mut routes {
+            engines::explain(api, route).await?;
+            if !asked.name.is_empty() {
+                filters::confirm_counts(api, route).await?;
+            }
         }
     }
     Ok(v1::ListRoutesReply { routes })

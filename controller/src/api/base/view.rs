@@ -152,7 +152,13 @@ impl Observed {
     /// The rate is unknown while an owner of partitions sends no heartbeats, because it may still copy.
     pub fn copy_rate(&self, session: SessionId, partitions: u32) -> Option<u64> {
         let rate = self.handle.session_throughput(session).map(|copied| copied.bytes);
-        if partitions == 0 { Some(rate.unwrap_or(0)) } else { rate.filter(|_| self.is_heard(session)) }
+        if partitions == 0 {
+            Some(rate.unwrap_or(0))
+        } else if self.is_heard(session) {
+            rate
+        } else {
+            None
+        }
     }
 
     /// The sums of all topics. Calls `see` with each row.
@@ -354,7 +360,8 @@ impl Row<'_> {
     /// Why its worker does not copy it completely. Omits partitions without an owner, which have the reason of their topic, and
     /// those that are being released.
     pub fn standstill(&self) -> Option<&Reason> {
-        let reason = self.reason.as_ref().filter(|_| self.slot.life.owner().is_some())?;
+        self.slot.life.owner()?;
+        let reason = self.reason.as_ref()?;
         let stands_still = matches!(self.condition, PartitionState::Waiting | PartitionState::Failed)
             || matches!(reason, Reason::OpenTransaction { .. });
         stands_still.then_some(reason)

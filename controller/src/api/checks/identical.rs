@@ -41,7 +41,10 @@ pub struct Findings {
 impl Findings {
     /// Partitions without an owner are left out: the applications of a switched topic have moved already.
     pub fn note(&mut self, row: &Row<'_>) {
-        let Some(reached) = row.reached.filter(|_| row.slot.life.owner().is_some()) else { return };
+        if row.slot.life.owner().is_none() {
+            return;
+        }
+        let Some(reached) = row.reached else { return };
         if let Some(diverged) =
             reached.offset_syncs.and_then(|offset_syncs| offset_syncs.diverged).filter(|diverged| !diverged.is_empty())
         {

@@ -75,9 +75,10 @@ fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<Topi
     };
     let mut topics = Vec::new();
     for (topic, row) in state.topics_of(name).filter(|(topic, _)| moving.is_empty() || moving.contains(*topic)) {
-        let Some(facts) = row.facts.filter(|_| !row.leaving && !row.switched && !row.is_source_missing()) else {
+        if row.leaving || row.switched || row.is_source_missing() {
             continue;
-        };
+        }
+        let Some(facts) = row.facts else { continue };
         let origin = opposite.iter().find(|(_, other)| other.sources.get(topic) == Some(&row.target));
         topics.push(Moving {
             topic: topic.clone(),

@@ -77,8 +77,8 @@ impl SharedLogs {
         let unknown_limits: BTreeMap<_, _> = unreadable_groups.map(|group| (group.name.clone(), None)).collect();
         let mut limits_by_partition = BTreeMap::new();
         for log in self.0.values() {
-            let first = log.limit(view, translator, log.first_offset(translator)).filter(|_| has_all_groups);
-            let other_groups = first.map(|limit| Limit { read_until: 0, ..limit });
+            let first = log.limit(view, translator, log.first_offset(translator));
+            let other_groups = if has_all_groups { first.map(|limit| Limit { read_until: 0, ..limit }) } else { None };
             limits_by_partition
                 .insert(log.start_request.target.clone(), Limits { groups: unknown_limits.clone(), other_groups });
         }

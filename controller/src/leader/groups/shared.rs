@@ -180,7 +180,10 @@ impl SharedPartition {
 /// Replaces the translated offset of a position with the offset that the limits of all routes allow.
 fn apply_limits(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position: &mut Position) {
     let combined = limits::combine(limits, current.map(|current| current.next_offset.0));
-    let Some(combined) = combined.filter(|_| position.next_at_target.is_some()) else { return };
+    if position.next_at_target.is_none() {
+        return;
+    }
+    let Some(combined) = combined else { return };
     let offset = combined.offset.max(position.target_start);
     position.next_at_target = Some(offset);
     // The metadata of one source does not describe the records of the others.

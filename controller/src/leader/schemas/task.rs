@@ -206,7 +206,7 @@ impl SchemasTask {
             }
         };
         let report = result.unwrap_or_else(|panicked| Report::failed(Error::new(ErrorKind::Other, panicked)));
-        if let Some(error) = report.error.as_ref().filter(|_| !had_failed) {
+        if !had_failed && let Some(error) = &report.error {
             warn!(route = %self.route, %error, "comparing schemas failed; will retry");
         }
         Some(RouteResult {

@@ -81,9 +81,10 @@ impl View {
     ) -> BTreeMap<TopicName, HandedTopic> {
         let mut topics = handover.topics.clone();
         let settings = &self.route.settings;
-        let Some(matcher) = NameMatcher::new(&settings.filter).ok().filter(|_| handover.finds_topics) else {
+        if !handover.finds_topics {
             return topics;
-        };
+        }
+        let Ok(matcher) = NameMatcher::new(&settings.filter) else { return topics };
         let was_source_seen = topics.values().any(HandedTopic::is_confirmed);
         let reverse = self.reverses.get(&handover.reverse);
         let is_watched_if_new = |name: &TopicName| match reverse.filter(|reverse| reverse.sources.contains_key(name)) {

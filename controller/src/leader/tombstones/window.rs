@@ -317,7 +317,7 @@ impl Window {
 
     /// The retention, if tombstones have waited for more than half of it.
     pub fn waiting(&self) -> Option<Duration> {
-        self.retention.filter(|_| self.has_waiting_tombstones && self.is_late())
+        if self.has_waiting_tombstones && self.is_late() { self.retention } else { None }
     }
 
     /// Call it when nothing before the position was missed, or all of that is counted.

@@ -190,8 +190,12 @@ impl Inspector {
 
     fn note_adopted(&mut self, view: &RouteView, adopted: &[TopicName]) {
         let may_be_shared = view.may_share_targets && view.settings.way_back_of.is_none();
+        if !may_be_shared {
+            self.adopting.clear();
+            return;
+        }
         let since = |topic: &TopicName| self.adopting.get(topic).copied().unwrap_or_else(Instant::now);
-        self.adopting = adopted.iter().filter(|_| may_be_shared).map(|topic| (topic.clone(), since(topic))).collect();
+        self.adopting = adopted.iter().map(|topic| (topic.clone(), since(topic))).collect();
     }
 
     /// Removes the topics that must not be created yet. Returns whether there are any.

@@ -109,7 +109,7 @@ impl Planner<'_> {
         // Kafka never shrinks a topic, so an answer with fewer partitions is outdated.
         let partitions = if is_same { partitions.max(known_partitions) } else { partitions };
         // Ignores what a rival has stored since then: one of the two must have the greater epoch for all partitions.
-        let first = self.first.filter(|_| self.may_have_rival).map(|first| first.epoch);
+        let first = if self.may_have_rival { self.first.map(|first| first.epoch) } else { None };
         let new_partitions = (known_partitions..partitions).map(Partition).map(|partition| {
             let stored = observed.stored.get(&TopicPartition::new(topic.clone(), partition));
             let stored_epoch = first.or_else(|| Some(stored?.epoch())).unwrap_or_default();

@@ -108,7 +108,10 @@ pub fn is_from_source(key: &str, comparison: Comparison<'_>, peers: &[Peer]) -> 
 pub fn is_safe(target: &TopicConfigs, key: &str, value: &str, source: &TopicConfigs, peers: &[Peer]) -> bool {
     let intent = Intent { is_shared: true, ..Intent::default() };
     // An unknown source may need all that the target offers.
-    let others = peers.iter().map(|peer| peer.source.as_ref().filter(|_| peer.is_current).unwrap_or(target));
+    let others = peers.iter().map(|peer| match &peer.source {
+        Some(source) if peer.is_current => source,
+        _ => target,
+    });
     !others.chain([source]).any(|source| Comparison { source, target, intent: &intent }.is_harmed_by(key, value))
 }
 

@@ -161,8 +161,10 @@ impl OffsetMap {
     /// Like `locate`, for a partition that other routes write, too. Their records can be between an offset sync and
     /// this route's next copy, so even the source offset of an offset sync can need a search.
     pub fn locate_next_copy(&self, source: i64) -> Mapping {
-        let sync =
-            self.syncs.iter().rfind(|sync| sync.source == source).filter(|_| self.identical_offset_syncs.is_none());
+        if self.identical_offset_syncs.is_some() {
+            return self.locate(source);
+        }
+        let sync = self.syncs.iter().rfind(|sync| sync.source == source);
         match sync.and_then(|sync| Some((*sync, self.sync_after(sync.sequence)?))) {
             Some((sync, after)) if !sync.is_gapless_to(after) => Mapping::Between(sync, after),
             _ => self.locate(source),

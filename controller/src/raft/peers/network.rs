@@ -223,7 +223,7 @@ impl Target {
         request: InstallSnapshotRequest<Types>,
     ) -> RpcResult<InstallSnapshotResponse<u64>, InstallSnapshotError> {
         // The first part begins with the format of the table.
-        let format = request.data.first().copied().filter(|_| request.offset == 0).unwrap_or(FORMAT);
+        let format = if request.offset == 0 { request.data.first().copied().unwrap_or(FORMAT) } else { FORMAT };
         let response = self.call(Rpc::InstallSnapshot, (format, payload(&request))).await?;
         let received = if request.done { 0 } else { request.offset + request.data.len() as u64 };
         self.update(|follower| follower.snapshot_bytes = received);

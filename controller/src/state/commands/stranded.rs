@@ -176,14 +176,17 @@ impl State {
         let group = format!("replisome.{}.{name}", self.fleet);
         let mut settings = RouteSettings::new(route.settings.source.clone(), active.clone(), group);
         // The pool of a switched route may have been lost with its site.
-        let running = self.routes.get(&handover.reverse).filter(|_| route.switched).unwrap_or(route);
+        let running = if route.switched { self.routes.get(&handover.reverse).unwrap_or(route) } else { route };
         settings.pool = running.settings.pool.clone();
         settings.engine = route.settings.engine;
         settings.recompresses = route.settings.recompresses;
         settings.options = recovery_options(&route.settings.options, *active != route.settings.source);
         settings.holds_ambiguous_ids = settings.assumes_schemas() && self.recovery_holds_ambiguous_ids(&route.settings);
         for topic in sources.values() {
-            let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
+            let stranded = handover.topics.get(topic)?;
+            if route.active_cluster(topic) != active {
+                return None;
+            }
             // That keeps it from workers that would ignore the tags.
             settings.tags_copies |= stranded.has_tagged_copies();
             if settings.tags_copies || stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
@@ -283,16 +286,19 @@ fn first_cursor(
         acked_offset: acked_offset.map(|offset| offset.0),
         source_end: checkpoint.and_then(|checkpoint| checkpoint.source_end.get()).map(|end| end.0),
         offset_syncs,
-        sequence: offset_syncs.filter(|_| is_searched).map(|offset_syncs| offset_syncs.newest.sequence + beyond),
+        sequence: if is_searched { offset_syncs.map(|syncs| syncs.newest.sequence + beyond) } else { None },
         is_clean,
         rolling_until,
     };
-    let late_copies = offset_syncs.filter(|_| !is_clean).map(|offset_syncs| BatchFilter {
-        producers: vec![offset_syncs.producer],
-        from_offset: offset_syncs.newest.target.saturating_add_unsigned(beyond),
-        end_offset: None,
-        origin: None,
-    });
+    let late_copies = match offset_syncs {
+        Some(offset_syncs) if !is_clean => Some(BatchFilter {
+            producers: vec![offset_syncs.producer],
+            from_offset: offset_syncs.newest.target.saturating_add_unsigned(beyond),
+            end_offset: None,
+            origin: None,
+        }),
+        _ => None,
+    };
     let reverse = opposite.and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs);
     Cursor {
         unconfirmed: Some(Box::new(known)),

@@ -236,7 +236,9 @@ impl State {
             if pause.start_offsets.contains_key(&partition) {
                 continue;
             }
-            if let Some(checkpoint) = checkpoint.filter(|_| self.slots.contains_key(&partition)) {
+            if let Some(checkpoint) = checkpoint
+                && self.slots.contains_key(&partition)
+            {
                 self.slots.set_checkpoint(&partition, checkpoint);
             }
             pause.start_offsets.insert(partition, start_offset);

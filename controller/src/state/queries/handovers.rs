@@ -20,7 +20,10 @@ impl Route {
 
     /// The last change of its handovers that was not a scan. `None` if there is nothing to scan.
     pub fn handovers_changed(&self) -> Option<Revision> {
-        self.open_handovers().map(|handover| handover.changed).max().filter(|_| !self.leaving)
+        if self.leaving {
+            return None;
+        }
+        self.open_handovers().map(|handover| handover.changed).max()
     }
 
     /// A source topic that the route has handed over, and has not got back.
@@ -94,7 +97,7 @@ impl State {
         let id = &grant.partition;
         let route = self.routes.get(&id.route)?;
         if route.recovers.is_none() {
-            let start = route.start_after_return(&grant).filter(|_| grant.start == StartPosition::Earliest);
+            let start = if grant.start == StartPosition::Earliest { route.start_after_return(&grant) } else { None };
             return Some(Grant {
                 start: start.unwrap_or(grant.start),
                 filter: self.batch_filter(id, topic).map(Box::new),

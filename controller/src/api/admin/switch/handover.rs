@@ -115,7 +115,7 @@ pub async fn prepare(
         }
         None => {
             route_start::wait_for_deletion(api, &back).await?;
-            let note = reverse::note_on_patterns(&proposed).filter(|_| is_whole);
+            let note = if is_whole { reverse::note_on_patterns(&proposed) } else { None };
             #[expect(deprecated, reason = "the field is deprecated only for clients")]
             let request = v1::AddRouteRequest { way_back_of: route.to_string(), ..proposed };
             let routes::NewRoute { settings, mut notes, .. } = routes::check_new(api, &back, request).await?;

@@ -141,7 +141,9 @@ impl Execution<'_> {
             &mut OpenSearches::default(),
         )
         .await?;
-        if let Some(why) = found.waiting_for.filter(|_| found.shared.is_empty()) {
+        if found.shared.is_empty()
+            && let Some(why) = found.waiting_for
+        {
             return Ok(Step::Stay(Obstacle::WaitingFor(why)));
         }
         observed.add_shared(&found.shared);
@@ -178,8 +180,11 @@ impl Execution<'_> {
             );
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::Refusal(why)), plan, observed));
         }
-        let topics = listing.moving_topics(plan).filter(|_| !plan.is_whole()).flat_map(|topic| topic.topic.parse());
-        let topics: BTreeSet<TopicName> = topics.collect();
+        let topics: BTreeSet<TopicName> = if plan.is_whole() {
+            BTreeSet::new()
+        } else {
+            listing.moving_topics(plan).flat_map(|topic| topic.topic.parse()).collect()
+        };
         if topics.is_empty() && !plan.is_whole() {
             return Err(Rejection::RouteChanged(route.clone()).into());
         }
