@@ -38,6 +38,7 @@ pub fn measure(
     copiers: &[Copier],
     runs: usize,
     overrides: &[(String, String)],
+    has_new_brokers: bool,
 ) -> BTreeMap<Copier, Vec<Cost>> {
     let codec = filled.workload.codec;
     let tuning = match case.link.round_trip() {
@@ -54,7 +55,7 @@ pub fn measure(
     }
     let _delay = brokers::delay(case.link);
     // Brokers are slow until Java has compiled their code for a case. So the first copy does not count.
-    if case.link.round_trip().is_none() {
+    if has_new_brokers || case.link.round_trip().is_none() {
         copy(Copier::Batches, &job, filled, brokers);
     }
     let (mut costs, mut order) = (BTreeMap::<Copier, Vec<Cost>>::new(), copiers.to_vec());

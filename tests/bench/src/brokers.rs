@@ -109,6 +109,11 @@ impl Brokers {
     }
 }
 
+/// A source and a target for a case that needs no listeners and meters.
+pub fn plain_pair(case: &str) -> (KafkaCluster, KafkaCluster) {
+    KafkaCluster::start_pair(case, Options { properties: PROPERTIES, is_benchmarked: true, ..Options::default() })
+}
+
 /// Delays the packets of a far link, until the result is dropped.
 pub fn delay(link: Link) -> Option<Applied> {
     let effect = Effect::Delay { time: link.round_trip()? / 2, jitter: Duration::ZERO };

@@ -3,13 +3,14 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use clap::ValueEnum;
 use replisome_tests::contents::{self, Hashes};
 use replisome_tests::fleet::Fleet;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::mirror_maker::MirrorMaker;
 use replisome_tests::process::{self, Replisome};
 use replisome_tests::{compare, mirror_maker_2};
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::brokers::Clients;
 use crate::cases::Transform;
@@ -30,7 +31,7 @@ const PRODUCER: &[(&str, &str)] = &[
     ("send.buffer.bytes", "-1"),
 ];
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
 pub enum Copier {
     Batches,
     /// The same with `--offsets identical`.
@@ -148,6 +149,14 @@ impl Copier {
 impl Serialize for Copier {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Copier {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let copier = Self::value_variants().iter().find(|copier| copier.name() == name);
+        copier.copied().ok_or_else(|| de::Error::custom(format!("unknown copier {name}")))
     }
 }
 

@@ -13,6 +13,7 @@ use crate::cases::Link;
 use crate::copiers::{self, Copier, Job, Tuning};
 use crate::report::Failover;
 
+pub const NAME: &str = "failover";
 pub const COPIERS: &[Copier] = &[Copier::Batches, Copier::MirrorMaker2];
 /// How long the partitions are watched before and after the kill.
 pub const BEFORE: Duration = Duration::from_secs(2);

@@ -8,35 +8,51 @@
 //! ```
 //!
 //! The ratios are the result, because the machine and the brokers are the same for all copiers.
-//! The case `lifecycle` measures the operations of a fleet instead, on brokers of its own.
+//! The cases `lifecycle`, `identical-offsets` and `subjects` measure only Replisome, on brokers of their own. The case `controllers`
+//! needs no brokers.
+//!
+//! Each finished case goes into the store, and all output is made from the store. So a run that was interrupted and continued
+//! gives the same output as any other.
 
 mod backlog;
+mod behind;
 mod brokers;
 mod cases;
+mod controllers;
 mod copiers;
+#[cfg(test)]
+mod example;
 mod failover;
+mod identical_offsets;
 mod lifecycle;
+mod manual;
 mod plots;
 mod registries;
 mod relay;
 mod report;
+mod run;
+mod setup;
 mod steady;
+mod store;
+mod subjects;
+mod tables;
 mod traffic;
 mod usage;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::{env, fs};
 
 use clap::Parser;
-use replisome_tests::jars::Jars;
-use replisome_tests::network;
+use replisome_tests::scratch::Scratch;
+use serde_json::{Value, json};
 
-use brokers::Brokers;
-use cases::{CASES, Case};
+use cases::CASES;
 use copiers::Copier;
 use report::Report;
-use steady::{STREAMS, Streams};
+use run::Run;
+use setup::Setup;
+use steady::STREAMS;
+use store::{Store, write_atomically};
 
 /// Compares the cost of copying between Replisome, both MirrorMakers and a bare TCP relay.
 #[derive(Parser)]
@@ -59,9 +75,16 @@ struct Args {
     /// Replaces a setting of MirrorMaker 2, such as tasks.max=2; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     mm2: Vec<(String, String)>,
-    /// Writes the tables, their JSON and the plots into this folder
+    /// The binary replisome-scale, which the case `controllers` needs
+    #[arg(long, value_name = "BINARY")]
+    scale: Option<PathBuf>,
+    /// Keeps each finished case in this folder, and skips those that it has for the same binaries, machine and options. Also
+    /// writes the tables, their JSON and the plots into it
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
+    /// Measures nothing, and writes the complete run in --output into this folder of the manual, such as `docs`
+    #[arg(long, value_name = "DIR", requires = "output", conflicts_with = "only")]
+    write_docs: Option<PathBuf>,
     /// Prints the results as JSON
     #[arg(long)]
     json: bool,
@@ -84,6 +107,35 @@ impl Args {
     fn copiers(&self, usual: &[Copier]) -> Vec<Copier> {
         [if self.copiers.is_empty() { usual } else { &self.copiers }, &self.also].concat()
     }
+
+    /// The options that change the results of a case.
+    fn options(&self) -> Value {
+        json!({
+            "runs": self.runs,
+            "size": self.size,
+            "copiers": self.copiers,
+            "also": self.also,
+            "mm2": self.mm2,
+            "lifecycle": self.lifecycle,
+        })
+    }
+
+    fn has_default_options(&self) -> bool {
+        self.options() == Self::parse_from(["replisome-bench"]).options()
+    }
+
+    fn setup(&self) -> Setup {
+        Setup::read(self.options(), self.scale.as_deref())
+    }
+}
+
+/// The cases of a complete run, in their order.
+fn case_names() -> Vec<&'static str> {
+    let mut names = Vec::from_iter(CASES.iter().map(|case| case.name));
+    names.push(failover::NAME);
+    names.extend(STREAMS.iter().map(|stream| stream.name));
+    names.extend([lifecycle::NAME, identical_offsets::NAME, subjects::NAME, controllers::NAME]);
+    names
 }
 
 fn main() -> ExitCode {
@@ -92,68 +144,85 @@ fn main() -> ExitCode {
         relay::run(job);
         return ExitCode::SUCCESS;
     }
-    let cases: Vec<&Case> = CASES.iter().filter(|case| args.chooses(case.name)).collect();
-    let streams = STREAMS.iter().map(|stream| stream.name);
-    let names = Vec::from_iter(CASES.iter().map(|case| case.name).chain(streams).chain(["failover", "lifecycle"]));
-    if !names.iter().any(|name| args.chooses(name)) {
-        let text = format!("no case matches --only; the cases are {}\n", names.join(", "));
-        clap::Error::raw(clap::error::ErrorKind::InvalidValue, text).exit();
+    let outcome = match (&args.write_docs, &args.output) {
+        (Some(docs), Some(output)) => write_docs(&args, docs, output),
+        _ => measure(&args),
+    };
+    if let Err(error) = outcome {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
     }
-    let has_far_links = cases.iter().any(|case| case.link.round_trip().is_some());
-    if has_far_links {
-        let _downloaded = [Jars::Kafka, Jars::Connect, Jars::MirrorMaker].map(Jars::directory);
-        network::isolate();
-    }
-    if let Some(folder) = &args.output {
-        fs::create_dir_all(folder).unwrap_or_else(|error| panic!("--output {}: {error}", folder.display()));
-    }
-    let mut exit_code = ExitCode::SUCCESS;
-    if args.chooses("lifecycle") {
-        let results = lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir));
-        if lifecycle::has_failed_step(&results) {
-            exit_code = ExitCode::FAILURE;
-        }
-        if names.iter().filter(|name| args.chooses(name)).count() == 1 {
-            println!("{results}");
-            return exit_code;
-        }
-    }
-    let report = measure(&args, &cases, &Brokers::start(has_far_links));
-    if report.is_empty() {
-        clap::Error::raw(clap::error::ErrorKind::InvalidValue, "none of --copiers can run a case of --only\n").exit();
-    }
-    let json = serde_json::to_string_pretty(&report).expect("a report is plain");
-    println!("{}", if args.json { json.clone() } else { report.to_string() });
-    if let Some(folder) = &args.output {
-        let tables = [("results.json", json), ("results.md", report.to_string())];
-        for (name, text) in tables.into_iter().chain(plots::all(&report)) {
-            fs::write(folder.join(name), text + "\n").unwrap_or_else(|error| panic!("write {name}: {error}"));
-        }
-    }
-    exit_code
+    ExitCode::SUCCESS
 }
 
-fn measure(args: &Args, cases: &[&Case], brokers: &Brokers) -> Report {
-    let (mut report, runs) = (Report::of_this_machine(), usize::from(args.runs));
-    for same_topic in cases.chunk_by(|a, b| a.workload == b.workload) {
-        let filled = same_topic[0].workload.scaled(args.size).fill(&brokers.source);
-        for case in same_topic {
-            let mut copiers = args.copiers(case.copiers);
-            copiers.retain(|copier| copier.supports(case.workload.transform));
-            let costs = backlog::measure(case, &filled, brokers, &copiers, runs, &args.mm2);
-            report.add_backlog(case.name, &filled, &costs);
+fn write_docs(args: &Args, docs: &Path, output: &Path) -> Result<(), String> {
+    if !args.has_default_options() {
+        return Err("the manual describes a run with the default options; remove the others".to_owned());
+    }
+    let setup = args.setup();
+    manual::write(docs, &setup, &Store::new(output, &setup))
+}
+
+fn measure(args: &Args) -> Result<(), String> {
+    let mut chosen = Vec::from_iter(case_names().into_iter().filter(|case| args.chooses(case)));
+    if chosen.is_empty() {
+        exit_with_usage(&format!("no case matches --only; the cases are {}", case_names().join(", ")));
+    }
+    if args.scale.is_none() && chosen.contains(&controllers::NAME) {
+        eprintln!("skipping the case controllers, which needs --scale");
+        chosen.retain(|case| *case != controllers::NAME);
+    }
+    run::isolate_if_needed(&chosen);
+
+    let scratch = Scratch::new("results");
+    let setup = args.setup();
+    let store = Store::new(args.output.as_deref().unwrap_or(scratch.path()), &setup);
+    let (_, pending) = store.load(&chosen);
+    eprintln!("{} of {} cases are already in {}", chosen.len() - pending.len(), chosen.len(), store.folder().display());
+    // This also shows before the first case whether the folder is writable.
+    write_atomically(&store.folder().join("setup.json"), &format!("{:#}\n", json!(setup)));
+    Run { args, setup: &setup, store: &store, pending: &pending }.measure(run::has_far_links(&chosen));
+
+    let (report, failed) = store.load(&chosen);
+    if report.is_empty() && failed.is_empty() {
+        exit_with_usage("nothing was measured: check --only, --copiers and --scale");
+    }
+    print(args, &setup, &report);
+    if failed.is_empty() { Ok(()) } else { Err(format!("these cases have failed: {}", failed.join(", "))) }
+}
+
+fn print(args: &Args, setup: &Setup, report: &Report) {
+    let mut json = json!(report);
+    json["setup"] = json!(setup);
+    let json = format!("{json:#}");
+    let markdown = format!("Medians and ranges of {setup}.{report}");
+    println!("{}", if args.json { &json } else { &markdown });
+    if let Some(folder) = &args.output {
+        for (name, text) in [("results.json", json), ("results.md", markdown)].into_iter().chain(plots::all(report)) {
+            write_atomically(&folder.join(name), &(text + "\n"));
         }
-        filled.delete(&brokers.source);
     }
-    if args.chooses("failover") {
-        report.failover = failover::measure(&args.copiers(failover::COPIERS), brokers, runs);
+}
+
+fn exit_with_usage(message: &str) -> ! {
+    clap::Error::raw(clap::error::ErrorKind::InvalidValue, format!("{message}\n")).exit()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(flags: &str) -> Args {
+        Args::try_parse_from(["replisome-bench"].into_iter().chain(flags.split(' '))).unwrap()
     }
-    let mut streams = Streams::new(brokers, args.runs.into(), args.size, &args.mm2);
-    for stream in STREAMS.iter().filter(|stream| args.chooses(stream.name)) {
-        let copiers = args.copiers(stream.copiers).into_iter().filter(|copier| *copier != Copier::Relay);
-        for copier in stream.has_baseline().then_some(None).into_iter().chain(copiers.map(Some)) {
-            report.steady.push(streams.measure(stream, copier));
+
+    #[test]
+    fn options_that_change_results_are_part_of_the_setup_and_the_choice_of_cases_is_not() {
+        for flags in ["--runs 1", "--size 10", "--copiers mm2", "--also previous", "--mm2 tasks.max=2", "--wait 30"] {
+            assert!(!parse(flags).has_default_options(), "{flags}");
+        }
+        for flags in ["--only lz4", "--json", "--output out --write-docs docs"] {
+            assert!(parse(flags).has_default_options(), "{flags}");
         }
     }
-    report
 }

@@ -1,30 +1,46 @@
 //! The results as medians and ranges, and their tables.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::{fmt, fs, thread};
+use std::fmt;
 
 use comfy_table::{Table, presets};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::backlog::Cost;
 use crate::cases::Filled;
 use crate::copiers::Copier;
+use crate::lifecycle::Step;
+use crate::tables;
 use crate::usage::Usage;
 
 const GB: f64 = 1e9;
 const MILLION: f64 = 1e6;
 const MIB: f64 = 1_048_576.0;
 
-#[derive(Debug, Default, Serialize)]
+/// The results of one case, or of several.
+#[derive(Debug, Default, Deserialize, Serialize)]
 pub struct Report {
-    pub machine: String,
     pub copies: Vec<Row>,
     pub steady: Vec<Steady>,
     pub failover: Vec<Failover>,
+    pub lifecycle: Vec<Step>,
+    pub identical_offsets: Vec<Figure>,
+    pub subjects: Vec<Figure>,
+    pub controllers: Vec<Figure>,
+}
+
+/// A single measurement. `replisome-scale --json` prints the same fields.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Figure {
+    pub what: String,
+    /// The size or the variant that was measured.
+    pub of: String,
+    pub value: f64,
+    pub unit: String,
 }
 
 /// A median with its range.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct Range {
     pub median: f64,
     pub min: f64,
@@ -32,24 +48,24 @@ pub struct Range {
 }
 
 /// All copies of a backlog by one copier.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 pub struct Row {
-    pub workload: &'static str,
+    pub workload: String,
     pub copier: Copier,
     pub cpu_seconds_per_gb: Range,
     cpu_seconds_per_million: Range,
     /// The median of MirrorMaker 2 divided by this one.
     cheaper_than_mirror_maker_2: Option<f64>,
     pub megabytes_per_second: Range,
-    rss_peak_mib: Range,
-    start_seconds: Range,
+    pub rss_peak_mib: Range,
+    pub start_seconds: Range,
     wall_seconds: Range,
-    per_gb: Option<UsageRanges>,
+    pub per_gb: Option<UsageRanges>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 pub struct Steady {
-    pub case: &'static str,
+    pub case: String,
     pub copier: Option<Copier>,
     #[serde(flatten)]
     pub busy: Option<Latency>,
@@ -59,28 +75,39 @@ pub struct Steady {
     pub rss_peak_mib: u64,
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct Latency {
     pub median_ms: Range,
     pub p99_ms: Range,
 }
 
 /// The usage for each second or each GB.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct UsageRanges {
-    source_link_megabytes: Range,
-    target_link_megabytes: Range,
-    source_broker_cpu_seconds: Range,
-    target_broker_cpu_seconds: Range,
+    pub source_link_megabytes: Range,
+    pub target_link_megabytes: Range,
+    pub source_broker_cpu_seconds: Range,
+    pub target_broker_cpu_seconds: Range,
 }
 
 /// One run.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 pub struct Failover {
     pub copier: Copier,
     /// For each partition, when its silences begin and end, in seconds after the kill.
     pub silences: Vec<Vec<[f64; 2]>>,
     pub twice: usize,
+}
+
+impl Figure {
+    pub fn new(what: &str, of: &str, value: f64, unit: &str) -> Self {
+        Self { what: what.to_owned(), of: of.to_owned(), value, unit: unit.to_owned() }
+    }
+}
+
+/// How many decimals of a value to show.
+pub fn decimals(value: f64) -> usize {
+    [100.0, 10.0, 0.1].iter().filter(|limit| value < **limit).count()
 }
 
 impl Range {
@@ -92,7 +119,7 @@ impl Range {
 
     /// How many decimals to show.
     pub fn decimals(self) -> usize {
-        [100.0, 10.0, 0.1].iter().filter(|limit| self.median < **limit).count()
+        decimals(self.median)
     }
 }
 
@@ -104,12 +131,13 @@ impl fmt::Display for Range {
 }
 
 impl Steady {
-    const HEADER: [&str; 7] = ["case", "copier", "median ms", "p99 ms", "p99 ms of quiet", "cores", "peak MiB"];
+    pub const HEADER: [&str; 7] =
+        ["case", "copier", "median ms", "p99 ms", "p99 ms of quiet partitions", "cores", "peak MiB"];
 
     pub fn cells(&self) -> [String; 7] {
         let cell = |range: Option<Range>| range.map_or_else(String::new, |range| range.to_string());
         [
-            self.case.to_owned(),
+            self.case.clone(),
             self.copier_name().to_owned(),
             cell(self.busy.map(|busy| busy.median_ms)),
             cell(self.busy.map(|busy| busy.p99_ms)),
@@ -119,7 +147,7 @@ impl Steady {
         ]
     }
 
-    fn copier_name(&self) -> &'static str {
+    pub fn copier_name(&self) -> &'static str {
         self.copier.map_or("none", Copier::name)
     }
 }
@@ -136,7 +164,7 @@ impl UsageRanges {
         }
     }
 
-    fn header(unit: &str) -> [&str; 6] {
+    pub fn header(unit: &str) -> [&str; 6] {
         [unit, "copier", "source link MB", "target link MB", "source broker CPU s", "target broker CPU s"]
     }
 
@@ -164,33 +192,64 @@ impl Failover {
 }
 
 impl Report {
-    /// A report without results.
-    pub fn of_this_machine() -> Self {
-        let read = |path| fs::read_to_string(path).unwrap_or_default();
-        let processors = read("/proc/cpuinfo");
-        let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
-        let cores = thread::available_parallelism().map_or(0, usize::from);
-        let (model, kernel) =
-            (model.map_or("an unknown processor", |(_, name)| name), read("/proc/sys/kernel/osrelease"));
-        Self {
-            machine: format!("{cores} cores of {model}, Linux {}, {}", kernel.trim(), openssl::version::version()),
-            ..Self::default()
-        }
+    pub const FAILOVER_HEADER: [&str; 4] =
+        ["failover", "longest silence s", "silent partitions of 48", "records twice"];
+
+    pub fn append(&mut self, other: Self) {
+        let Self { copies, steady, failover, lifecycle, identical_offsets, subjects, controllers } = other;
+        self.copies.extend(copies);
+        self.steady.extend(steady);
+        self.failover.extend(failover);
+        self.lifecycle.extend(lifecycle);
+        self.identical_offsets.extend(identical_offsets);
+        self.subjects.extend(subjects);
+        self.controllers.extend(controllers);
     }
 
     pub fn is_empty(&self) -> bool {
         let has_steady = self.steady.iter().any(|steady| steady.copier.is_some());
-        self.copies.is_empty() && !has_steady && self.failover.is_empty()
+        let has_copier = has_steady || !self.copies.is_empty() || !self.failover.is_empty();
+        !has_copier && self.lifecycle.is_empty() && self.figure_tables().next().is_none()
     }
 
-    pub fn add_backlog(&mut self, workload: &'static str, filled: &Filled, costs: &BTreeMap<Copier, Vec<Cost>>) {
+    pub fn copy(&self, case: &str, copier: Copier) -> Option<&Row> {
+        self.copies.iter().find(|row| row.workload == case && row.copier == copier)
+    }
+
+    pub fn stream(&self, case: &str, copier: Copier) -> Option<&Steady> {
+        self.steady.iter().find(|steady| steady.case == case && steady.copier == Some(copier))
+    }
+
+    pub fn failover_range(&self, copier: Copier, value: fn(&Failover) -> f64) -> Option<Range> {
+        let mut runs = self.failover.iter().filter(|run| run.copier == copier).peekable();
+        runs.peek()?;
+        Some(Range::of(runs.map(value)))
+    }
+
+    /// A row for each copier.
+    pub fn failover_cells(&self) -> impl Iterator<Item = [String; 4]> {
+        BTreeSet::from_iter(self.failover.iter().map(|run| run.copier)).into_iter().filter_map(|copier| {
+            Some([
+                copier.name().to_owned(),
+                self.failover_range(copier, Failover::longest)?.to_string(),
+                format!("{:.0}", self.failover_range(copier, |run| run.silent() as f64)?),
+                format!("{:.0}", self.failover_range(copier, |run| run.twice as f64)?),
+            ])
+        })
+    }
+
+    fn figure_tables(&self) -> impl Iterator<Item = &Vec<Figure>> {
+        [&self.identical_offsets, &self.subjects, &self.controllers].into_iter().filter(|figures| !figures.is_empty())
+    }
+
+    pub fn add_backlog(&mut self, workload: &str, filled: &Filled, costs: &BTreeMap<Copier, Vec<Cost>>) {
         let cpu = |costs: &Vec<Cost>| Range::of(costs.iter().map(|cost| cost.cpu.as_secs_f64())).median;
         let (bytes, records) = (filled.bytes as f64, filled.workload.records as f64);
         self.copies.extend(costs.iter().map(|(&copier, own)| {
             let range = |value: &dyn Fn(&Cost) -> f64| Range::of(own.iter().map(value));
             let usages: Option<Vec<_>> = own.iter().map(|cost| Some((cost.usage?, bytes / GB))).collect();
             Row {
-                workload,
+                workload: workload.to_owned(),
                 copier,
                 cpu_seconds_per_gb: range(&|cost| cost.cpu.as_secs_f64() / bytes * GB),
                 cpu_seconds_per_million: range(&|cost| cost.cpu.as_secs_f64() / records * MILLION),
@@ -207,10 +266,9 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Medians and ranges on {}.", self.machine)?;
         let copies = self.copies.iter().map(|row| {
             [
-                row.workload.to_owned(),
+                row.workload.clone(),
                 row.copier.name().to_owned(),
                 row.cpu_seconds_per_gb.to_string(),
                 row.cheaper_than_mirror_maker_2.map_or_else(String::new, |times| format!("{times:.1}×")),
@@ -220,23 +278,16 @@ impl fmt::Display for Report {
             ]
         });
         table(f, ["case", "copier", "CPU s per GB", "MirrorMaker 2 needs", "MB/s", "start s", "peak MiB"], copies)?;
-        let usages = self.copies.iter().filter_map(|row| Some(row.per_gb?.cells(row.workload, row.copier.name())));
+        let usages = self.copies.iter().filter_map(|row| Some(row.per_gb?.cells(&row.workload, row.copier.name())));
         table(f, UsageRanges::header("per GB"), usages)?;
         table(f, Steady::HEADER, self.steady.iter().map(Steady::cells))?;
-        let usages = self.steady.iter().map(|steady| steady.per_second.cells(steady.case, steady.copier_name()));
+        let usages = self.steady.iter().map(|steady| steady.per_second.cells(&steady.case, steady.copier_name()));
         table(f, UsageRanges::header("per second"), usages)?;
-        let failover = BTreeSet::from_iter(self.failover.iter().map(|run| run.copier)).into_iter().map(|copier| {
-            let range = |value: fn(&Failover) -> f64| {
-                Range::of(self.failover.iter().filter(|run| run.copier == copier).map(value))
-            };
-            [
-                copier.name().to_owned(),
-                range(Failover::longest).to_string(),
-                format!("{:.0}", range(|run| run.silent() as f64)),
-                format!("{:.0}", range(|run| run.twice as f64)),
-            ]
-        });
-        table(f, ["failover", "longest silence s", "silent partitions of 48", "records twice"], failover)
+        table(f, Self::FAILOVER_HEADER, self.failover_cells())?;
+        if !self.lifecycle.is_empty() {
+            write!(f, "\n\n{}", tables::lifecycle(&self.lifecycle))?;
+        }
+        self.figure_tables().try_for_each(|figures| write!(f, "\n\n{}", tables::figures(figures)))
     }
 }
 

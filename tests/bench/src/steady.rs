@@ -189,7 +189,7 @@ impl<'a> Streams<'a> {
         let runs = || readings.windows(2).map(|pair| (&pair[0], &pair[1], (pair[1].at - pair[0].at).as_secs_f64()));
         let usages = Vec::from_iter(runs().map(|(first, last, seconds)| (last.usage - first.usage, seconds)));
         Steady {
-            case: stream.name,
+            case: stream.name.to_owned(),
             copier,
             busy,
             quiet,

@@ -163,7 +163,8 @@ impl Fleet {
         figures.time("`replisome status`", of, begin.elapsed(), None);
         let sessions = self.bytes_of_sessions[leader] as f64 / self.shape.workers as f64;
         figures.add("leader memory per session, without partitions", of, sessions, Unit::Bytes, None);
-        for index in 0..self.nodes.len() {
+        let follower = (0..self.nodes.len()).find(|index| *index != leader);
+        for index in [leader].into_iter().chain(follower) {
             let mut looks: Vec<u64> = memory.iter().map(|bytes| bytes[index]).collect();
             looks.sort_unstable();
             let more =

@@ -52,6 +52,9 @@ struct Args {
     /// Also measure the pages of the console of this replisome binary
     #[arg(long, value_name = "BINARY")]
     console: Option<PathBuf>,
+    /// Apply no limits, so that only an incomplete measurement fails
+    #[arg(long)]
+    no_limits: bool,
     /// Print the results as JSON
     #[arg(long)]
     json: bool,
@@ -77,6 +80,9 @@ fn main() -> Result<ExitCode> {
     table::measure(shape, &mut report)?;
     if args.also > 0 {
         table::measure(Shape { partitions: args.also, ..shape }, &mut report.without_gates())?;
+    }
+    if args.no_limits {
+        report.remove_gates();
     }
     if args.json {
         println!("{}", report.json()?)

@@ -59,6 +59,14 @@ impl Report {
         WithoutGates(self)
     }
 
+    /// Removes the gates of all figures so far.
+    pub fn remove_gates(&mut self) {
+        for row in &mut self.rows {
+            row.gate = None;
+            row.passed = true;
+        }
+    }
+
     /// Whether all figures are within their gates.
     pub fn is_passed(&self) -> bool {
         self.rows.iter().all(|row| row.passed)

@@ -99,7 +99,7 @@ fn build(shape: Shape) -> Result<State> {
         epoch: slot.epoch,
         stored: NextOffset(1_000_000),
     };
-    let stored = state.slots().iter().map(stored).collect();
+    let stored = state.partitions().iter().map(stored).collect();
     done(&mut state, Command::NoteOffsets(stored))?;
     done(&mut state, Command::Settle { sessions: (0..shape.workers).map(session).collect(), run: None })?;
     Ok(state)
@@ -128,7 +128,7 @@ fn register(number: usize) -> Command {
 }
 
 fn held(state: &State, session: SessionId) -> usize {
-    state.slots().values().filter(|slot| slot.life.owner().is_some_and(|(owner, _)| owner == session)).count()
+    state.partitions().values().filter(|slot| slot.assignment.owner().is_some_and(|(owner, _)| owner == session)).count()
 }
 
 fn try_do(state: &mut State, command: Command) -> Result<Effect> {

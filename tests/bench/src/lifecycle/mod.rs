@@ -27,8 +27,10 @@ use serde_json::{Value, json};
 use applications::Applications;
 use check::Expected;
 use operator::Operator;
+pub use operator::Step;
 pub use options::Options;
 
+pub const NAME: &str = "lifecycle";
 const CLUSTERS: [&str; 2] = ["west", "east"];
 /// From west, and from east.
 const ROUTES: [&str; 2] = ["main", "main-back"];
@@ -52,8 +54,8 @@ struct Run<'a> {
     operator: Operator,
 }
 
-/// Writes `lifecycle.log` and `lifecycle.json` into the folder, and returns the JSON.
-pub fn measure(options: Options, folder: &Path) -> Value {
+/// Writes `lifecycle.log` and `lifecycle.json` into the folder, also if a step fails.
+pub fn measure(options: Options, folder: &Path) -> Result<Vec<Step>, String> {
     let started = Instant::now();
     let properties = [crate::brokers::PROPERTIES, PROPERTIES].concat();
     let brokers = kafka_cluster::Options {
@@ -85,11 +87,10 @@ pub fn measure(options: Options, folder: &Path) -> Value {
     run.operator.log_nodes();
     let results = json!({ "options": options, "steps": run.operator.steps });
     fs::write(folder.join("lifecycle.json"), format!("{results:#}\n")).expect("write lifecycle.json");
-    results
-}
-
-pub fn has_failed_step(results: &Value) -> bool {
-    results["steps"].as_array().into_iter().flatten().any(|step| !step["error"].is_null())
+    if let Some(step) = run.operator.steps.iter().find(|step| step.error.is_some()) {
+        return Err(format!("the step \"{}\" has failed; the log is {}", step.name, log.display()));
+    }
+    Ok(run.operator.steps)
 }
 
 impl Run<'_> {

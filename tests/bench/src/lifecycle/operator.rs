@@ -9,7 +9,7 @@ use replisome_tests::fleet::{Fleet, Node};
 use replisome_tests::process::Replisome;
 use replisome_tests::proxy::Proxy;
 use replisome_tests::wait;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::options::Options;
@@ -19,19 +19,19 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 /// The figures of a step, or why it has failed.
 pub type Outcome = Result<Value, String>;
 
-#[derive(Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 pub struct Step {
-    name: String,
-    seconds: f64,
-    requests: u64,
-    bytes: u64,
+    pub name: String,
+    pub seconds: f64,
+    pub requests: u64,
+    pub bytes: u64,
     /// The part of `bytes` on the link to the distant cluster.
-    link_bytes: u64,
-    workers_cpu_seconds: f64,
-    leader_cpu_seconds: f64,
-    leader_rss_peak_bytes: u64,
-    figures: Option<Value>,
-    error: Option<String>,
+    pub link_bytes: u64,
+    pub workers_cpu_seconds: f64,
+    pub leader_cpu_seconds: f64,
+    pub leader_rss_peak_bytes: u64,
+    pub figures: Option<Value>,
+    pub error: Option<String>,
 }
 
 pub struct Operator {

@@ -1,0 +1,131 @@
+//! Measures the cases that the store lacks, and stores each one as soon as it has finished.
+
+use std::env;
+
+use replisome_tests::jars::Jars;
+use replisome_tests::network;
+use replisome_tests::schema_registry::Apicurio;
+
+use crate::brokers::Brokers;
+use crate::cases::{CASES, Case, Transform};
+use crate::copiers::Copier;
+use crate::report::Report;
+use crate::setup::Setup;
+use crate::steady::{STREAMS, Stream, Streams};
+use crate::store::Store;
+use crate::{Args, backlog, controllers, failover, identical_offsets, lifecycle, subjects};
+
+pub struct Run<'a> {
+    pub args: &'a Args,
+    pub setup: &'a Setup,
+    pub store: &'a Store,
+    /// The names of the cases to measure.
+    pub pending: &'a [&'a str],
+}
+
+impl Run<'_> {
+    /// A failed `lifecycle` or `controllers` is printed and not stored. Any other failure is a panic.
+    pub fn measure(&self, has_far_links: bool) {
+        let args = self.args;
+        let backlogs = backlogs(self.pending);
+        let streams = Vec::from_iter(STREAMS.iter().filter(|stream| self.is_pending(stream.name)));
+        if !backlogs.is_empty() || !streams.is_empty() || self.is_pending(failover::NAME) {
+            let brokers = Brokers::start(has_far_links);
+            self.measure_backlogs(&backlogs, &brokers);
+            if self.is_pending(failover::NAME) {
+                let runs = failover::measure(&args.copiers(failover::COPIERS), &brokers, args.runs.into());
+                self.finish(failover::NAME, Report { failover: runs, ..Report::default() });
+            }
+            self.measure_streams(&streams, &brokers);
+        }
+        if self.is_pending(lifecycle::NAME) {
+            match lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir)) {
+                Ok(steps) => self.finish(lifecycle::NAME, Report { lifecycle: steps, ..Report::default() }),
+                Err(error) => eprintln!("{}: {error}", lifecycle::NAME),
+            }
+        }
+        if self.is_pending(identical_offsets::NAME) {
+            let figures = identical_offsets::measure(args.size);
+            self.finish(identical_offsets::NAME, Report { identical_offsets: figures, ..Report::default() });
+        }
+        if self.is_pending(subjects::NAME) {
+            self.finish(subjects::NAME, Report { subjects: subjects::measure(args.size), ..Report::default() });
+        }
+        if let Some(scale) = &args.scale
+            && self.is_pending(controllers::NAME)
+        {
+            match controllers::measure(scale, args.size) {
+                Ok(figures) => self.finish(controllers::NAME, Report { controllers: figures, ..Report::default() }),
+                Err(error) => eprintln!("{}: {error}", controllers::NAME),
+            }
+        }
+    }
+
+    fn measure_backlogs(&self, cases: &[&Case], brokers: &Brokers) {
+        let args = self.args;
+        let mut has_new_brokers = true;
+        for same_topic in cases.chunk_by(|a, b| a.workload == b.workload) {
+            let filled = same_topic[0].workload.scaled(args.size).fill(&brokers.source);
+            for case in same_topic {
+                let mut copiers = args.copiers(case.copiers);
+                copiers.retain(|copier| copier.supports(case.workload.transform));
+                let runs = args.runs.into();
+                let costs = backlog::measure(case, &filled, brokers, &copiers, runs, &args.mm2, has_new_brokers);
+                has_new_brokers = false;
+                let mut results = Report::default();
+                results.add_backlog(case.name, &filled, &costs);
+                self.finish(case.name, results);
+            }
+            filled.delete(&brokers.source);
+        }
+    }
+
+    fn measure_streams(&self, cases: &[&Stream], brokers: &Brokers) {
+        let args = self.args;
+        let mut streams = Streams::new(brokers, args.runs.into(), args.size, &args.mm2);
+        for stream in cases {
+            let mut results = Report::default();
+            if stream.has_baseline() {
+                results.steady.push(streams.measure(stream, None));
+            }
+            for copier in args.copiers(stream.copiers).into_iter().filter(|copier| *copier != Copier::Relay) {
+                results.steady.push(streams.measure(stream, Some(copier)));
+            }
+            self.finish(stream.name, results);
+        }
+    }
+
+    fn is_pending(&self, case: &str) -> bool {
+        self.pending.contains(&case)
+    }
+
+    fn finish(&self, case: &str, results: Report) {
+        // A build can replace a binary while the benchmark runs.
+        assert_eq!(&self.args.setup(), self.setup, "the setup has changed during {case}, so the case is not stored");
+        self.store.save(case, &results);
+    }
+}
+
+/// Long links need a network namespace. This program then starts again in one, where it can download nothing.
+pub fn isolate_if_needed(cases: &[&str]) {
+    if !has_far_links(cases) {
+        return;
+    }
+    if !network::is_isolated() {
+        let _downloaded = [Jars::Kafka, Jars::Connect, Jars::MirrorMaker].map(Jars::directory);
+        let translates = backlogs(cases).iter().any(|case| case.workload.transform == Transform::Translate);
+        if translates || cases.contains(&subjects::NAME) {
+            // Its first start downloads it.
+            drop(Apicurio::start());
+        }
+    }
+    network::isolate();
+}
+
+pub fn has_far_links(cases: &[&str]) -> bool {
+    backlogs(cases).iter().any(|case| case.link.round_trip().is_some())
+}
+
+fn backlogs(names: &[&str]) -> Vec<&'static Case> {
+    CASES.iter().filter(|case| names.contains(&case.name)).collect()
+}

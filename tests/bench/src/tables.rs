@@ -1,0 +1,186 @@
+//! The Markdown of the manual's regions. Pure.
+
+use serde_json::Value;
+
+use crate::behind;
+use crate::cases::{CASES, Transform};
+use crate::copiers::Copier::{self, Batches, MirrorMaker2, Relay};
+use crate::lifecycle::Step;
+use crate::report::{Figure, Range, Report, Row, Steady, UsageRanges, decimals};
+use crate::setup::Setup;
+
+/// The name of a region, and its content.
+type Region = (&'static str, String);
+
+/// The regions of `docs/benchmarks.md`.
+pub fn benchmarks(setup: &Setup, report: &Report) -> Vec<Region> {
+    let source = format!(
+        "All figures and plots are from one run of {setup}.\n\
+         The relay used {}. A figure with a range is the median of three measurements.",
+        setup.relay_openssl
+    );
+    let streams = || report.steady.iter().filter(|steady| steady.copier.is_some());
+    let latencies = markdown(Steady::HEADER, streams().map(Steady::cells));
+    let usages = streams().map(|steady| steady.per_second.cells(&steady.case, steady.copier_name()));
+    let usages = markdown(UsageRanges::header("per second"), usages);
+    vec![
+        ("source", source),
+        ("backlogs", backlogs(report)),
+        ("copiers", copiers(report, &["plain-64k", "tls-64k", "read-150ms", "write-150ms"])),
+        ("streams", format!("{latencies}\n\n{usages}")),
+        ("behind", markdown(behind::HEADER, behind::rows(report))),
+        ("failover", markdown(Report::FAILOVER_HEADER, report.failover_cells())),
+        ("lifecycle", lifecycle(&report.lifecycle)),
+        ("filters", copiers(report, &["filter-64k", "translate-64k"])),
+        ("subjects", figures(&report.subjects)),
+        ("identical-offsets", figures(&report.identical_offsets)),
+    ]
+}
+
+/// The regions of `docs/design/scale.md`.
+pub fn scale(setup: &Setup, report: &Report) -> Vec<Region> {
+    let source = format!("These figures are from the run of {setup}\nthat gave the [benchmarks](../benchmarks.md).");
+    vec![("controllers", format!("{source}\n\n{}", figures(&report.controllers)))]
+}
+
+fn backlogs(report: &Report) -> String {
+    let header = [
+        "[case](#method)",
+        "Replisome: CPU s/GB",
+        "MirrorMaker 2: CPU s/GB",
+        "relay: CPU s/GB",
+        "Replisome: MB/s",
+        "MirrorMaker 2: MB/s",
+    ];
+    let rows = CASES.iter().filter(|case| case.workload.transform == Transform::None).map(|case| {
+        let cpu = |copier: Copier| report.copy(case.name, copier).map(|row| row.cpu_seconds_per_gb.to_string());
+        let speed = |copier: Copier| report.copy(case.name, copier).map(|row| whole(row.megabytes_per_second));
+        let name = Some(format!("`{}`", case.name));
+        [name, cpu(Batches), cpu(MirrorMaker2), cpu(Relay), speed(Batches), speed(MirrorMaker2)]
+            .map(Option::unwrap_or_default)
+    });
+    markdown(header, rows)
+}
+
+/// A row for each copier of these backlogs.
+fn copiers(report: &Report, cases: &[&str]) -> String {
+    let is_shown = |row: &&Row| row.copier != Relay && cases.contains(&row.workload.as_str());
+    let rows = report.copies.iter().filter(is_shown).map(|row| {
+        [
+            format!("`{}`", row.workload),
+            row.copier.name().to_owned(),
+            row.cpu_seconds_per_gb.to_string(),
+            whole(row.megabytes_per_second),
+            format!("{:.1}", row.start_seconds),
+            whole(row.rss_peak_mib),
+        ]
+    });
+    markdown(["case", "copier", "CPU s/GB", "MB/s", "seconds until the first record", "peak MiB"], rows)
+}
+
+/// Leaves out the steps in which the harness checks the clusters.
+pub fn lifecycle(steps: &[Step]) -> String {
+    let header = [
+        "step",
+        "seconds",
+        "requests",
+        "MB",
+        "MB on the long link",
+        "workers' CPU s",
+        "leader's CPU s",
+        "leader's MiB",
+        "notes",
+    ];
+    let rows = steps.iter().filter(|step| !step.name.starts_with("check ")).map(|step| {
+        [
+            step.name.clone(),
+            format!("{:.1}", step.seconds),
+            step.requests.to_string(),
+            format!("{:.0}", step.bytes as f64 / 1e6),
+            format!("{:.0}", step.link_bytes as f64 / 1e6),
+            format!("{:.1}", step.workers_cpu_seconds),
+            format!("{:.1}", step.leader_cpu_seconds),
+            (step.leader_rss_peak_bytes >> 20).to_string(),
+            step.figures.as_ref().map(note).unwrap_or_default(),
+        ]
+    });
+    markdown(header, rows)
+}
+
+/// What only some steps measure.
+fn note(figures: &Value) -> String {
+    let mut parts = Vec::new();
+    if let Some(records) = figures["records"].as_u64() {
+        parts.push(format!("{records} records"));
+    }
+    if let Some(seconds) = figures["sync_seconds"].as_f64() {
+        parts.push(format!("syncs {seconds:.1} s apart"));
+    }
+    for (key, label, decimals) in
+        [("groups_not_current", "most groups not current", 0), ("group_age_seconds_max", "greatest age in s", 1)]
+    {
+        let Some(samples) = figures[key].as_array() else { continue };
+        let greatest = samples.iter().try_fold(0.0, |greatest: f64, sample| Some(greatest.max(sample.as_f64()?)));
+        parts.push(match greatest {
+            Some(greatest) => format!("{label}: {greatest:.decimals$}"),
+            None => format!("{label}: unknown"),
+        });
+    }
+    parts.join("; ")
+}
+
+pub fn figures(figures: &[Figure]) -> String {
+    let rows = figures.iter().map(|figure| {
+        let (value, unit) = match figure.unit.as_str() {
+            "B" if figure.value >= 1e6 => (figure.value / 1e6, "MB"),
+            unit => (figure.value, unit),
+        };
+        let decimals = if value.fract() == 0.0 { 0 } else { decimals(value) };
+        [figure.what.clone(), figure.of.clone(), format!("{value:.decimals$} {unit}")]
+    });
+    markdown(["measurement", "with", "result"], rows)
+}
+
+fn whole(range: Range) -> String {
+    format!("{range:.0}")
+}
+
+/// The columns have no padding, so a new figure changes only its own line.
+fn markdown<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let mut lines = vec![header.join(" | "), ["---"; N].join(" | ")];
+    lines.extend(rows.into_iter().map(|cells| cells.join(" | ")));
+    Vec::from_iter(lines.iter().map(|line| format!("| {line} |"))).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::example;
+
+    #[test]
+    fn each_backlog_is_in_a_table_and_a_copier_that_did_not_run_has_empty_cells() {
+        let page =
+            Vec::from_iter(benchmarks(&Setup::example(), &example::report()).into_iter().map(|it| it.1)).concat();
+        for case in CASES {
+            assert!(page.contains(&format!("| `{}` |", case.name)), "{} is missing in\n{page}", case.name);
+        }
+        assert!(page.contains("| `write-150ms-week-raised` | 2.00 (1.00–3.00) |  |  | 2 (1–3) |  |"), "{page}");
+    }
+
+    #[test]
+    fn a_step_shows_its_worst_sample_and_an_unknown_sample_is_not_hidden() {
+        let samples = json!({ "records": 7, "groups_not_current": [0, 2, 1], "group_age_seconds_max": [1.5, null] });
+        let table = lifecycle(&[example::step("healthy", samples), example::step("check switch", Value::Null)]);
+        let note = "7 records; most groups not current: 2; greatest age in s: unknown";
+        let row = format!("| healthy | 9.5 | 453 | 10 | 4 | 2.5 | 1.5 | 110 | {note} |");
+        assert_eq!(Vec::from_iter(table.lines().skip(2)), [row]);
+    }
+
+    #[test]
+    fn figures_are_rounded_and_large_sizes_are_in_megabytes() {
+        let table = figures(&[Figure::new("a", "x", 0.2712, "cores"), Figure::new("b", "x", 270_400_000.0, "B")]);
+        assert_eq!(Vec::from_iter(table.lines().skip(2)), ["| a | x | 0.27 cores |", "| b | x | 270 MB |"]);
+    }
+}
