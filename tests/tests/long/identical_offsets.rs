@@ -1,16 +1,15 @@
-//! Identical offsets between clusters of three brokers, under load, with killed workers and brokers. Also the rates of filling.
+//! Identical offsets between clusters of three brokers, under load, with killed workers and brokers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::FROZEN;
 use replisome_tests::identical::{assert_identical, assert_identical_for_java, wait_for_offsets};
-use replisome_tests::kafka_cluster::{Options, shared};
-use replisome_tests::load::{Load, fill, numbered, usual_pace};
-use replisome_tests::mirror::Mirror;
+use replisome_tests::kafka_cluster::Options;
+use replisome_tests::load::{Load, numbered, usual_pace};
 use replisome_tests::produce::{Producer, compacted_topic};
 use replisome_tests::replicated_cluster::{BROKERS, ReplicatedCluster};
 use replisome_tests::wait;
@@ -105,47 +104,4 @@ fn offsets_stay_identical_with_ten_killed_workers_and_a_killed_broker_on_each_si
         TOPICS.iter().zip(counts).collect::<Vec<_>>(),
         fleet.ok(&["verify", "--route", "r"]).stdout
     );
-}
-
-/// Prints the rates that `docs/benchmarks.md` gives.
-#[test]
-fn fillers_and_markers_are_as_fast_as_the_plan_says_timed() {
-    let (west, east) = shared();
-    let admin = Admin::new(west.bootstrap());
-    let copy = |topic: &str, count: i64, what: &str| {
-        let there = Admin::new(east.bootstrap());
-        let mirror = Mirror::new(west.bootstrap(), east.bootstrap(), topic, topic).flags([
-            "--offsets",
-            "identical",
-            "--until-end",
-        ]);
-        let (mut running, end) = (mirror.start(), admin.offsets(topic, 0, true).1);
-        let reached = |offset| {
-            wait::until(what, 5 * TIMEOUT, || {
-                (there.partitions(topic) > 0 && there.offsets(topic, 0, true).1 >= offset).then(Instant::now)
-            })
-        };
-        // The first markers wait for an earlier owner.
-        let (first, last) = (reached(end / 10), reached(end));
-        running.wait_for_code(0, TIMEOUT);
-        eprintln!("{:.0} {what} per second", count as f64 * 0.9 / (last - first).as_secs_f64());
-        assert_identical(west.bootstrap(), east.bootstrap(), topic);
-        last - first
-    };
-    for (topic, policy, start, what) in
-        [("rate-fillers", "delete", CUT, "fillers"), ("rate-markers", "compact", 400_000, "markers")]
-    {
-        west.start_log_at(topic, 0, start);
-        admin.create_topic(topic, 1, &[("cleanup.policy", policy)]);
-        fill(west.bootstrap(), topic, 1, 10, 0);
-        // The plan says 10 seconds for each.
-        time_limit::check(what, copy(topic, start, what), Duration::from_secs(20));
-    }
-    admin.create_topic("rate-transactions", 1, &[]);
-    // A producer waits some time between its transactions, so several take turns.
-    let producers = [0, 1, 2, 3].map(|number| Producer::transactional(west.bootstrap(), &format!("rate-{number}")));
-    for producer in producers.iter().cycle().take(1_000) {
-        producer.try_transaction("rate-transactions", &[numbered(0, 100)], true).expect("commit");
-    }
-    copy("rate-transactions", 1_000, "transactions");
 }

@@ -21,7 +21,7 @@ mod many_topics;
 mod memory;
 mod migration_manual;
 mod mirror_maker_1;
-mod mirror_maker_1_cost;
+mod mirror_maker_1_command;
 mod mirror_maker_2;
 mod monitoring;
 mod nearest_replica;
