@@ -17,7 +17,7 @@ pub trait Blocking: Send + Sync {
     fn run(&self, call: Call) -> Made {
         let made = spawn_blocking(call);
         Box::pin(async move {
-            // A panic is detected by the missing answer.
+            // A panic is detected by the missing result.
             let _ = made.await;
         })
     }
@@ -36,13 +36,13 @@ pub async fn call<T: Send + 'static>(
     outside: &(impl Blocking + ?Sized),
     call: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Panicked> {
-    let (answer, answered) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let made = outside.run(Box::new(move || {
         // The caller may have stopped waiting.
-        let _ = answer.send(call());
+        let _ = sender.send(call());
     }));
     made.await;
-    answered.await.map_err(|_| Panicked)
+    receiver.await.map_err(|_| Panicked)
 }
 
 #[cfg(test)]

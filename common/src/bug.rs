@@ -62,7 +62,7 @@ bugs! {
     RepeatsKnown = "repeats-known",
     /// Records of aborted transactions are counted.
     CountsHidden = "counts-hidden",
-    /// A stored trail is continued without a look at the target.
+    /// Committed offset syncs are continued without a look at the target.
     TrustsCheckpoint = "trusts-checkpoint",
     /// Each owner numbers its records under a producer id of its own.
     NewProducer = "new-producer",
@@ -70,7 +70,7 @@ bugs! {
     ForgottenFlight = "forgotten-flight",
     /// Records of the source are only counted, and not compared with those at the target.
     OnlyCounts = "only-counts",
-    /// The search takes an empty answer for the end of the target partition.
+    /// The search takes an empty response for the end of the target partition.
     EmptyIsEnd = "empty-is-end",
     /// A producer id that the target refuses is used for ever.
     KeepsRefusedId = "keeps-refused-id",
@@ -78,7 +78,7 @@ bugs! {
     CopiesAborted = "copies-aborted",
     /// With identical offsets, markers are written before the batch before them is acknowledged.
     EarlyMarkers = "early-markers",
-    /// With identical offsets, the offset in the answer to a batch is not checked.
+    /// With identical offsets, the offset in the response to a batch is not checked.
     UncheckedOffsets = "unchecked-offsets",
     /// The reverse route starts at the current end of the target, and not at the start offsets in the table.
     SwitchAtCurrentEnd = "switch-at-current-end",

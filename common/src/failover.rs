@@ -1,4 +1,4 @@
-//! What a failover would lose now. `status`, `route describe`, the console and the metrics give the same answer.
+//! What a failover would lose now. `status`, `route describe`, the console and the metrics show the same result.
 
 use std::fmt;
 use std::ops::Add;

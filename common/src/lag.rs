@@ -18,7 +18,7 @@ pub struct Lag {
 pub enum Basis {
     /// The positions on both clusters are known and current.
     Current,
-    /// The source does not answer. This is the last known lag.
+    /// The source does not respond. This is the last known lag.
     LastKnown,
     /// A part is unknown, so the lag can be greater.
     Partial,
@@ -50,7 +50,7 @@ impl Lag {
         (self.basis == Basis::Current).then_some(self.records)
     }
 
-    /// The number of records that are known to be missing at the target, or were missing when the source last answered.
+    /// The number of records that are known to be missing at the target, or were missing when the source last responded.
     pub fn records(self) -> u64 {
         self.records
     }

@@ -1,4 +1,4 @@
-//! What several crates use: ids, offsets, their identity and their trail, lag, the messages between leader and worker and their
+//! What several crates use: ids, offsets, their identity, offset syncs, lag, the messages between leader and worker and their
 //! connection, blocking calls, metrics, logging, reading files, and the form of messages.
 //!
 //! Contains only the rules on which `controller` and `worker` must agree. Depends on no library for Kafka, Raft or

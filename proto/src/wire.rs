@@ -81,7 +81,7 @@ impl Wire for Tcp {
     }
 }
 
-/// The answer of the other process. If it was not reached, the innermost error, which comes from the operating system.
+/// The response of the other process. If it was not reached, the innermost error, which comes from the operating system.
 pub fn reason(status: &Status) -> String {
     let mut cause = status.source();
     while let Some(source) = cause.and_then(Error::source) {

@@ -54,7 +54,7 @@ impl Process {
             log.propose(envelope).await.map_err(broken)?;
         }
         let (dialer, net) = net::in_process();
-        let leader_config = LeaderConfig { may_have_rival: true, ..LeaderConfig::default() };
+        let leader_config = LeaderConfig { is_mirror: true, ..LeaderConfig::default() };
         let leader = Leader::start(log, Box::new(net), clients.clone(), leader_config).await.map_err(broken)?;
         let handle = leader.handle();
         let shutdown = CancellationToken::new();
@@ -83,13 +83,13 @@ impl Process {
         let mut view = View { looked: self.handle.topics_ready(), now_ms: now_ms(), ..View::default() };
         view.trouble = self.handle.topic_errors().into_values().next().map(|error| error.to_string());
         let state = self.handle.state();
-        for (partition, slot) in state.slots() {
-            let reported = slot.life.owner().map(|owner| self.handle.reported(owner, partition));
+        for (partition, row) in state.partitions() {
+            let reported = row.assignment.owner().map(|owner| self.handle.reported(owner, partition));
             let (phase, progress) = reported.unwrap_or_default();
             let lag = view.lags.entry(partition.topic.clone()).or_insert(Lag::ZERO);
-            *lag = *lag + self.handle.lag(&state, partition, slot, progress.as_ref(), true);
+            *lag = *lag + self.handle.lag(&state, partition, row, progress.as_ref(), true);
             let diverged =
-                self.handle.reached(partition, slot).and_then(|it| it.offset_syncs?.diverged).unwrap_or_default();
+                self.handle.reached(partition, row).and_then(|it| it.offset_syncs?.diverged).unwrap_or_default();
             view.partitions.insert(partition.source(), PartitionView { phase, progress, diverged });
         }
         for route in state.routes().keys() {

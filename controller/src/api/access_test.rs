@@ -56,12 +56,12 @@ async fn each_call_is_open_to_its_roles_only() {
             let mut client = Grpc::new(channel.clone());
             client.ready().await.unwrap();
             let path = PathAndQuery::try_from(&call).unwrap();
-            // An empty request changes nothing. Streams may not answer it at all.
-            let answer = client.server_streaming(Request::new(()), path, ProstCodec::<(), ()>::default());
+            // An empty request changes nothing. Streams may not respond to it at all.
+            let response = client.server_streaming(Request::new(()), path, ProstCodec::<(), ()>::default());
             let who = Who::Member { member: member.clone(), life: (UNIX_EPOCH, UNIX_EPOCH) };
             let is_forbidden = access::check(&who, &call).is_err();
-            let answer = timeout(Duration::from_millis(if is_forbidden { 20_000 } else { 500 }), answer).await;
-            let is_denied = matches!(answer, Ok(Err(status)) if status.code() == Code::PermissionDenied);
+            let response = timeout(Duration::from_millis(if is_forbidden { 20_000 } else { 500 }), response).await;
+            let is_denied = matches!(response, Ok(Err(status)) if status.code() == Code::PermissionDenied);
             assert_eq!(is_denied, is_forbidden, "{member} calls {call}");
         }
     }

@@ -245,7 +245,7 @@ async fn a_repeated_request_is_answered_by_the_first_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clusters_that_do_not_answer_are_added_with_a_note() {
+async fn clusters_that_do_not_respond_are_added_with_a_note() {
     let served = Served::start().await;
     served.source.set_unreachable(true);
     let mut admin = served.admin().await;
@@ -500,9 +500,9 @@ async fn who_does_not_lead_names_who_does_and_another_takes_over_with_all_that_w
     assert_eq!((refused.code(), hint(refused.metadata())), (Code::Unavailable, Some(leader.address.clone())));
     let refused = all[0].attach().await.unwrap_err();
     assert_eq!((refused.code(), hint(refused.metadata())), (Code::Unavailable, Some(leader.address.clone())));
-    let answer = follower.get_status(v1::GetStatusRequest {}).await.unwrap();
-    assert_eq!(hint(answer.metadata()), Some(leader.address.clone()));
-    let status = answer.into_inner();
+    let response = follower.get_status(v1::GetStatusRequest {}).await.unwrap();
+    assert_eq!(hint(response.metadata()), Some(leader.address.clone()));
+    let status = response.into_inner();
     assert!(!status.led && status.controllers.len() == 3 && !status.fleet.is_empty(), "{status:?}");
     assert!(status.problems[0].remedy.contains(&leader.address), "{status:?}");
 
@@ -543,17 +543,17 @@ async fn health_and_reflection_answer() {
     let served = Served::start().await;
     let mut health = HealthClient::new(served.raw().await);
     for service in ["", "replisome.v1.Admin", "replisome.v1.Fleet"] {
-        let answer = health.check(HealthCheckRequest { service: service.into() }).await.unwrap().into_inner();
-        assert_eq!(answer.status(), ServingStatus::Serving, "{service}");
+        let response = health.check(HealthCheckRequest { service: service.into() }).await.unwrap().into_inner();
+        assert_eq!(response.status(), ServingStatus::Serving, "{service}");
     }
     let mut reflection = ServerReflectionClient::new(served.raw().await);
     let request = ServerReflectionRequest {
         host: String::new(),
         message_request: Some(MessageRequest::ListServices(String::new())),
     };
-    let mut answers = reflection.server_reflection_info(tokio_stream::once(request)).await.unwrap().into_inner();
-    let answer = format!("{:?}", answers.message().await.unwrap());
+    let mut responses = reflection.server_reflection_info(tokio_stream::once(request)).await.unwrap().into_inner();
+    let response = format!("{:?}", responses.message().await.unwrap());
     for service in ["replisome.v1.Admin", "replisome.v1.Fleet", "grpc.health.v1.Health"] {
-        assert!(answer.contains(service), "{answer}");
+        assert!(response.contains(service), "{response}");
     }
 }

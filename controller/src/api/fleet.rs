@@ -81,10 +81,10 @@ async fn pump(leading: &Leadership, mut worker: Checked, down: &ToWorker) -> Res
     let mut inventory = Parts::<v1::Inventory>::default();
     let mut parts = Vec::new().into_iter();
     let mut room = None;
-    let mut is_heard = true;
+    let mut is_forwarding = true;
     loop {
         tokio::select! {
-            message = worker.up.message(), if is_heard => match message {
+            message = worker.up.message(), if is_forwarding => match message {
                 Ok(Some(part)) => if let Some(message) = inventory.join(part)? {
                     let message = Up::try_from(message)?;
                     if let Some(refusal) = worker.refusal(&message) {
@@ -95,7 +95,7 @@ async fn pump(leading: &Leadership, mut worker: Checked, down: &ToWorker) -> Res
                         return Ok(());
                     }
                     // The leader may have closed the link after a refusal, which must still reach the worker.
-                    is_heard = link.send(message).await.is_ok();
+                    is_forwarding = link.send(message).await.is_ok();
                 },
                 Ok(None) => return Ok(()),
                 Err(status) => return Err(ApiError::Invalid(format!("cannot read the message: {}", status.message()))),

@@ -36,7 +36,7 @@ async fn until(fleet: &Fleet, expected: Lag) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_worker_the_source_is_asked_and_before_it_answers_nothing_is_zero() {
+async fn without_a_worker_the_source_is_queried_and_before_it_responds_nothing_is_zero() {
     let (source, target) = clusters(&[("a", 2)]);
     source.append_text("a", 0, "k", "v", 0);
     let fleet = lead((source, target), from_earliest()).await;
@@ -64,8 +64,8 @@ async fn a_paused_partition_lags_behind_what_is_stored() {
     fleet.source.set_group_offset(GROUP, "a", 0, stored(ids[0], ids[1], 1)); // at 7
     until(&fleet, exactly(2)).await;
     drop(worker);
-    let slot = fleet.handle.state().slots()[&id("a", 0)].clone();
-    assert_eq!(fleet.handle.lag(&fleet.handle.state(), &id("a", 0), &slot, None, false), exactly(2));
+    let row = fleet.handle.state().partitions()[&id("a", 0)].clone();
+    assert_eq!(fleet.handle.lag(&fleet.handle.state(), &id("a", 0), &row, None, false), exactly(2));
 }
 
 #[tokio::test(start_paused = true)]

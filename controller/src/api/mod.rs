@@ -11,14 +11,13 @@
 //! Defines which requests are refused and what clients see. Stores nothing, and ends each stream when its leadership
 //! ends.
 //!
-//! Reads are linearizable: only a leader whose barrier entry is committed answers, after a quorum has confirmed it. So
-//! a read sees every change that was answered before.
+//! Reads are linearizable: only a leader whose barrier entry is committed responds, after a quorum has confirmed it. So
+//! a read sees every change that was acknowledged before.
 
 pub(crate) mod access;
 #[cfg(test)]
 mod access_test;
 mod admin;
-pub(crate) mod answers;
 #[cfg(test)]
 mod api_test;
 pub(crate) mod base;
@@ -27,14 +26,15 @@ pub(crate) mod checks;
 mod controllers_test;
 #[cfg(test)]
 mod deprecated_test;
-pub(crate) mod figures;
-#[cfg(test)]
-mod figures_test;
 mod fleet;
 #[cfg(test)]
 mod incidents_test;
 #[cfg(test)]
 mod lag_test;
+pub(crate) mod leader_metrics;
+#[cfg(test)]
+mod leader_metrics_test;
+pub(crate) mod reachability_task;
 #[cfg(test)]
 mod rebalance_test;
 #[cfg(test)]

@@ -82,7 +82,7 @@ fn from_start(topic: &str) -> v1::ResumeTopicRequest {
 }
 
 #[tokio::test]
-async fn a_way_back_skips_the_copies_only_if_its_target_has_their_originals() {
+async fn a_reverse_route_skips_the_copies_only_if_its_target_has_their_originals() {
     let served = switched(&["intact", "missing", "empty", "used"]).await;
     assert_eq!(check(&served, "r", "source").await.0, CheckOutcome::Unknown);
     assert_eq!(check(&served, "r", "target").await.0, CheckOutcome::Passed);
@@ -118,7 +118,7 @@ async fn a_way_back_skips_the_copies_only_if_its_target_has_their_originals() {
 }
 
 #[tokio::test]
-async fn without_the_switched_route_a_way_back_does_not_guess_that_a_topic_is_the_original() {
+async fn without_the_switched_route_a_reverse_route_does_not_guess_that_a_topic_is_the_original() {
     let served = switched(&["orders"]).await;
     // An inspection that began before the removal would still know the original.
     let (admin, request) = (served.admin().await, v1::ListRoutesRequest { name: "back".into(), ..Default::default() });

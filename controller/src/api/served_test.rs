@@ -322,11 +322,11 @@ pub async fn end<T>(stream: &mut Streaming<T>) -> Result<(), Status> {
 }
 
 /// Repeats a request until it succeeds.
-pub async fn until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
+pub async fn until<T, F: Future<Output = Option<T>>>(poll: impl Fn() -> F) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(answer) = ask().await {
-            return answer;
+        if let Some(value) = poll().await {
+            return value;
         }
         assert!(Instant::now() < deadline, "not within {TIMEOUT:?}");
         sleep(Duration::from_millis(20)).await;

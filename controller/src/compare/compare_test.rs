@@ -196,7 +196,7 @@ fn only_deleted_copies_whose_originals_exist_are_located() {
 }
 
 #[test]
-fn without_a_trail_the_first_record_of_the_target_is_searched() {
+fn without_offset_syncs_the_first_record_of_the_target_is_searched() {
     let count = |source: &[Row], target: &[Row], is_compacted| {
         Counter {
             partition: &partition(end(source)),

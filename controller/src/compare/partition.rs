@@ -91,7 +91,7 @@ impl<'a> RouteCopies<'a> {
         let switched = self.state.routes().get(&id.route)?.settings.way_back_of.as_ref();
         let start = match (switched, offset_syncs) {
             (Some(_), Some(_)) => StartPosition::Latest,
-            _ => self.state.slots().get(id)?.start,
+            _ => self.state.partitions().get(id)?.start,
         };
         Some(CopiedPartition {
             source: id.source(),
@@ -108,10 +108,10 @@ impl<'a> RouteCopies<'a> {
 
     fn copied_by(&self, route: &RouteName, source: &TopicPartition) -> Option<Range<i64>> {
         let id = RoutePartition { route: route.clone(), topic: source.topic.clone(), partition: source.partition };
-        let slot = self.state.slots().get(&id)?;
-        let checkpoint = slot.checkpoint.as_deref()?;
+        let row = self.state.partitions().get(&id)?;
+        let checkpoint = row.checkpoint.as_deref()?;
         let has_filter = self.state.routes().get(route)?.settings.may_have_dropped_records();
-        let start = match slot.start {
+        let start = match row.start {
             // No offset is known to be copied.
             _ if has_filter => checkpoint.copied_until().0,
             StartPosition::Earliest => 0,

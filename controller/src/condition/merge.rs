@@ -1,4 +1,4 @@
-//! Combines conditions, so that one cause is told once.
+//! Combines conditions, so that one cause is reported once.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

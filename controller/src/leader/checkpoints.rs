@@ -31,7 +31,7 @@ const ROUND_MIN: Duration = Duration::from_secs(2);
 const COMMAND_BYTES: usize = 40_000;
 /// The pause after a scan of the table, as a multiple of its time.
 const SCAN_PAUSE: u32 = 30;
-/// How often the table learns that the source of a route without new records still responds.
+/// How often the leader records that the source of a route without new records still responds.
 const QUIET_SOURCE_INTERVAL_MS: i64 = 30_000;
 
 /// Writes checkpoints until the leadership ends.
@@ -113,14 +113,14 @@ impl Round {
     fn scan(mut self, handle: &LeaderHandle) -> Self {
         let state = handle.state();
         let mut bytes = 0;
-        for (id, slot) in state.slots().range((self.cursor.clone(), Bound::Unbounded)) {
+        for (id, row) in state.partitions().range((self.cursor.clone(), Bound::Unbounded)) {
             if bytes >= COMMAND_BYTES {
                 self.cursor = Bound::Included(id.clone());
                 return self;
             }
-            let progress = slot.life.owner().and_then(|owner| handle.reported(owner, id).1);
+            let progress = row.assignment.owner().and_then(|owner| handle.reported(owner, id).1);
             let committed = progress.as_ref().and_then(|progress| progress.stored_offset);
-            let noted = changed_checkpoint(handle, &state, id, slot, committed);
+            let noted = changed_checkpoint(handle, &state, id, row, committed);
             if let Some(source) = self.sources.get_mut(&id.route) {
                 let lag_time = progress.map(|progress| progress.lag_time).unwrap_or_default();
                 source.seen.lag_time = source.seen.lag_time.max(lag_time);
@@ -145,16 +145,16 @@ fn changed_checkpoint(
     handle: &LeaderHandle,
     state: &State,
     id: &RoutePartition,
-    slot: &PartitionRow,
+    row: &PartitionRow,
     committed: Option<NextOffset>,
 ) -> Option<NotedCheckpoint> {
-    let reached = handle.reached(id, slot)?;
+    let reached = handle.reached(id, row)?;
     let epoch = reached.epoch;
     let checkpoint = state.storable(reached.checkpoint());
     let stored = committed
-        .filter(|stored| slot.noted_offset.get() != Some(*stored))
+        .filter(|stored| row.noted_offset.get() != Some(*stored))
         .filter(|&stored| state.check_noted(&NotedOffset { partition: id.clone(), epoch, stored }).is_ok());
-    let has_changed = stored.is_some() || slot.checkpoint.as_deref() != Some(&checkpoint);
+    let has_changed = stored.is_some() || row.checkpoint.as_deref() != Some(&checkpoint);
     (has_changed && !state.is_cut_over(id)).then(|| NotedCheckpoint {
         partition: id.clone(),
         epoch,

@@ -145,7 +145,7 @@ pub async fn lead_over(
 
 /// The same, as a mirror's leader: another mirror may run under its group.
 pub async fn lead_mirror(clusters: (FakeCluster, FakeCluster), settings: RouteSettings) -> Fleet {
-    let config = LeaderConfig { may_have_rival: true, ..LeaderConfig::default() };
+    let config = LeaderConfig { is_mirror: true, ..LeaderConfig::default() };
     lead_as(config, SlowLog::new(), clusters, settings).await
 }
 
@@ -229,9 +229,9 @@ impl Fleet {
 
     pub async fn until_all_assigned(&self, partitions: usize) {
         let assigned = move |state: &State| {
-            state.slots().values().filter(|slot| matches!(slot.life, AssignmentState::Assigned { .. })).count()
+            state.partitions().values().filter(|row| matches!(row.assignment, AssignmentState::Assigned { .. })).count()
                 == partitions
-                && state.slots().len() == partitions
+                && state.partitions().len() == partitions
         };
         self.until(assigned).await;
         sleep(Duration::from_millis(500)).await;
@@ -240,7 +240,7 @@ impl Fleet {
 
     pub fn owners(&self) -> BTreeMap<RoutePartition, (SessionId, Epoch)> {
         let state = self.handle.state();
-        state.slots().iter().filter_map(|(id, slot)| Some((id.clone(), slot.life.owner()?))).collect()
+        state.partitions().iter().filter_map(|(id, row)| Some((id.clone(), row.assignment.owner()?))).collect()
     }
 
     pub fn owned_by(&self, worker: &Worker) -> usize {

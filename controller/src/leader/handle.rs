@@ -42,7 +42,7 @@ use crate::topology::Topology;
 
 /// The origin of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Asked {
+pub struct RequestContext {
     /// The same for each repetition of a request.
     pub request: RequestId,
     /// For display only.
@@ -97,8 +97,12 @@ impl LeaderHandle {
     }
 
     /// Proposes an operator's command under the client's request id.
-    pub async fn propose_request(&self, asked: Asked, command: Command) -> Result<Outcome, ProposeError> {
-        let Asked { request, actor, address } = asked;
+    pub async fn propose_request(
+        &self,
+        request_context: RequestContext,
+        command: Command,
+    ) -> Result<Outcome, ProposeError> {
+        let RequestContext { request, actor, address } = request_context;
         self.context.log.propose(Envelope { address, ..envelope(Some(request), &actor, command) }).await
     }
 
@@ -133,7 +137,7 @@ impl LeaderHandle {
         self.context.log.read()
     }
 
-    /// The phase and the progress of a partition, as its owner last reported them under this epoch. The progress has no trail (see
+    /// The phase and the progress of a partition, as its owner last reported them under this epoch. The progress has no offset syncs (see
     /// `reached`) and no incidents.
     pub fn reported(&self, owner: (SessionId, Epoch), partition: &RoutePartition) -> (Option<Phase>, Option<Progress>) {
         self.context.registry.reported(owner, partition)
@@ -150,19 +154,19 @@ impl LeaderHandle {
     }
 
     /// How far a partition is copied and where its copies are, also if it has no owner or its source is lost.
-    pub fn reached(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Reached> {
-        self.observations.positions.of(partition, slot)
+    pub fn reached(&self, partition: &RoutePartition, row: &PartitionRow) -> Option<Reached> {
+        self.observations.positions.of(partition, row)
     }
 
     /// Forgets that for partitions that are gone.
     pub fn prune_reached(&self, state: &State) {
         self.observations.positions.prune(state);
-        self.lags.opposite_copies.retain(|id| state.slots().contains_key(id));
+        self.lags.opposite_copies.retain(|id| state.partitions().contains_key(id));
     }
 
     /// What this leader has seen of the applications that write to a source partition.
-    pub fn writes(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Writes> {
-        self.observations.positions.writes(partition, slot)
+    pub fn writes(&self, partition: &RoutePartition, row: &PartitionRow) -> Option<Writes> {
+        self.observations.positions.writes(partition, row)
     }
 
     /// When a worker has last noticed records of other producers in the target of a topic, if that was recently.
@@ -183,19 +187,19 @@ impl LeaderHandle {
         self.observations.shares.exhausted(Instant::now())
     }
 
-    /// The lag of a partition. `progress` is the last report of its owner, and `is_heard` says whether that owner is connected.
+    /// The lag of a partition. `progress` is the last report of its owner, and `is_responsive` says whether that owner is connected.
     pub fn lag(
         &self,
         state: &State,
         partition: &RoutePartition,
-        slot: &PartitionRow,
+        row: &PartitionRow,
         progress: Option<&Progress>,
-        is_heard: bool,
+        is_responsive: bool,
     ) -> Lag {
         let (lag, next_offset) = match progress.filter(|progress| progress.next_offset.is_some()) {
-            Some(progress) if is_heard && !progress.source_silent => (progress.lag(), progress.next_offset),
+            Some(progress) if is_responsive && !progress.source_silent => (progress.lag(), progress.next_offset),
             _ => {
-                let reached = self.reached(partition, slot);
+                let reached = self.reached(partition, row);
                 let lag = self.lags.of(partition).or_else(|| Some(reached?.checkpoint().lag()));
                 (lag.unwrap_or(Lag::UNKNOWN), reached.map(|reached| reached.next_offset))
             }
@@ -226,7 +230,7 @@ impl LeaderHandle {
             other.settings.tags_copies && facts.is_some_and(|facts| facts.ids() == (target_id, source_id))
         })?;
         let opposite = RoutePartition { route: other.clone(), topic: own.target.clone(), partition: id.partition };
-        self.reached(&opposite, state.slots().get(&opposite)?)?.offset_syncs
+        self.reached(&opposite, state.partitions().get(&opposite)?)?.offset_syncs
     }
 
     /// The lag of those partitions of a topic that the table does not contain.
@@ -425,7 +429,7 @@ impl LeaderHandle {
     pub async fn drain(&self, session: SessionId) -> Result<(), ProposeError> {
         self.propose("drain", Command::DrainSession { session }).await?;
         let owns = |state: &State| {
-            let mut owners = state.slots().values().filter_map(|slot| slot.life.owner());
+            let mut owners = state.partitions().values().filter_map(|row| row.assignment.owner());
             owners.any(|(owner, _)| owner == session)
         };
         self.wait_until(|state| !owns(state)).await;

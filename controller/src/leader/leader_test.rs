@@ -138,8 +138,8 @@ async fn a_second_process_with_the_same_worker_id_is_refused_and_a_restarted_one
     let restarted = fleet.dialer.dial().await.unwrap();
     restarted.send(Up::Hello(hello(501))).await.unwrap();
     let owned = |state: &State| {
-        let owner = |slot: &crate::state::PartitionRow| slot.life.owner().map(|(owner, _)| owner);
-        state.slots().values().all(|slot| owner(slot) == Some(SessionId::from_number(501)))
+        let owner = |row: &crate::state::PartitionRow| row.assignment.owner().map(|(owner, _)| owner);
+        state.partitions().values().all(|row| owner(row) == Some(SessionId::from_number(501)))
     };
     let before = Instant::now();
     fleet.until(owned).await;
@@ -197,15 +197,15 @@ async fn an_outdated_inventory_confirms_no_release() {
     let granted = next_snapshot(&mut link).await;
     let pause = Command::PauseTopic { route: route(), topic: topic("a"), partition: None, reason: "test".into() };
     fleet.handle.propose("test", pause).await.unwrap();
-    fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Releasing { .. })).await;
+    fleet.until(|state| matches!(state.partitions()[&id("a", 0)].assignment, AssignmentState::Releasing { .. })).await;
     // This inventory was written before the worker applied the release, so it confirms nothing.
     link.send(Up::Inventory(Inventory { applied: granted.version, ..Inventory::default() })).await.unwrap();
     sleep(Duration::from_secs(1)).await;
-    assert!(matches!(fleet.handle.state().slots()[&id("a", 0)].life, AssignmentState::Releasing { .. }));
+    assert!(matches!(fleet.handle.state().partitions()[&id("a", 0)].assignment, AssignmentState::Releasing { .. }));
     let released = next_snapshot(&mut link).await;
     assert_eq!(released.grants, vec![]);
     link.send(Up::Inventory(Inventory { applied: released.version, ..Inventory::default() })).await.unwrap();
-    fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Unassigned(_))).await;
+    fleet.until(|state| matches!(state.partitions()[&id("a", 0)].assignment, AssignmentState::Unassigned(_))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -261,7 +261,7 @@ async fn a_release_is_confirmed_without_a_snapshot_for_it() {
     let pause =
         Command::PauseTopic { route: route.clone(), topic: topic.clone(), partition: None, reason: "test".into() };
     fleet.handle.propose("test", pause).await.unwrap();
-    fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Unassigned(_))).await;
+    fleet.until(|state| matches!(state.partitions()[&id("a", 0)].assignment, AssignmentState::Unassigned(_))).await;
     // All changes happen before the worker receives the grant.
     let step = |planned_on, step| Move { partition: id("a", 0), planned_on, step, cause: Cause::Drain };
     let assign = step(Epoch(1), Step::Assign { to: worker.session });
@@ -291,14 +291,14 @@ async fn the_session_of_an_idle_leaving_worker_ends_at_once() {
     let running = Running { partition: id("a", 0), epoch: Epoch(1), phase: Phase::Copying };
     link.send(Up::Inventory(Inventory { applied, running: vec![running], ..Inventory::default() })).await.unwrap();
     link.send(Up::Draining).await.unwrap();
-    fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Releasing { .. })).await;
+    fleet.until(|state| matches!(state.partitions()[&id("a", 0)].assignment, AssignmentState::Releasing { .. })).await;
     // The worker drains and applies no further snapshot, so its inventory never confirms the revision of the release.
     link.send(Up::Inventory(Inventory { applied, ..Inventory::default() })).await.unwrap();
     let left = Instant::now();
     drop(link);
     fleet.until(move |state| !state.sessions().contains_key(&session)).await;
     assert!(left.elapsed() < LeaderConfig::default().reconnect_grace, "{:?}", left.elapsed());
-    assert!(matches!(fleet.handle.state().slots()[&id("a", 0)].life, AssignmentState::Unassigned(_)));
+    assert!(matches!(fleet.handle.state().partitions()[&id("a", 0)].assignment, AssignmentState::Unassigned(_)));
 }
 
 /// The next snapshot with this number of grants.

@@ -75,7 +75,7 @@ pub use base::latest::Latest;
 pub use base::task_health::{Health, TaskId, TaskName};
 pub use base::tasks::End;
 pub use base::{command_log, net};
-pub use handle::{Asked, LeaderHandle};
+pub use handle::{LeaderHandle, RequestContext};
 pub use observed::registry::Liveness;
 
 /// A leadership.
@@ -114,7 +114,7 @@ impl Leader {
         ));
         tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
         // A mirror has neither the option nor a status.
-        if !config.may_have_rival {
+        if !config.is_mirror {
             tasks.spawn(purges::run(
                 context.clone(),
                 kafka.pools(),

@@ -61,7 +61,7 @@ async fn a_pinned_partition_follows_its_worker_through_death_and_restart() {
     let home = usize::from(before[&id("a", 0)].0 == workers[0].session);
     let pinned = worker(home as u32);
     propose(&fleet, Command::PinPartition { partition: id("a", 0), to: pinned.clone() }).await;
-    fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Releasing { .. })).await;
+    fleet.until(|state| matches!(state.partitions()[&id("a", 0)].assignment, AssignmentState::Releasing { .. })).await;
     fleet.until_all_assigned(4).await;
     let after = fleet.owners();
     assert_eq!(after[&id("a", 0)].0, workers[home].session);
@@ -78,7 +78,9 @@ async fn a_pinned_partition_follows_its_worker_through_death_and_restart() {
 
     let back = fleet.worker_as(home as u128, 9, Weight::ONE).await;
     let owner = back.session;
-    fleet.until(move |state| state.slots()[&id("a", 0)].life.owner().is_some_and(|(now, _)| now == owner)).await;
+    fleet
+        .until(move |state| state.partitions()[&id("a", 0)].assignment.owner().is_some_and(|(now, _)| now == owner))
+        .await;
     fleet.until_all_assigned(4).await;
     assert_eq!((pinned_moves(), fleet.owned_by(&back)), (4, 2), "with its share");
 }
@@ -95,7 +97,9 @@ async fn a_drained_worker_releases_all_and_gets_its_share_after_undrain() {
     assert_eq!(owned(), [3, 0, 3]);
     propose(&fleet, Command::UndrainWorker { worker: worker(1) }).await;
     fleet
-        .until(|state| state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. })))
+        .until(|state| {
+            state.partitions().values().any(|row| matches!(row.assignment, AssignmentState::Releasing { .. }))
+        })
         .await;
     fleet.until_all_assigned(6).await;
     assert_eq!(owned(), [2, 2, 2]);
@@ -110,7 +114,7 @@ async fn a_stored_offset_of_another_identity_is_accepted_by_one_grant() {
     let partition = Some(Partition(1));
     let resume = Command::ResumeTopic { route, topic: name, partition, accept_foreign_offsets: true };
     propose(&fleet, resume).await;
-    fleet.until(|state| state.slots()[&id("a", 1)].epoch == Epoch(2)).await;
+    fleet.until(|state| state.partitions()[&id("a", 1)].epoch == Epoch(2)).await;
     fleet.until_all_assigned(2).await;
     let accepted = || {
         let snapshot = owner.snapshot.lock().clone().unwrap();
@@ -187,7 +191,7 @@ async fn a_topic_that_the_source_lacks_waits_with_that_reason() {
     assert_eq!(fleet.topic_state("missing"), TopicState::Waiting(Reason::TopicMissing { side: Side::Source }));
 }
 
-/// Clusters, of which one never answers.
+/// Clusters, of which one never responds.
 struct OneHangs {
     clusters: FakeClients,
     hanging: ClusterName,
@@ -250,7 +254,7 @@ async fn add_routes_beside_a_hanging_cluster() {
         let add = Command::AddRoute { route: RouteName::new(name).unwrap(), settings };
         handle.propose("test", add).await.unwrap();
     }
-    let found = timeout(Duration::from_secs(20), handle.wait_until(|state| state.slots().len() == 3)).await;
+    let found = timeout(Duration::from_secs(20), handle.wait_until(|state| state.partitions().len() == 3)).await;
     *ends.0.lock() = true;
     ends.1.notify_all();
     found.expect("the other route's topics are found");

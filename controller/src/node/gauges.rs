@@ -10,10 +10,10 @@ use common::scrape::Collector;
 use metrics::gauge;
 use tokio::time::{Instant, sleep};
 
-use crate::api::answers;
 use crate::api::base::view::{NEVER_SEEN, PartitionState};
 use crate::api::checks::regular;
-use crate::api::figures::Metrics;
+use crate::api::leader_metrics::Metrics;
+use crate::api::reachability_task;
 use crate::api::{Api, CurrentLeader, Leadership};
 use crate::leader::{LeaderHandle, catch_panic, now_ms};
 use crate::metrics::{APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM};
@@ -69,7 +69,7 @@ async fn of_leaderships(current_leader: &CurrentLeader, api: &Api) -> Infallible
             let Some(leading) = leading else { return pending().await };
             tokio::select! {
                 never = of_fleet(api, &leading) => never,
-                never = answers::ask(api, &leading) => never,
+                never = reachability_task::run(api, &leading) => never,
                 never = regular::run(api, &leading) => never,
             }
         };
@@ -98,10 +98,10 @@ async fn update_fleet(api: &Api, leading: &Leadership) -> Infallible {
         let begun = Instant::now();
         let api = api.clone();
         let of = leading.clone();
-        let figures = leading.handle.table_work().run(move || Metrics::of(&api, &of)).await;
-        leading.history.record(&figures.page.routes, Instant::now(), now_ms());
-        publish_partitions(|state| figures.page.partitions.get(state).copied().unwrap_or_default());
-        collector.set(move |scrape| figures.write(scrape));
+        let snapshot = leading.handle.table_work().run(move || Metrics::of(&api, &of)).await;
+        leading.history.record(&snapshot.page.routes, Instant::now(), now_ms());
+        publish_partitions(|state| snapshot.page.partitions.get(state).copied().unwrap_or_default());
+        collector.set(move |scrape| snapshot.write(scrape));
         sleep((begun.elapsed() * REST).clamp(INTERVAL, REST_MAX)).await;
     }
 }
@@ -125,7 +125,7 @@ impl Sessions {
         let state = handle.state();
         let mut sessions = Self { is_held: !state.holds().is_empty(), ..Self::default() };
         for session in state.sessions().keys() {
-            let is_connected = liveness.get(session).is_some_and(|heard| heard.connected);
+            let is_connected = liveness.get(session).is_some_and(|liveness| liveness.connected);
             let word = match (is_connected, state.is_draining(*session)) {
                 (false, _) => "disconnected",
                 (true, true) => "draining",

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// Threads for blocking calls are woken in turn, so surplus ones only end if this is short.
-const IDLE_THREAD_LIFE: Duration = Duration::from_millis(250);
+const THREAD_KEEP_ALIVE: Duration = Duration::from_millis(250);
 
 /// Unlike a `Runtime`, it can be dropped in async code.
 pub(super) struct RaftRuntime(Option<Runtime>);
@@ -19,7 +19,7 @@ impl RaftRuntime {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("raft")
-            .thread_keep_alive(IDLE_THREAD_LIFE)
+            .thread_keep_alive(THREAD_KEEP_ALIVE)
             .enable_all()
             .build()?;
         Ok(Self(Some(runtime)))

@@ -26,7 +26,7 @@ const STREAMS_MAX: u32 = 100;
 /// The maximum size of the headers of a request.
 const HEADER_BYTES_MAX: u32 = 16 << 10;
 
-/// Serves all services until `stop`, then completes running requests. A connection without answers to pings is closed only after
+/// Serves all services until `stop`, then completes running requests. A connection without responses to pings is closed only after
 /// the worker's `lease`, so that the lease alone decides whether the worker is lost.
 pub async fn serve(
     (raft, api): (RaftNode, Api),

@@ -41,7 +41,7 @@ pub const WAVE_MAX: usize = 64;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Candidate {
     pub partition: RoutePartition,
-    /// The slot's epoch, which each move contains.
+    /// The partition's epoch, which each move contains.
     pub epoch: Epoch,
     pub place: Place,
     pub desired: DesiredState,
@@ -91,19 +91,19 @@ impl PlanInput {
             false => Attendance::Present(session.weight),
         };
         let sessions = live.map(|(id, session)| (*id, attendance(*id, session))).collect();
-        let candidate = |(id, slot, topic): (&RoutePartition, &PartitionRow, &Topic)| {
+        let candidate = |(id, row, topic): (&RoutePartition, &PartitionRow, &Topic)| {
             let partition = id.clone();
             let desired = state.desired_state_in(topic, id);
-            let epoch = slot.epoch;
-            let place = place(slot.life, lost);
-            let destination = slot.destination.as_ref().map(|sent| (sent.session, sent.cause));
-            let pin = state.pinned_session(id, slot);
+            let epoch = row.epoch;
+            let place = place(row.assignment, lost);
+            let destination = row.destination.as_ref().map(|sent| (sent.session, sent.cause));
+            let pin = state.pinned_session(id, row);
             Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None }
         };
         let mut partitions = Vec::with_capacity(state.partitions_in(pool));
         state
             .routes_in(pool)
-            .for_each(|(route, _)| partitions.extend(state.slots_with_topics_of(route).map(candidate)));
+            .for_each(|(route, _)| partitions.extend(state.partitions_with_topics_of(route).map(candidate)));
         bug::shuffle(&mut partitions, Bug::UnorderedPlan);
         Self { pool: pool.clone(), sessions, partitions, budget: 0, wave: 0 }
     }
@@ -151,11 +151,11 @@ impl Candidate {
     }
 }
 
-fn place(life: AssignmentState, lost: &BTreeSet<SessionId>) -> Place {
-    if life.owner().is_some_and(|(session, _)| lost.contains(&session)) {
+fn place(assignment: AssignmentState, lost: &BTreeSet<SessionId>) -> Place {
+    if assignment.owner().is_some_and(|(session, _)| lost.contains(&session)) {
         return Place::Vacant(UnassignedReason::Lost);
     }
-    match life {
+    match assignment {
         AssignmentState::Unassigned(unassigned_reason) => Place::Vacant(unassigned_reason),
         AssignmentState::Assigned { session, .. } => Place::On(session),
         AssignmentState::Releasing { session, .. } => Place::Leaving(session),

@@ -38,12 +38,12 @@ proptest! {
             return Ok(());
         }
         let (which, to) = (which.index(input.partitions.len()), session(to.index(input.sessions.len())));
-        let mut asked = input.clone();
-        let Place::On(from) = asked.partitions[which].place else { panic!("{:?} waits", asked.partitions[which]) };
-        asked.partitions[which].place = Place::Leaving(from);
-        asked.partitions[which].destination = Some((to, Cause::Operator));
-        prop_assert_eq!(plan(&asked).moves, vec![]);
-        let done = settle(asked);
+        let mut changed = input.clone();
+        let Place::On(from) = changed.partitions[which].place else { panic!("{:?} waits", changed.partitions[which]) };
+        changed.partitions[which].place = Place::Leaving(from);
+        changed.partitions[which].destination = Some((to, Cause::Operator));
+        prop_assert_eq!(plan(&changed).moves, vec![]);
+        let done = settle(changed);
         for (before, after) in input.partitions.iter().zip(&done.partitions) {
             let is_it = before.partition == input.partitions[which].partition;
             prop_assert_eq!(after.place, if is_it { Place::On(to) } else { before.place });
@@ -70,14 +70,14 @@ proptest! {
         input in settled_by_weight(), drained in any::<Index>()
     ) {
         let drained = session(drained.index(input.sessions.len()));
-        let mut asked = input.clone();
-        asked.sessions.insert(drained, Attendance::Leaving);
-        let plan = plan(&asked);
+        let mut changed = input.clone();
+        changed.sessions.insert(drained, Attendance::Leaving);
+        let plan = plan(&changed);
         for step in &plan.moves {
             prop_assert_eq!((step.step, step.cause), (Step::Release { from: drained }, Cause::Drain));
         }
         if input.sessions.len() > 1 {
-            let done = settle(asked);
+            let done = settle(changed);
             prop_assert!(is_even(&done), "{:?}", counts(&done));
             for (before, after) in input.partitions.iter().zip(&done.partitions) {
                 prop_assert_eq!(before.place == after.place, before.place != Place::On(drained));
@@ -127,15 +127,15 @@ proptest! {
 
     #[test]
     fn a_preview_shows_the_moves_of_the_following_rebalance(input in settled_with_pins(), joins in 1usize..3) {
-        let mut asked = PlanInput { budget: usize::MAX, wave: usize::MAX, ..input };
-        let sessions = asked.sessions.len();
-        asked.sessions.extend((sessions..sessions + joins).map(|number| (session(number), PRESENT)));
-        let told = preview(&asked, usize::MAX);
-        let told: Vec<_> = told.iter().map(|shift| (&shift.partition, Place::On(shift.from), Place::On(shift.to))).collect();
-        let done = settle(asked.clone());
-        let moved = asked.partitions.iter().zip(&done.partitions).filter(|(before, after)| before.place != after.place);
+        let mut changed = PlanInput { budget: usize::MAX, wave: usize::MAX, ..input };
+        let sessions = changed.sessions.len();
+        changed.sessions.extend((sessions..sessions + joins).map(|number| (session(number), PRESENT)));
+        let previewed = preview(&changed, usize::MAX);
+        let previewed: Vec<_> = previewed.iter().map(|shift| (&shift.partition, Place::On(shift.from), Place::On(shift.to))).collect();
+        let done = settle(changed.clone());
+        let moved = changed.partitions.iter().zip(&done.partitions).filter(|(before, after)| before.place != after.place);
         let moved: Vec<_> = moved.map(|(before, after)| (&before.partition, before.place, after.place)).collect();
-        prop_assert_eq!(told, moved);
+        prop_assert_eq!(previewed, moved);
     }
 
     #[test]

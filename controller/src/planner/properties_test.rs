@@ -47,9 +47,9 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
         1 => Just(Attendance::Missing)
     ];
     let sessions = prop::collection::vec(attendance, 0..=SESSIONS_MAX);
-    let asked = || prop::option::weighted(0.2, any::<Index>());
-    let slot = (0u8..6, any::<Index>(), desired(), 0u64..4, asked(), asked());
-    let topics = prop::collection::vec(prop::collection::vec(slot, 1..8), 0..4);
+    let requested = || prop::option::weighted(0.2, any::<Index>());
+    let row = (0u8..6, any::<Index>(), desired(), 0u64..4, requested(), requested());
+    let topics = prop::collection::vec(prop::collection::vec(row, 1..8), 0..4);
     (sessions, topics, 0usize..8, 0usize..8).prop_map(|(sessions, topics, budget, wave)| {
         let mut partitions = Vec::new();
         for (number, topic) in topics.into_iter().enumerate() {
@@ -62,8 +62,8 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
                     _ => Place::Vacant(UnassignedReason::Lost),
                 };
                 let destination = destination.filter(|_| !matches!(place, Place::On(_)));
-                let asked = |to: Option<Index>| to.map(|to| session(to.index(SESSIONS_MAX + 1)));
-                let (destination, pin) = (asked(destination).map(|to| (to, Cause::Operator)), asked(pin));
+                let requested = |to: Option<Index>| to.map(|to| session(to.index(SESSIONS_MAX + 1)));
+                let (destination, pin) = (requested(destination).map(|to| (to, Cause::Operator)), requested(pin));
                 let (partition, epoch) = (partition(number, index), Epoch(epoch));
                 partitions.push(Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None });
             }

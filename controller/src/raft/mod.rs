@@ -19,9 +19,9 @@
 //!
 //! 1. A vote, an entry or a purge is acknowledged only after an `fsync` of its file.
 //! 2. A data directory is one *store* with its own id, which the membership contains. Each request names the stores of
-//!    sender and receiver. The receiver answers `wrong store` if its own store or the sender's store is a different one.
+//!    sender and receiver. The receiver responds with `wrong store` if its own store or the sender's store is a different one.
 //!    So a node that lost its directory can neither vote nor acknowledge entries under its old id.
-//! 3. Only the initial member with the lowest id creates the fleet, after all initial members answered that they are
+//! 3. Only the initial member with the lowest id creates the fleet, after all initial members responded that they are
 //!    empty. Other controllers join with an empty directory, first as learners. A removed directory can never join
 //!    again.
 //! 4. The log is never purged beyond the stored snapshot.

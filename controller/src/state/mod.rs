@@ -7,9 +7,9 @@
 //! ```text
 //! Envelope {request, actor, time, command} --State::apply(revision)--> Outcome, or a Rejection and no change at all
 //!
-//! clusters   routes --< topics --< slots >-- sessions >-- workers      requests   events
-//!            intent     intent,    owner     live          known        answers    bounded
-//!              |        facts      and epoch registrations workers      by id      history
+//! clusters   routes --< topics --< partitions >-- sessions >-- workers      requests   events
+//!            intent     intent,    owner          live          known        results    bounded
+//!              |        facts      and epoch      registrations workers      by id      history
 //!              v
 //!            retired: groups of removed routes, not deleted yet            holds: missing workers keep partitions
 //!            left imports: subjects that may still be in IMPORT mode
@@ -28,8 +28,8 @@
 //!
 //! # Epochs never fall
 //!
-//! A slot stores the greatest epoch that was granted or found stored. A slot is deleted when its topic is removed or
-//! shrinks. Its epoch then becomes the route's *floor*, and later slots of the route start above it. So no epoch is
+//! A row stores the greatest epoch that was granted or found stored. A row is deleted when its topic is removed or
+//! shrinks. Its epoch then becomes the route's *floor*, and later rows of the route start above it. So no epoch is
 //! granted twice within one route incarnation, even if a session was lost before it claimed. A later incarnation starts
 //! from the stored epochs that `ReportTopics` reports.
 

@@ -22,9 +22,9 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
     let t = topic(b % 3);
     let s = session(a % 5);
     let partition = RoutePartition { route: r.clone(), topic: t.clone(), partition: Partition(c % 4) };
-    let slot = state.slots.get(&partition);
-    let epoch = slot.map_or(Epoch(u64::from(b)), |slot| slot.epoch);
-    let owner = slot.and_then(|slot| slot.life.owner());
+    let row = state.partitions.get(&partition);
+    let epoch = row.map_or(Epoch(u64::from(b)), |row| row.epoch);
+    let owner = row.and_then(|row| row.assignment.owner());
     let assign =
         |to| Move { partition: partition.clone(), planned_on: epoch, step: Step::Assign { to }, cause: Cause::New };
     match kind {

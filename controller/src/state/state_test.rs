@@ -101,7 +101,7 @@ pub(super) fn resume(partition: Option<Partition>, accept_foreign_offsets: bool)
 }
 
 pub(crate) fn step(state: &State, partition: u32, step: Step) -> Command {
-    let planned_on = state.slots[&id(partition)].epoch;
+    let planned_on = state.partitions[&id(partition)].epoch;
     Command::Moves(vec![Move { partition: id(partition), planned_on, step, cause: Cause::New }])
 }
 
@@ -149,8 +149,8 @@ pub(crate) fn fleet() -> State {
     state
 }
 
-pub(super) fn life(state: &State, partition: u32) -> &'static str {
-    state.slots[&id(partition)].life.name()
+pub(super) fn assignment(state: &State, partition: u32) -> &'static str {
+    state.partitions[&id(partition)].assignment.name()
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn the_first_grant_is_one_above_the_stored_epoch() {
     let mut state = fleet();
     let assign = step(&state, 0, Step::Assign { to: session(0) });
     done(&mut state, assign);
-    assert_eq!(state.slots[&id(0)].life.owner(), Some((session(0), Epoch(5))));
+    assert_eq!(state.partitions[&id(0)].assignment.owner(), Some((session(0), Epoch(5))));
 }
 
 #[test]
@@ -167,15 +167,15 @@ fn a_partition_changes_its_owner_only_by_a_release() {
     let assign = step(&state, 0, Step::Assign { to: session(0) });
     done(&mut state, assign);
     let again = step(&state, 0, Step::Assign { to: session(1) });
-    assert!(matches!(refused(&mut state, again.clone()), Rejection::WrongLife { .. }));
+    assert!(matches!(refused(&mut state, again.clone()), Rejection::WrongState { .. }));
     let release = step(&state, 0, Step::Release { from: session(0) });
     done(&mut state, release);
-    assert!(matches!(refused(&mut state, again.clone()), Rejection::WrongLife { .. }), "it may still write");
+    assert!(matches!(refused(&mut state, again.clone()), Rejection::WrongState { .. }), "it may still write");
     done(&mut state, Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]));
     done(&mut state, again);
-    assert_eq!(state.slots[&id(0)].life.owner(), Some((session(1), Epoch(6))));
+    assert_eq!(state.partitions[&id(0)].assignment.owner(), Some((session(1), Epoch(6))));
     let late = Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]);
-    assert!(matches!(refused(&mut state, late), Rejection::WrongLife { .. }));
+    assert!(matches!(refused(&mut state, late), Rejection::WrongState { .. }));
 }
 
 #[test]
@@ -188,8 +188,8 @@ fn a_release_that_was_not_clean_is_an_event_that_names_its_owner() {
         done(&mut state, release);
         done(&mut state, Command::Released(vec![Release { partition: id(partition), epoch: Epoch(5), clean }]));
     }
-    let told: Vec<_> = state.events().into_iter().filter(|event| event.event.kind == EventKind::Fence).collect();
-    let [event] = told.as_slice() else { panic!("{told:?}") };
+    let events: Vec<_> = state.events().into_iter().filter(|event| event.event.kind == EventKind::Fence).collect();
+    let [event] = events.as_slice() else { panic!("{events:?}") };
     let owner = format!("r0:t0/1 was released by w1 (session {}, epoch 5)", session(1));
     assert!(event.event.text.contains(&owner), "{event:?}");
 }
@@ -213,8 +213,12 @@ fn a_lost_sessions_partitions_move_in_the_entry_that_ends_it() {
     let to = Step::Assign { to: session(1) };
     let moves = vec![Move { partition: id(0), planned_on: Epoch(5), step: to, cause: Cause::SessionLost }];
     done(&mut state, Command::ExpireSession { session: session(0), reason: "silence".into(), moves });
-    assert_eq!(state.slots[&id(0)].life.owner(), Some((session(1), Epoch(6))));
-    assert_eq!(state.slots[&id(1)].life.owner(), Some((session(1), Epoch(5))), "the other partition is unchanged");
+    assert_eq!(state.partitions[&id(0)].assignment.owner(), Some((session(1), Epoch(6))));
+    assert_eq!(
+        state.partitions[&id(1)].assignment.owner(),
+        Some((session(1), Epoch(5))),
+        "the other partition is unchanged"
+    );
     assert_eq!(try_do(&mut state, register(0, 0, None)), Err(Rejection::SessionEnded(session(0))));
 }
 
@@ -236,7 +240,9 @@ fn a_restarted_worker_gets_its_owned_and_pending_partitions_back() {
         done(&mut state, assign);
     }
     done(&mut state, register(7, 0, Some(session(0))));
-    let owners = |state: &State| [0, 1].map(|partition| state.slots[&id(partition)].life.owner().map(|owner| owner.0));
+    let owners = |state: &State| {
+        [0, 1].map(|partition| state.partitions[&id(partition)].assignment.owner().map(|owner| owner.0))
+    };
     let plan_now = |state: &State| PlanInput::now(state).iter().flat_map(|input| plan(input).moves).collect::<Vec<_>>();
     let moves = plan_now(&state);
     assert!(moves.iter().all(|step| step.cause == Cause::Returned), "{moves:?}");
@@ -254,7 +260,7 @@ fn a_restarted_worker_gets_its_owned_and_pending_partitions_back() {
 
     done(&mut state, Command::DrainSession { session: session(8) });
     done(&mut state, register(9, 1, Some(session(8))));
-    assert_eq!(state.slots[&id(1)].destination, None, "a partition that it was releasing has no destination");
+    assert_eq!(state.partitions[&id(1)].destination, None, "a partition that it was releasing has no destination");
 }
 
 #[test]
@@ -277,17 +283,21 @@ fn a_removed_topic_is_deleted_after_its_release_and_leaves_its_epoch() {
     let assign = step(&state, 0, Step::Assign { to: session(0) });
     done(&mut state, assign);
     done(&mut state, Command::RemoveTopic { route: route(0), topic: topic(0) });
-    assert_eq!((state.slots.len(), life(&state, 0)), (1, "assigned"), "the running partition is released first");
+    assert_eq!(
+        (state.partitions.len(), assignment(&state, 0)),
+        (1, "assigned"),
+        "the running partition is released first"
+    );
     let found_again = ready(&state, route(0), topic(0), 1, 2, 0);
     assert!(matches!(refused(&mut state, found_again), Rejection::TopicRemoved { .. }));
     let release = step(&state, 0, Step::Release { from: session(0) });
     done(&mut state, release);
     done(&mut state, Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]));
-    assert!(state.topics.is_empty() && state.slots.is_empty());
+    assert!(state.topics.is_empty() && state.partitions.is_empty());
     done(&mut state, Command::AddTopic { route: route(0), topic: topic(0), target: topic(0), start: None });
     let found_again = ready(&state, route(0), topic(0), 1, 2, 0);
     done(&mut state, found_again);
-    assert_eq!(state.slots[&id(0)].epoch, Epoch(5), "though no offset was ever stored under it");
+    assert_eq!(state.partitions[&id(0)].epoch, Epoch(5), "though no offset was ever stored under it");
 }
 
 #[test]
@@ -297,7 +307,7 @@ fn a_re_created_topic_is_released_before_it_is_granted_with_new_ids() {
     done(&mut state, assign);
     let other = ready(&state, route(0), topic(0), 2, 1, 0);
     done(&mut state, other);
-    assert_eq!((life(&state, 0), state.slots.len()), ("releasing", 1));
+    assert_eq!((assignment(&state, 0), state.partitions.len()), ("releasing", 1));
     let shrunk = ready(&state, route(0), topic(0), 2, 0, 0);
     assert!(matches!(refused(&mut state, shrunk), Rejection::Shrunk { .. }), "the same topic never shrinks");
 }
@@ -312,7 +322,7 @@ fn a_waiting_topic_keeps_running_partitions_and_gets_no_grants() {
     assert!(matches!(state.desired_state(&id(0)), DesiredState::Stay(_)));
     let assign = step(&state, 1, Step::Assign { to: session(0) });
     assert!(matches!(refused(&mut state, assign), Rejection::NotWanted { .. }));
-    assert_eq!(life(&state, 0), "assigned");
+    assert_eq!(assignment(&state, 0), "assigned");
 }
 
 #[test]
@@ -324,14 +334,14 @@ fn a_grant_with_a_too_low_epoch_is_replaced_by_a_greater_one() {
         done(&mut state, assign);
         let raise = |stored| Command::RaiseEpoch { partition: id(0), granted: Epoch(5), stored: Epoch(stored) };
         assert!(
-            matches!(try_do(&mut state, raise(4)), Err(Rejection::WrongLife { .. })),
+            matches!(try_do(&mut state, raise(4)), Err(Rejection::WrongState { .. })),
             "the granted epoch is greater"
         );
         done(&mut state, raise(stored));
         done(&mut state, Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]));
         let assign = step(&state, 0, Step::Assign { to: session(0) });
         done(&mut state, assign);
-        assert_eq!(state.slots[&id(0)].life.owner(), Some((session(0), Epoch(stored + 1))));
+        assert_eq!(state.partitions[&id(0)].assignment.owner(), Some((session(0), Epoch(stored + 1))));
     }
 }
 
@@ -352,12 +362,12 @@ fn a_repeated_request_gets_the_first_result() {
 fn a_request_id_cannot_be_reused_for_another_command() {
     let mut state = fleet();
     let id = RequestId(ulid::Ulid(5));
-    let ask = |state: &mut State, command| {
+    let send = |state: &mut State, command| {
         let revision = state.revision.next();
         state.apply(revision, Envelope { request: Some(id), ..envelope(command) })
     };
-    ask(&mut state, Command::PauseRoute { route: route(0), reason: "test".into() }).unwrap();
-    let other = ask(&mut state, Command::ResumeRoute { route: route(0) });
+    send(&mut state, Command::PauseRoute { route: route(0), reason: "test".into() }).unwrap();
+    let other = send(&mut state, Command::ResumeRoute { route: route(0) });
     assert_eq!(other, Err(Rejection::RequestReused(id)));
     assert!(state.routes()[&route(0)].paused);
 }
@@ -367,7 +377,7 @@ fn a_batch_with_only_refused_items_uses_no_revision() {
     let mut state = fleet();
     let before = state.clone();
     let stale = Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]);
-    assert!(matches!(refused(&mut state, stale), Rejection::WrongLife { .. }));
+    assert!(matches!(refused(&mut state, stale), Rejection::WrongState { .. }));
     assert_eq!(state, before);
 }
 
@@ -467,7 +477,7 @@ fn an_update_of_a_route_moves_nothing_and_keeps_its_offsets() {
     // The topic was added by name, so it stays.
     done(&mut state, Command::AddTopic { route: route(0), topic: topic(0), target: topic(0), start: None });
     done(&mut state, update(&from, &to));
-    assert_eq!(state.slots, before.slots);
+    assert_eq!(state.partitions, before.partitions);
     let (old, new) = (&before.routes[&route(0)], &state.routes[&route(0)]);
     assert_eq!((new.incarnation, new.offsets_since), (state.revision, old.offsets_since));
     assert_eq!(try_do(&mut state, update(&from, &to)).unwrap().effect, Effect::Exists);
@@ -485,7 +495,7 @@ fn a_route_in_another_pool_leaves_its_workers_and_unmatched_topics_go() {
     let from = settings();
     let to = RouteSettings { pool: PoolName::new("near").unwrap(), ..from.clone() };
     done(&mut state, Command::UpdateRoute { route: route(0), from, to, unmatched: BTreeSet::new() });
-    assert!(matches!(state.slots[&id(0)].life, AssignmentState::Releasing { .. }));
+    assert!(matches!(state.partitions[&id(0)].assignment, AssignmentState::Releasing { .. }));
     let (from, unmatched) = (state.routes[&route(0)].settings.clone(), [topic(0)].into());
     let to = RouteSettings { manage_topics: false, ..from.clone() };
     done(&mut state, Command::UpdateRoute { route: route(0), from, to, unmatched });

@@ -30,7 +30,7 @@ impl Topology<'_> {
     /// Describes the conflict of a flow with one that comes first.
     pub fn conflict(&self, flow: &Flow) -> Option<String> {
         let Flow { route, source, target, .. } = flow;
-        if let Some(back) = self.way_back(flow) {
+        if let Some(back) = self.return_path(flow) {
             let back = back.iter().map(RouteName::as_str).collect::<Vec<_>>().join(", then ");
             return Some(format!(
                 "route {route} would copy topic {} back to cluster {}, where it comes from (route {back}), and each record \
@@ -98,7 +98,7 @@ impl Topology<'_> {
         ))
     }
 
-    /// Describes what would go wrong if a way back started a topic that the opposite route has copied and not switched. Only a switch
+    /// Describes what would go wrong if a reverse route started a topic that the opposite route has copied and not switched. Only a switch
     /// stores where the copies end, so a pause of that route does not suffice.
     fn not_switched(&self, flow: &Flow) -> Option<String> {
         let Flow { route, target, .. } = flow;
@@ -113,21 +113,21 @@ impl Topology<'_> {
     }
 
     /// The routes that bring a record back from a flow's target to its source.
-    fn way_back(&self, flow: &Flow) -> Option<Vec<RouteName>> {
+    fn return_path(&self, flow: &Flow) -> Option<Vec<RouteName>> {
         let mut seen = BTreeSet::new();
         // The header stops a record only if each route adds to it, and each cluster has one name.
         let mut open = vec![(flow.target.clone(), Vec::new(), flow.has_provenance)];
-        while let Some((place, way, is_marked)) = open.pop() {
+        while let Some((place, path, has_header)) = open.pop() {
             for next in self.readers_before(&place, flow) {
-                let mut way = way.clone();
-                way.push(next.route.clone());
-                let is_marked = is_marked && next.has_provenance && next.source.cluster == place.cluster;
+                let mut path = path.clone();
+                path.push(next.route.clone());
+                let has_header = has_header && next.has_provenance && next.source.cluster == place.cluster;
                 if next.target.is(&flow.source) {
-                    if !is_marked || next.target.cluster != flow.source.cluster {
-                        return Some(way);
+                    if !has_header || next.target.cluster != flow.source.cluster {
+                        return Some(path);
                     }
-                } else if seen.insert((next.route.clone(), next.source.topic.clone(), is_marked)) {
-                    open.push((next.target, way, is_marked));
+                } else if seen.insert((next.route.clone(), next.source.topic.clone(), has_header)) {
+                    open.push((next.target, path, has_header));
                 }
             }
         }

@@ -10,7 +10,7 @@
 //! A flow is one topic of one route. Topics are compared by cluster and name, and by topic id, because two cluster
 //! names can mean one Kafka cluster.
 //!
-//! The model borrows the table and uses its ordered maps as the index. So it is always current, and no question reads
+//! The model borrows the table and uses its ordered maps as the index. So it is always current, and no query reads
 //! a partition. The paths of records with a provenance header are in `state/queries/provenance_paths.rs`, because the
 //! table needs them to apply commands.
 

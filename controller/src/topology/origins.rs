@@ -81,7 +81,7 @@ impl Origins {
             || self.leads_to(&route.target, &route.source, topic, is_renamed, &mut BTreeSet::new())
     }
 
-    /// Whether a way back has this topic with this target name from a switch: the opposite route has the same pair.
+    /// Whether a reverse route has this topic with this target name from a switch: the opposite route has the same pair.
     pub fn is_handed_over(&self, route: &RouteSettings, topic: &TopicName, target: &TopicName) -> bool {
         let has_pair = |Writer { settings, sources, .. }: &Writer| {
             (&settings.source, &settings.target) == (&route.target, &route.source) && sources.get(topic) == Some(target)

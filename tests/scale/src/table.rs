@@ -128,7 +128,11 @@ fn register(number: usize) -> Command {
 }
 
 fn held(state: &State, session: SessionId) -> usize {
-    state.partitions().values().filter(|slot| slot.assignment.owner().is_some_and(|(owner, _)| owner == session)).count()
+    state
+        .partitions()
+        .values()
+        .filter(|slot| slot.assignment.owner().is_some_and(|(owner, _)| owner == session))
+        .count()
 }
 
 fn try_do(state: &mut State, command: Command) -> Result<Effect> {

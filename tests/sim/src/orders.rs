@@ -63,7 +63,7 @@ impl Orders {
             requests.push(Request::ResumeTopic { route, topic, partition: None });
         }
         requests.extend(table.workers().keys().map(|worker| Request::Undrain { worker: worker.to_string() }));
-        let pinned = table.slots().iter().filter(|(_, slot)| slot.pin.is_some());
+        let pinned = table.partitions().iter().filter(|(_, slot)| slot.pin.is_some());
         requests.extend(pinned.map(|(id, _)| Request::Unpin { partition: id.clone() }));
         requests.push(Request::Unfreeze);
         requests
@@ -139,7 +139,7 @@ impl Orders {
     /// A random partition for which `is_so` returns true.
     fn any(&self, dice: &mut Dice, is_so: impl Fn(&PartitionRow) -> bool) -> Option<RoutePartition> {
         let table = lock(&self.table);
-        let are_so = table.as_ref()?.slots().iter().filter(|(_, slot)| is_so(slot));
+        let are_so = table.as_ref()?.partitions().iter().filter(|(_, slot)| is_so(slot));
         dice.pick(&are_so.map(|(id, _)| id.clone()).collect::<Vec<_>>())
     }
 

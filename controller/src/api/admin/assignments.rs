@@ -12,16 +12,16 @@ use crate::api::checks::identical;
 use crate::state::{Command, PartitionRow, State};
 
 /// Gives one partition to another worker.
-pub async fn change_owner(api: &Api, asked: v1::MoveAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
-    let command = Command::MovePartition { partition: named(asked.partition)?, to: parse::name(&asked.worker)? };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+pub async fn change_owner(api: &Api, request: v1::MoveAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
+    let command = Command::MovePartition { partition: named(request.partition)?, to: parse::name(&request.worker)? };
+    api.change(parse::context(request.context)?, command, Vec::new()).await
 }
 
 /// Has a partition be with one worker whenever that takes work.
-pub async fn pin(api: &Api, asked: v1::PinAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(asked.context)?;
-    let to = parse::name::<WorkerId>(&asked.worker)?;
-    let command = Command::PinPartition { partition: named(asked.partition)?, to: to.clone() };
+pub async fn pin(api: &Api, request: v1::PinAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::context(request.context)?;
+    let to = parse::name::<WorkerId>(&request.worker)?;
+    let command = Command::PinPartition { partition: named(request.partition)?, to: to.clone() };
     let notes = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
@@ -34,9 +34,9 @@ pub async fn pin(api: &Api, asked: v1::PinAssignmentRequest) -> Result<v1::Chang
 }
 
 /// Ends that.
-pub async fn unpin(api: &Api, asked: v1::UnpinAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
-    let command = Command::UnpinPartition { partition: named(asked.partition)? };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+pub async fn unpin(api: &Api, request: v1::UnpinAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
+    let command = Command::UnpinPartition { partition: named(request.partition)? };
+    api.change(parse::context(request.context)?, command, Vec::new()).await
 }
 
 /// The partition that a request must name.
@@ -45,10 +45,10 @@ fn named(partition: Option<v1::RoutePartition>) -> Result<RoutePartition, ApiErr
 }
 
 /// Lists the assignment table.
-pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::ListAssignmentsReply, ApiError> {
-    let route: Option<RouteName> = parse::filter(&asked.route)?;
-    let topic: Option<TopicName> = parse::filter(&asked.topic)?;
-    let worker: Option<WorkerId> = parse::filter(&asked.worker)?;
+pub async fn list(api: &Api, request: v1::ListAssignmentsRequest) -> Result<v1::ListAssignmentsReply, ApiError> {
+    let route: Option<RouteName> = parse::filter(&request.route)?;
+    let topic: Option<TopicName> = parse::filter(&request.topic)?;
+    let worker: Option<WorkerId> = parse::filter(&request.worker)?;
     api.look(move |leading| {
         let observed = Observed::of(&leading.handle);
         let state = leading.handle.state();
@@ -58,19 +58,21 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
         if let Some(worker) = worker.as_ref().filter(|worker| !state.workers().contains_key(worker)) {
             return Err(ApiError::NotFound(format!("there is no worker {worker}")));
         }
-        let is_of_worker = |slot: &PartitionRow| {
-            let owner = || state.sessions().get(&slot.life.owner()?.0).map(|session| &session.worker);
+        let is_of_worker = |partition_row: &PartitionRow| {
+            let owner = || state.sessions().get(&partition_row.assignment.owner()?.0).map(|session| &session.worker);
             worker.is_none() || worker.as_ref() == owner()
         };
         let mut assignments = Vec::new();
-        let mut page = Page::new(asked.skip, asked.limit);
+        let mut page = Page::new(request.skip, request.limit);
         let pauses = Pauses::of(&state);
         for ((its_route, name), its_topic) in state.topics() {
             let is_its_route = route.as_ref().is_none_or(|route| route == its_route);
             if is_its_route && topic.as_ref().is_none_or(|topic| topic == name) {
-                let listed = state.slots_of(its_route, name).filter(|(id, slot)| state.is_listed(id, slot));
-                let slots = listed.filter(|(_, slot)| is_of_worker(slot) && page.takes_next());
-                let rows = slots.map(|(id, slot)| observed.row(&state, its_topic, id, slot));
+                let listed = state
+                    .partitions_of(its_route, name)
+                    .filter(|(id, partition_row)| state.is_listed(id, partition_row));
+                let partitions = listed.filter(|(_, partition_row)| is_of_worker(partition_row) && page.takes_next());
+                let rows = partitions.map(|(id, partition_row)| observed.row(&state, its_topic, id, partition_row));
                 assignments.extend(rows.map(|row| describe(&state, &observed, &pauses, row)));
             }
         }
@@ -80,12 +82,12 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
 }
 
 fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_>) -> v1::Assignment {
-    let owner = row.slot.life.owner().map(|(session, _)| session);
+    let owner = row.partition_row.assignment.owner().map(|(session, _)| session);
     let worker = owner.and_then(|session| state.sessions().get(&session)).map(|session| session.worker.to_string());
     let lag = row.lag;
     let rate = observed.rate(&row);
     let progress = row.progress.as_ref();
-    let is_heard = owner.is_some_and(|owner| observed.is_heard(owner));
+    let is_responsive = owner.is_some_and(|owner| observed.is_responsive(owner));
     let mut offsets = v1::Assignment::default();
     identical::describe(&row, &mut offsets);
     v1::Assignment {
@@ -94,20 +96,24 @@ fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_
         state: row.condition.name().to_owned(),
         worker: worker.unwrap_or_default(),
         session: owner.map(|session| session.to_string()).unwrap_or_default(),
-        epoch: row.slot.epoch.0,
+        epoch: row.partition_row.epoch.0,
         next_offset: progress.and_then(|progress| Some(progress.next_offset?.0)),
         stored_offset: progress.and_then(|progress| Some(progress.stored_offset?.0)),
         lag: lag.certain(),
         lag_records: lag.records(),
         lag_state: lag.state().to_owned(),
-        lag_seconds: lag.certain().and(progress).filter(|_| is_heard).map(|progress| progress.lag_time.as_secs_f64()),
+        lag_seconds: lag
+            .certain()
+            .and(progress)
+            .filter(|_| is_responsive)
+            .map(|progress| progress.lag_time.as_secs_f64()),
         reason: row.reason.map(Into::into),
         pause_reason: pauses.reason(&row.id.route, Some(&row.id.topic), Some(row.id.partition)),
         switched: row.topic.switched || state.routes().get(&row.id.route).is_some_and(|route| route.switched),
         bytes_per_second: rate,
-        sequence: observed.rolling_sequence(state, row.id, row.slot),
-        noted_offset: row.slot.noted_offset.get().map(|noted| noted.0),
-        pinned_to: row.slot.pin.as_ref().map(WorkerId::to_string).unwrap_or_default(),
+        sequence: observed.rolling_sequence(state, row.id, row.partition_row),
+        noted_offset: row.partition_row.noted_offset.get().map(|noted| noted.0),
+        pinned_to: row.partition_row.pin.as_ref().map(WorkerId::to_string).unwrap_or_default(),
         ..offsets
     }
 }

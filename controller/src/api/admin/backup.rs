@@ -15,10 +15,10 @@ const PIECE_BYTES: usize = 1024 * 1024;
 pub type Stream = Iter<std::vec::IntoIter<Result<v1::BackupPiece, Status>>>;
 
 /// Creates a backup of the current local table.
-pub async fn make(api: &Api, asked: v1::BackupRequest) -> Result<Stream, ApiError> {
+pub async fn make(api: &Api, request: v1::BackupRequest) -> Result<Stream, ApiError> {
     let led = match api.confirmed().await {
         Ok(_) => true,
-        Err(_) if asked.unled => false,
+        Err(_) if request.unled => false,
         Err(error) => return Err(error),
     };
     let raft = api.raft.clone();

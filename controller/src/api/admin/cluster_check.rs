@@ -31,7 +31,7 @@ pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::Ch
     let cluster = api.look(move |leading| lookup::cluster(&leading.handle.state(), &name)).await??;
     tracing::info!(cluster = %cluster.name, %topic, "checking a cluster on a scratch topic");
     let access = api.probes.access();
-    let checking = api.probes.ask(cluster.clone(), TIMEOUT, move |admin| {
+    let checking = api.probes.send(cluster.clone(), TIMEOUT, move |admin| {
         let reply = check_cluster(admin, &*access, &cluster, &topic, &AtomicBool::new(false))?;
         if reply.scratch_topic_left {
             // The caller may have left.

@@ -1,4 +1,4 @@
-//! Adds, updates, removes and lists Kafka clusters. The list shows whether each answers.
+//! Adds, updates, removes and lists Kafka clusters. The list shows whether each responds.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,12 @@ use crate::api::checks::schemas;
 use crate::state::{Command, State};
 
 /// Names a cluster. One that does not respond is named all the same: brokers may come later.
-pub async fn add(api: &Api, asked: v1::AddClusterRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(asked.context)?;
-    let cluster: ClusterConfig = asked.cluster.ok_or_else(|| Malformed::missing("cluster"))?.try_into()?;
+pub async fn add(api: &Api, request: v1::AddClusterRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::context(request.context)?;
+    let cluster: ClusterConfig = request.cluster.ok_or_else(|| Malformed::missing("cluster"))?.try_into()?;
     let wrong = |refusals| ApiError::Invalid(format!("cluster {}: {refusals}", cluster.name));
     let mut notes = properties::check_for_table(&cluster.properties).map_err(wrong)?;
-    // Whoever does not lead says so at once: the leader will ask the cluster.
+    // Whoever does not lead says so at once: the leader will probe the cluster.
     api.leading().await?;
     notes.extend(notes_on_unused(|key| cluster.properties.0.contains_key(key)));
     notes.extend(notes_on_access(api, &cluster, "added").await);
@@ -31,12 +31,12 @@ pub async fn add(api: &Api, asked: v1::AddClusterRequest) -> Result<v1::ChangeRe
 }
 
 /// Changes client properties of a cluster.
-pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(asked.context)?;
+pub async fn update(api: &Api, request: v1::UpdateClusterRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::context(request.context)?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
-    let name: ClusterName = parse::name(&asked.name)?;
+    let name: ClusterName = parse::name(&request.name)?;
     let (from, routes, in_batches) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
@@ -47,14 +47,14 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
         (lookup::cluster(&state, &name)?, routes, in_batches)
     };
     let mut to = from.clone();
-    for key in asked.unset {
+    for key in request.unset {
         if to.properties.0.remove(&key).is_none() {
             let known = from.properties.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
             return Err(ApiError::Invalid(format!("cluster {name} has no property {key}; it has: {known}")));
         }
     }
-    let unused = notes_on_unused(|key| asked.set.contains_key(key));
-    to.properties.0.extend(asked.set);
+    let unused = notes_on_unused(|key| request.set.contains_key(key));
+    to.properties.0.extend(request.set);
     let wrong = |refusals| ApiError::Invalid(format!("cluster {name}: {refusals}"));
     // Earlier releases have stored the properties of registries unchecked.
     let mut checked = to.properties.clone();
@@ -78,12 +78,13 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
 }
 
 async fn notes_on_access(api: &Api, cluster: &ClusterConfig, done: &str) -> Vec<String> {
-    let (of_brokers, of_registry) = tokio::join!(trouble(api, cluster, done), schemas::note_on_registry(api, cluster));
+    let (of_brokers, of_registry) =
+        tokio::join!(note_on_brokers(api, cluster, done), schemas::note_on_registry(api, cluster));
     of_brokers.into_iter().chain(of_registry).collect()
 }
 
 /// Why this controller cannot use a cluster, as a note.
-async fn trouble(api: &Api, cluster: &ClusterConfig, done: &str) -> Option<String> {
+async fn note_on_brokers(api: &Api, cluster: &ClusterConfig, done: &str) -> Option<String> {
     let error = probe(api, cluster).await.1?;
     Some(match error.kind {
         // The files that it names may be put there later. `status` tells until then.
@@ -93,14 +94,14 @@ async fn trouble(api: &Api, cluster: &ClusterConfig, done: &str) -> Option<Strin
 }
 
 /// Forgets a cluster that no route uses.
-pub async fn remove(api: &Api, asked: v1::RemoveClusterRequest) -> Result<v1::ChangeReply, ApiError> {
-    let cluster = parse::name(&asked.name)?;
-    api.change(parse::asked(asked.context)?, Command::RemoveCluster { cluster }, Vec::new()).await
+pub async fn remove(api: &Api, request: v1::RemoveClusterRequest) -> Result<v1::ChangeReply, ApiError> {
+    let cluster = parse::name(&request.name)?;
+    api.change(parse::context(request.context)?, Command::RemoveCluster { cluster }, Vec::new()).await
 }
 
-/// Lists clusters, each asked just now.
-pub async fn list(api: &Api, asked: v1::ListClustersRequest) -> Result<v1::ListClustersReply, ApiError> {
-    let only: Option<ClusterName> = parse::filter(&asked.name)?;
+/// Lists clusters, each probed just now.
+pub async fn list(api: &Api, request: v1::ListClustersRequest) -> Result<v1::ListClustersReply, ApiError> {
+    let only: Option<ClusterName> = parse::filter(&request.name)?;
     let leading = api.confirmed().await?;
     let (clusters, mut users) = {
         let state = leading.handle.state();
@@ -131,11 +132,11 @@ async fn describe(api: &Api, cluster: ClusterConfig, routes: Vec<String>) -> v1:
 /// The cluster's id, and why the cluster or some of its brokers cannot be reached.
 async fn probe(api: &Api, cluster: &ClusterConfig) -> (Option<String>, Option<Error>) {
     // The check of the brokers comes first: if none can be reached at its advertised address, no further request is answered.
-    let question = |admin: &dyn ClusterAdmin| {
+    let request = |admin: &dyn ClusterAdmin| {
         let problem = admin.check_brokers()?;
         Ok((admin.cluster_id()?, problem))
     };
-    match api.probes.ask(cluster.clone(), TIMEOUT, question).await {
+    match api.probes.send(cluster.clone(), TIMEOUT, request).await {
         Ok((id, problem)) => (id, problem),
         Err(error) => (None, Some(error)),
     }
@@ -149,7 +150,7 @@ pub fn unused(state: &State) -> Vec<ClusterConfig> {
 
 /// Which of the clusters this controller can make no client for, and why.
 pub async fn misconfigured(api: &Api, clusters: Vec<ClusterConfig>) -> Vec<Error> {
-    let checks = clusters.into_iter().map(|cluster| api.probes.ask(cluster, BRIEFLY, |_| Ok(())));
+    let checks = clusters.into_iter().map(|cluster| api.probes.send(cluster, BRIEFLY, |_| Ok(())));
     let failed = join_all(checks).await.into_iter().filter_map(Result::err);
     failed.filter(|error| error.kind == ErrorKind::Config).collect()
 }

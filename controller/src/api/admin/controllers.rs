@@ -8,7 +8,7 @@ use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, parse};
-use crate::leader::Asked;
+use crate::leader::RequestContext;
 use crate::raft::{ControllerView, MemberStep, Refused};
 use crate::state::{Command, EventKind, NewEvent};
 
@@ -45,9 +45,9 @@ fn row(view: ControllerView) -> v1::Controller {
 }
 
 /// Executes the next step to add a controller.
-pub async fn add(api: &Api, asked: v1::AddControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
-    let v1::AddControllerRequest { context, id, address } = asked;
-    let context = parse::asked(context)?;
+pub async fn add(api: &Api, request: v1::AddControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
+    let v1::AddControllerRequest { context, id, address } = request;
+    let context = parse::context(context)?;
     let id = parse::node("id", id)?;
     let address = parse::text("address", address)?;
     let leading = api.confirmed().await?;
@@ -64,9 +64,9 @@ pub async fn add(api: &Api, asked: v1::AddControllerRequest) -> Result<v1::Contr
 }
 
 /// Executes the next step to remove a controller.
-pub async fn remove(api: &Api, asked: v1::RemoveControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
-    let context = parse::asked(asked.context)?;
-    let id = parse::node("id", asked.id)?;
+pub async fn remove(api: &Api, request: v1::RemoveControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
+    let context = parse::context(request.context)?;
+    let id = parse::node("id", request.id)?;
     let leading = api.confirmed().await?;
     match (api.raft.next_to_remove(id).await?, api.raft.address_of(id)) {
         (Some(step), address) => {
@@ -83,7 +83,7 @@ pub async fn remove(api: &Api, asked: v1::RemoveControllerRequest) -> Result<v1:
 async fn advance(
     api: &Api,
     leading: &Leadership,
-    context: Asked,
+    context: RequestContext,
     goal: &str,
     step: MemberStep,
 ) -> Result<v1::ControllerChangeReply, ApiError> {

@@ -4,11 +4,11 @@ use common::ids::RouteName;
 use tracing::warn;
 
 use crate::api::base::Api;
-use crate::leader::Asked;
+use crate::leader::RequestContext;
 use crate::state::{Command, EventKind, NewEvent};
 
 /// Records an event after `call` has switched `route`.
-pub async fn record_warning(api: &Api, context: Asked, call: &str, route: &RouteName) {
+pub async fn record_warning(api: &Api, context: RequestContext, call: &str, route: &RouteName) {
     let Ok(leading) = api.leading().await else { return };
     // Such a fleet refuses `StartSwitch`, so even the current CLI needs the deprecated calls.
     if !leading.handle.state().keeps_failover_state() {

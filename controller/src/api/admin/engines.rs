@@ -210,10 +210,10 @@ async fn recompression_obstacle(api: &Api) -> Result<Option<String>, ApiError> {
     older_workers(api, |worker| worker.recompression).await
 }
 
-/// Asks both clusters whether they have the requests for whole batches.
+/// Checks whether both clusters have the requests for whole batches.
 async fn support(api: &Api, source: &ClusterConfig, target: &ClusterConfig, timeout: Duration) -> Obstacles {
     let look = |cluster: &ClusterConfig, side| {
-        api.probes.ask(cluster.clone(), timeout, move |admin| admin.check_batches(side))
+        api.probes.send(cluster.clone(), timeout, move |admin| admin.check_batches(side))
     };
     let (of_source, of_target) = tokio::join!(look(source, Side::Source), look(target, Side::Target));
     let mut obstacles = Obstacles::default();
@@ -243,7 +243,7 @@ pub async fn older_workers(
 
 /// One of the existing topics that must not be read.
 async fn unreadable(api: &Api, cluster: &ClusterConfig, written: TargetTopics) -> Result<Option<TopicName>, Error> {
-    let question = move |admin: &dyn ClusterAdmin| {
+    let request = move |admin: &dyn ClusterAdmin| {
         let topics: Vec<TopicName> = admin.topics()?.into_keys().filter(|topic| written.has(topic)).collect();
         for (topic, found) in topics.iter().zip(admin.describe_topics_with(&topics, AuthorizedOperations::Include)?) {
             match found {
@@ -257,5 +257,5 @@ async fn unreadable(api: &Api, cluster: &ClusterConfig, written: TargetTopics) -
         }
         Ok(None)
     };
-    api.probes.ask(cluster.clone(), TIMEOUT, question).await
+    api.probes.send(cluster.clone(), TIMEOUT, request).await
 }

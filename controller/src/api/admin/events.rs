@@ -25,17 +25,17 @@ const GATHER: Duration = Duration::from_millis(50);
 type Listener = mpsc::Sender<Result<v1::Event, Status>>;
 
 /// Lists events, oldest first.
-pub async fn list(api: &Api, asked: v1::ListEventsRequest) -> Result<Stream, ApiError> {
+pub async fn list(api: &Api, request: v1::ListEventsRequest) -> Result<Stream, ApiError> {
     let leading = api.confirmed().await?;
     let (listener, receiver) = mpsc::channel(QUEUE_MAX);
-    tokio::spawn(tell(api.clone(), leading, asked, listener));
+    tokio::spawn(stream_to(api.clone(), leading, request, listener));
     Ok(ReceiverStream::new(receiver))
 }
 
 /// Sends events to one client until all are sent, the client disconnects, or the leadership ends.
-async fn tell(api: Api, leading: Leadership, asked: v1::ListEventsRequest, listener: Listener) {
+async fn stream_to(api: Api, leading: Leadership, request: v1::ListEventsRequest, listener: Listener) {
     let mut revisions = leading.handle.revisions();
-    let mut told = Revision(asked.after_revision);
+    let mut sent_until = Revision(request.after_revision);
     loop {
         let token_left = api.token_left(&leading.handle.state());
         if token_left == Some(Duration::ZERO) {
@@ -44,7 +44,7 @@ async fn tell(api: Api, leading: Leadership, asked: v1::ListEventsRequest, liste
             return;
         }
         tokio::select! {
-            sent = send(&leading, &mut told, &listener) => if sent.is_err() || !asked.follow { return },
+            sent = send(&leading, &mut sent_until, &listener) => if sent.is_err() || !request.follow { return },
             () = leading.over.cancelled() => break,
         }
         tokio::select! {
@@ -60,21 +60,21 @@ async fn tell(api: Api, leading: Leadership, asked: v1::ListEventsRequest, liste
     let _ = listener.send(Err(api.status(error))).await;
 }
 
-/// Sends all events after revision `told`. `told` advances only after all events were sent.
+/// Sends all events after revision `sent_until`, which advances only after all events were sent.
 async fn send(
     leading: &Leadership,
-    told: &mut Revision,
+    sent_until: &mut Revision,
     listener: &Listener,
 ) -> Result<(), mpsc::error::SendError<()>> {
     let (news, revision): (Vec<v1::Event>, Revision) = {
         let state = leading.handle.state();
-        let news = state.events().into_iter().filter(|event| event.revision > *told).map(describe);
+        let news = state.events().into_iter().filter(|event| event.revision > *sent_until).map(describe);
         (news.collect(), state.revision())
     };
     for event in news {
         listener.reserve().await?.send(Ok(event));
     }
-    *told = revision.max(*told);
+    *sent_until = revision.max(*sent_until);
     Ok(())
 }
 

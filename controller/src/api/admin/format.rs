@@ -9,7 +9,7 @@ use crate::state::stored::{FAILOVER, NEWEST, TARGETS, TOPOLOGIES};
 use crate::state::{Command, State};
 
 pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     // Such workers would copy the late copies of a lost worker back.
     if let Some(older) = engines::older_workers(api, |worker| worker.batch_filters).await? {
         return Err(ApiError::Conflict(older));

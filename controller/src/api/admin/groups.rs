@@ -17,8 +17,8 @@ use crate::api::base::{Api, lookup, parse};
 use crate::leader::groups::{GroupState, GroupStatus, Position, RereadReason, SyncResult, other_copies};
 use crate::state::State;
 
-pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
-    let wanted: Option<RouteName> = parse::filter(&asked.route)?;
+pub async fn list(api: &Api, request: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
+    let wanted: Option<RouteName> = parse::filter(&request.route)?;
     let leading = api.confirmed().await?;
     let syncs = leading.handle.groups();
     let state = leading.handle.state();
@@ -26,13 +26,13 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
         lookup::route(&state, route)?;
     }
     let mut reply = v1::ListGroupsReply::default();
-    let mut page = Page::new(asked.skip, asked.limit);
+    let mut page = Page::new(request.skip, request.limit);
     let not_started = SyncResult::default();
     let mut lists = Vec::new();
     for route in keepers(&state) {
         let partner = state.rolling_partner(route);
         let is_wanted_by_partner =
-            asked.for_switch && state.routes()[route].rolling.is_some() && partner == wanted.as_ref();
+            request.for_switch && state.routes()[route].rolling.is_some() && partner == wanted.as_ref();
         if wanted.as_ref().is_none_or(|wanted| wanted == route) || is_wanted_by_partner {
             let homes = Homes::of(&state, &syncs, route).expect("the table has the route");
             let sync = syncs.get(route).unwrap_or(&not_started);
@@ -40,12 +40,12 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
                 route: wanted.as_ref().unwrap_or(route),
                 homes,
                 sync,
-                without_offsets: asked.without_offsets,
+                without_offsets: request.without_offsets,
             });
         }
     }
     for list in &lists {
-        let groups = list.sync.groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
+        let groups = list.sync.groups.iter().filter(|group| request.group.is_empty() || group.name == request.group);
         let groups = groups.filter(|group| list.has(group) && page.takes_next());
         reply.groups.extend(groups.map(|group| list.row(group)));
         let SyncResult { started_at, list_error, failure, .. } = list.sync;
@@ -159,7 +159,7 @@ impl List<'_> {
             route: self.route.to_string(),
             name: group.name.clone(),
             state: state(group, failure).to_owned(),
-            trouble: failure.map_or_else(|| trouble(group, &left_out), ToString::to_string),
+            trouble: failure.map_or_else(|| error_text(group, &left_out), ToString::to_string),
             partitions: positions.len() as u32,
             offsets: if self.without_offsets { Vec::new() } else { positions.into_iter().map(offset).collect() },
             left_out,
@@ -210,7 +210,7 @@ fn offset_from_target(position: &Position) -> v1::GroupOffset {
     }
 }
 
-fn trouble(group: &GroupStatus, left_out: &[String]) -> String {
+fn error_text(group: &GroupStatus, left_out: &[String]) -> String {
     let mut reasons = group.positions.iter().filter_map(|position| position.reread_reason.as_ref());
     match &group.state {
         GroupState::Failing(error) => error.to_string(),

@@ -52,21 +52,21 @@ pub struct Service(pub Api);
 /// Routes each call to its function. The event history names who made a change.
 macro_rules! service {
     (
-        reads { $($read:ident: $question:ident => $answer:ident by $reader:path;)* }
+        reads { $($read:ident: $read_request:ident => $read_reply:ident by $reader:path;)* }
         changes { $($change:ident: $request:ident => $reply:ident by $function:path;)* }
     ) => {
         #[tonic::async_trait]
         impl v1::admin_server::Admin for Service {
             $(
-                async fn $read(&self, request: Request<v1::$question>) -> Result<Response<v1::$answer>, Status> {
-                    self.0.answer($reader(&self.0, request.into_inner())).await
+                async fn $read(&self, request: Request<v1::$read_request>) -> Result<Response<v1::$read_reply>, Status> {
+                    self.0.respond($reader(&self.0, request.into_inner())).await
                 }
             )*
 
             $(
                 async fn $change(&self, request: Request<v1::$request>) -> Result<Response<v1::$reply>, Status> {
                     let api = self.0.of(request.extensions().get::<Peer>());
-                    api.answer($function(&api, request.into_inner())).await
+                    api.respond($function(&api, request.into_inner())).await
                 }
             )*
 
@@ -77,7 +77,7 @@ macro_rules! service {
                 request: Request<v1::ListEventsRequest>,
             ) -> Result<Response<Self::ListEventsStream>, Status> {
                 let api = self.0.of(request.extensions().get::<Peer>());
-                api.answer(events::list(&api, request.into_inner())).await
+                api.respond(events::list(&api, request.into_inner())).await
             }
 
             type BackupStream = backup::Stream;
@@ -86,7 +86,7 @@ macro_rules! service {
                 &self,
                 request: Request<v1::BackupRequest>,
             ) -> Result<Response<Self::BackupStream>, Status> {
-                self.0.answer(backup::make(&self.0, request.into_inner())).await
+                self.0.respond(backup::make(&self.0, request.into_inner())).await
             }
 
             async fn get_status(

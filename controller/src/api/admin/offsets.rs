@@ -18,37 +18,38 @@ const OFFSETS_MAX: usize = 100_000;
 /// Shorter than the default timeout of commands.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<v1::TranslateOffsetsReply, ApiError> {
-    if asked.offsets.len() > OFFSETS_MAX {
+pub async fn translate(api: &Api, request: v1::TranslateOffsetsRequest) -> Result<v1::TranslateOffsetsReply, ApiError> {
+    if request.offsets.len() > OFFSETS_MAX {
         return Err(ApiError::Invalid(format!(
             "offsets: the limit is {OFFSETS_MAX}; send the rest in another request"
         )));
     }
     // With an empty request, a client finds out whether the leader knows this release's calls and options.
-    if asked == v1::TranslateOffsetsRequest::default() {
+    if request == v1::TranslateOffsetsRequest::default() {
         return api.look(|_| v1::TranslateOffsetsReply::default()).await;
     }
-    let route: RouteName = parse::name(&asked.route)?;
+    let route: RouteName = parse::name(&request.route)?;
     let other_writers = api.look(move |leading| other_writers(leading, &route)).await?;
-    let (lookup, is_running) = api.look(move |leading| lookup(leading, &asked)).await??;
+    let (lookup, is_running) = api.look(move |leading| lookup(leading, &request)).await??;
     let lookup = Arc::new(lookup);
     let access = api.probes.access();
     let to_search = lookup.clone();
     let to_estimate = lookup.clone();
     let _cancel_on_drop = lookup.cancellation.on_drop();
     let target_access = access.clone();
-    // At the same time, because a lost source uses up the patience.
+    // At the same time, because a lost source uses up the timeout.
     let (found, estimated) = tokio::join!(
-        api.probes.ask_both((lookup.source.clone(), lookup.target.clone()), TIMEOUT, move |source, target| to_search
-            .search(&*access, source, target)),
-        api.probes.ask(lookup.target.clone(), TIMEOUT, move |target| to_estimate.estimate(&*target_access, target))
+        api.probes
+            .send_to_both((lookup.source.clone(), lookup.target.clone()), TIMEOUT, move |source, target| to_search
+                .search(&*access, source, target)),
+        api.probes.send(lookup.target.clone(), TIMEOUT, move |target| to_estimate.estimate(&*target_access, target))
     );
     let estimated = estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.target.name)));
-    let (answers, trouble) = match found {
-        Ok(answers) => (answers, None),
+    let (translated, source_error) = match found {
+        Ok(translated) => (translated, None),
         Err(error) => (estimated?, Some(error)),
     };
-    let may_improve = |inexact: &InexactReason| match &trouble {
+    let may_improve = |inexact: &InexactReason| match &source_error {
         Some(error) => error.is_retryable(),
         None => inexact.may_end(is_running),
     };
@@ -59,8 +60,8 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
         may_improve: inexact.as_ref().is_some_and(may_improve),
         inexact: inexact.map(|why| why.to_string()).unwrap_or_default(),
     };
-    let source_trouble = trouble.as_ref().map(ToString::to_string).unwrap_or_default();
-    Ok(v1::TranslateOffsetsReply { offsets: answers.into_iter().map(row).collect(), source_trouble })
+    let source_trouble = source_error.as_ref().map(ToString::to_string).unwrap_or_default();
+    Ok(v1::TranslateOffsetsReply { offsets: translated.into_iter().map(row).collect(), source_trouble })
 }
 
 /// The other routes with copies in each target topic.
@@ -73,8 +74,8 @@ fn other_writers(leading: &Leadership, route: &RouteName) -> BTreeMap<TopicName,
 }
 
 /// Also returns whether all the topics are still being copied.
-fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(Lookup, bool), ApiError> {
-    let name: RouteName = parse::name(&asked.route)?;
+fn lookup(leading: &Leadership, request: &v1::TranslateOffsetsRequest) -> Result<(Lookup, bool), ApiError> {
+    let name: RouteName = parse::name(&request.route)?;
     let state = leading.handle.state();
     let route = lookup::route(&state, &name)?;
     if route.settings.has_provenance() {
@@ -87,7 +88,7 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
     let mut topics = BTreeMap::new();
     let mut reached = BTreeMap::new();
     let mut is_running = !route.paused;
-    for &v1::SourceOffset { ref topic, partition, offset } in &asked.offsets {
+    for &v1::SourceOffset { ref topic, partition, offset } in &request.offsets {
         let id = RoutePartition { route: name.clone(), topic: parse::name(topic)?, partition: Partition(partition) };
         if offset < 0 {
             return Err(ApiError::Invalid(format!(
@@ -96,7 +97,7 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
         }
         let row = state.topics().get(&(name.clone(), id.topic.clone()));
         let facts = row.and_then(|row| row.facts);
-        let (Some(row), Some(facts), Some(partition_row)) = (row, facts, state.slots().get(&id)) else {
+        let (Some(row), Some(facts), Some(partition_row)) = (row, facts, state.partitions().get(&id)) else {
             return Err(ApiError::NotFound(format!(
                 "route {name} does not copy partition {partition} of topic {topic}"
             )));

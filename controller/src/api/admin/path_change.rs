@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::leader::{Asked, LeaderHandle};
+use crate::leader::{LeaderHandle, RequestContext};
 use crate::state::Command;
 
 /// Shorter than the default timeout of commands. Idle partitions restart within a second.
@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub async fn propose(
     api: &Api,
-    context: Asked,
+    context: RequestContext,
     command: Command,
     notes: Vec<String>,
 ) -> Result<v1::ChangeReply, ApiError> {
@@ -55,8 +55,8 @@ fn uses_old_paths(handle: &LeaderHandle, changed: Revision) -> bool {
         if !is_affected {
             continue;
         }
-        for (partition, slot) in state.slots_of_route(name) {
-            let Some((session, epoch)) = slot.life.owner() else { continue };
+        for (partition, row) in state.partitions_of_route(name) {
+            let Some((session, epoch)) = row.assignment.owner() else { continue };
             if route.leaving || !handle.has_applied(session, changed) {
                 return true;
             }

@@ -9,8 +9,8 @@ use crate::planner::{PlanInput, Shift, WAVE_MAX, preview};
 use crate::state::{Balance, Cause, Command, Run, State};
 
 /// Shows what a rebalance would move.
-pub async fn plan(api: &Api, asked: v1::PlanRebalanceRequest) -> Result<v1::PlanRebalanceReply, ApiError> {
-    let moves_max = moves_max(asked.moves_max)?;
+pub async fn plan(api: &Api, request: v1::PlanRebalanceRequest) -> Result<v1::PlanRebalanceReply, ApiError> {
+    let moves_max = moves_max(request.moves_max)?;
     api.look(move |leading| {
         let state = leading.handle.state();
         let moves = shifts(&state, moves_max).into_iter().map(|shift| describe(&state, shift)).collect();
@@ -20,14 +20,14 @@ pub async fn plan(api: &Api, asked: v1::PlanRebalanceRequest) -> Result<v1::Plan
 }
 
 /// Moves partitions until each worker has its even share. Starts nothing if there is nothing to move. A repeated
-/// request gets the same answer as the first one, even if nothing is left to move.
-pub async fn run(api: &Api, asked: v1::RunRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(asked.context)?;
-    let moves_max = moves_max(asked.moves_max)?;
-    let request = context.request;
+/// request gets the same response as the first one, even if nothing is left to move.
+pub async fn run(api: &Api, request: v1::RunRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::context(request.context)?;
+    let moves_max = moves_max(request.moves_max)?;
+    let request_id = context.request;
     let look = move |leading: &Leadership| {
         let state = leading.handle.state();
-        if state.change_of(request).is_some() {
+        if state.change_of(request_id).is_some() {
             return None;
         }
         let for_balance = shifts(&state, moves_max).into_iter().filter(|shift| shift.cause == Cause::Balance);
@@ -49,13 +49,13 @@ pub async fn run(api: &Api, asked: v1::RunRebalanceRequest) -> Result<v1::Change
 }
 
 /// Stops optional moves: balancing, and moves to pinned workers.
-pub async fn freeze(api: &Api, asked: v1::FreezeRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
-    api.change(parse::asked(asked.context)?, Command::Freeze, Vec::new()).await
+pub async fn freeze(api: &Api, request: v1::FreezeRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
+    api.change(parse::context(request.context)?, Command::Freeze, Vec::new()).await
 }
 
 /// Allows optional moves again.
-pub async fn unfreeze(api: &Api, asked: v1::UnfreezeRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
-    api.change(parse::asked(asked.context)?, Command::Unfreeze, Vec::new()).await
+pub async fn unfreeze(api: &Api, request: v1::UnfreezeRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
+    api.change(parse::context(request.context)?, Command::Unfreeze, Vec::new()).await
 }
 
 /// The state of balancing.
@@ -70,10 +70,10 @@ pub fn state(state: &State) -> v1::RebalanceState {
     v1::RebalanceState { state: word.to_owned(), since, moves, moves_max }
 }
 
-fn moves_max(asked: Option<u32>) -> Result<Option<u32>, ApiError> {
-    match asked {
+fn moves_max(request: Option<u32>) -> Result<Option<u32>, ApiError> {
+    match request {
         Some(0) => Err(ApiError::Invalid("moves_max: is 0; use at least 1, or omit it".into())),
-        asked => Ok(asked),
+        request => Ok(request),
     }
 }
 

@@ -81,7 +81,7 @@ pub async fn check_cluster(api: &Api, from: &ClusterConfig, to: &ClusterConfig) 
         };
         Ok(describe(admin, ids.keys())?.0.iter().all(is_other))
     };
-    if api.probes.ask(to.clone(), TIMEOUT, request).await != Ok(true) {
+    if api.probes.send(to.clone(), TIMEOUT, request).await != Ok(true) {
         return Ok(());
     }
     Err(ApiError::Conflict(format!(

@@ -206,7 +206,7 @@ async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) ->
     let sources = uninspected_sources(&leading.handle.state(), settings);
     let mut requests = Vec::new();
     for source in sources.values() {
-        requests.push(api.probes.ask(source.clone(), LISTING_TIMEOUT, |admin: &dyn ClusterAdmin| admin.topics()));
+        requests.push(api.probes.send(source.clone(), LISTING_TIMEOUT, |admin: &dyn ClusterAdmin| admin.topics()));
     }
     let listings = join_all(requests).await;
     api.look(move |leading| {

@@ -23,22 +23,22 @@ use crate::leader::topics::preview::{Change, Planned};
 use crate::leader::topics::view::RouteView;
 use crate::state::Command;
 
-pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
+pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
     let api = &api.with_shared_admins();
     let received_at = Instant::now();
-    let asked = asked.route.unwrap_or_default();
-    let route: RouteName = parse::name(&asked.name)?;
+    let request = request.route.unwrap_or_default();
+    let route: RouteName = parse::name(&request.name)?;
     let exists = api.confirmed().await?.handle.state().routes().contains_key(&route);
     let command = if exists {
-        routes::check_update(api, asked).await?.0
-    } else if asked.source.is_empty() || asked.target.is_empty() {
+        routes::check_update(api, request).await?.0
+    } else if request.source.is_empty() || request.target.is_empty() {
         return Err(ApiError::NotFound(format!(
             "there is no route {route}; to plan a new one, add --source and --target"
         )));
     } else {
         Command::AddRoute {
             route: route.clone(),
-            settings: routes::check_new(api, &route, as_new(asked)).await?.settings,
+            settings: routes::check_new(api, &route, as_new(request)).await?.settings,
         }
     };
     // A change may end what the leader has found.
@@ -55,7 +55,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let sampler = Sampler::new(&preview.config, api.probes.access());
     let markers = Markers::of(api, preview.view.clone());
     let responses = tokio::try_join!(
-        api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
+        api.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
         async { Ok(tokio::join!(Access::of_both(api, &settings, clusters), markers)) }
     );
     let (Planned { mut changes, mut conditions, topics }, (access, markers)) =
@@ -107,7 +107,7 @@ fn stalled_partitions(leading: &Leadership, route: &RouteName) -> Vec<Stall> {
 /// The row about old records. A cluster that refuses the requests for it gets none; other rows name that.
 async fn speed_advice(api: &Api, view: RouteView, topics: Vec<TopicName>) -> Option<Condition> {
     let clusters = (view.source.clone(), view.target.clone());
-    let advice = api.probes.ask_both(clusters, TIMEOUT, move |source, target| {
+    let advice = api.probes.send_to_both(clusters, TIMEOUT, move |source, target| {
         old_records::advice(&view, (source, target), &topics, now_ms())
     });
     match advice.await {
@@ -134,24 +134,24 @@ fn rows(Planned { changes, conditions, topics }: Planned) -> Vec<v1::TopicChange
     rows
 }
 
-fn as_new(asked: v1::UpdateRouteRequest) -> v1::AddRouteRequest {
-    let patterns = |asked: Option<v1::TopicPatterns>| asked.unwrap_or_default().patterns;
+fn as_new(request: v1::UpdateRouteRequest) -> v1::AddRouteRequest {
+    let patterns = |request: Option<v1::TopicPatterns>| request.unwrap_or_default().patterns;
     v1::AddRouteRequest {
-        name: asked.name,
-        source: asked.source,
-        target: asked.target,
-        include: patterns(asked.include),
-        exclude: patterns(asked.exclude),
-        delivery: asked.delivery.unwrap_or_default(),
-        start: asked.start,
-        leave_topics: asked.leave_topics.unwrap_or_default(),
-        accept_foreign_offsets: asked.accept_foreign_offsets.unwrap_or_default(),
-        pool: asked.pool,
-        engine: asked.engine.unwrap_or_default(),
-        groups: patterns(asked.groups),
-        exclude_groups: patterns(asked.exclude_groups),
-        rename: asked.rename.unwrap_or_default(),
-        options: asked.options,
+        name: request.name,
+        source: request.source,
+        target: request.target,
+        include: patterns(request.include),
+        exclude: patterns(request.exclude),
+        delivery: request.delivery.unwrap_or_default(),
+        start: request.start,
+        leave_topics: request.leave_topics.unwrap_or_default(),
+        accept_foreign_offsets: request.accept_foreign_offsets.unwrap_or_default(),
+        pool: request.pool,
+        engine: request.engine.unwrap_or_default(),
+        groups: patterns(request.groups),
+        exclude_groups: patterns(request.exclude_groups),
+        rename: request.rename.unwrap_or_default(),
+        options: request.options,
         ..v1::AddRouteRequest::default()
     }
 }

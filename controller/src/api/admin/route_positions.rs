@@ -1,4 +1,4 @@
-//! Asks the source of a route how far each partition is copied.
+//! Reads from the source of a route how far each partition is copied.
 
 use std::time::Duration;
 
@@ -7,19 +7,19 @@ use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
-use crate::leader::topics::positions::{Position, Question};
+use crate::leader::topics::positions::{Position, PositionQuery};
 
-/// Longer than for other questions, because a route can have many partitions. Shorter than the default timeout of commands.
+/// Longer than for other probes, because a route can have many partitions. Shorter than the default timeout of commands.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-pub async fn read(api: &Api, asked: v1::ReadPositionsRequest) -> Result<v1::ReadPositionsReply, ApiError> {
-    let route: RouteName = parse::name(&asked.route)?;
-    let question = api.look(move |leading| Question::of(&leading.handle.state(), &route)).await?;
-    let question =
-        question.ok_or_else(|| ApiError::NotFound(format!("route {} does not exist or is switched", asked.route)))?;
+pub async fn read(api: &Api, request: v1::ReadPositionsRequest) -> Result<v1::ReadPositionsReply, ApiError> {
+    let route: RouteName = parse::name(&request.route)?;
+    let query = api.look(move |leading| PositionQuery::of(&leading.handle.state(), &route)).await?;
+    let query =
+        query.ok_or_else(|| ApiError::NotFound(format!("route {} does not exist or is switched", request.route)))?;
     let access = api.probes.access();
-    let answer = api.probes.ask(question.source(), TIMEOUT, move |source| question.ask(&*access, source)).await;
-    Ok(match answer {
+    let response = api.probes.send(query.source(), TIMEOUT, move |source| query.run(&*access, source)).await;
+    Ok(match response {
         Ok(positions) => {
             v1::ReadPositionsReply { positions: positions.into_iter().map(row).collect(), trouble: String::new() }
         }

@@ -25,7 +25,7 @@ use crate::topology::{ClusterTopic, Flow, Topology};
 const KEPT_MS_MIN: i64 = 86_400_000;
 
 pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
@@ -57,7 +57,7 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
     let targets: Vec<TopicName> = sources.keys().cloned().collect();
     let age_ms =
         greatest_age_ms(&handle.state(), &route, handover).map_or(i64::MAX, |age| age.saturating_add(KEPT_MS_MIN));
-    let lossy = api.probes.ask(cluster, TIMEOUT, move |admin| first_lossy(admin, &targets, age_ms)).await;
+    let lossy = api.probes.send(cluster, TIMEOUT, move |admin| first_lossy(admin, &targets, age_ms)).await;
     if let Some(topic) =
         lossy.map_err(|error| ApiError::Conflict(format!("--to: checking the topics of cluster {active}: {error}")))?
     {
@@ -72,7 +72,7 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
 }
 
 pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
@@ -98,7 +98,7 @@ pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v
 }
 
 pub async fn dismiss_schema_ids(api: &Api, request: v1::DismissSchemaIdsRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     let route: RouteName = parse::name(&request.route)?;
     let handle = api.confirmed().await?.handle;
     // Even a rejected command would bring the new format into the log.

@@ -20,26 +20,26 @@ use crate::leader::topics::intent::shorter_retention;
 const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// The settings of a new route.
-pub fn added(route: &RouteName, fleet: &FleetId, asked: v1::AddRouteRequest) -> Result<RouteSettings, ApiError> {
-    if asked.source == asked.target {
-        return Err(ApiError::Invalid(format!("route {route}: source and target are both cluster {}", asked.source)));
+pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -> Result<RouteSettings, ApiError> {
+    if request.source == request.target {
+        return Err(ApiError::Invalid(format!("route {route}: source and target are both cluster {}", request.source)));
     }
-    check_delivery(asked.delivery)?;
+    check_delivery(request.delivery)?;
     let group = format!("replisome.{fleet}.{route}");
-    let defaults = RouteSettings::new(parse::name(&asked.source)?, parse::name(&asked.target)?, group);
-    let way_back_of = switched_route(&asked)?;
+    let defaults = RouteSettings::new(parse::name(&request.source)?, parse::name(&request.target)?, group);
+    let way_back_of = switched_route(&request)?;
     let settings = RouteSettings {
-        pool: parse::filter(&asked.pool)?.unwrap_or_default(),
-        filter: NameFilter { include: asked.include, exclude: asked.exclude },
-        start: start(asked.start)?.unwrap_or(defaults.start),
-        manage_topics: !asked.leave_topics,
-        accept_foreign_offsets: asked.accept_foreign_offsets,
-        groups: groups(asked.groups, asked.exclude_groups)?,
-        rename: rename(asked.rename),
+        pool: parse::filter(&request.pool)?.unwrap_or_default(),
+        filter: NameFilter { include: request.include, exclude: request.exclude },
+        start: start(request.start)?.unwrap_or(defaults.start),
+        manage_topics: !request.leave_topics,
+        accept_foreign_offsets: request.accept_foreign_offsets,
+        groups: groups(request.groups, request.exclude_groups)?,
+        rename: rename(request.rename),
         way_back_of,
         ..defaults
     };
-    checked(with_options(settings, asked.options.unwrap_or_default())?)
+    checked(with_options(settings, request.options.unwrap_or_default())?)
 }
 
 /// The route whose reverse route the request adds.
@@ -49,27 +49,27 @@ pub fn switched_route(request: &v1::AddRouteRequest) -> Result<Option<RouteName>
 }
 
 /// Refuses to add a route that exists, if the request gives another setting than the route has. What it does not give matches.
-pub fn check_repeated(route: &RouteName, known: &RouteSettings, asked: v1::AddRouteRequest) -> Result<(), ApiError> {
-    let way_back_of = switched_route(&asked)?;
+pub fn check_repeated(route: &RouteName, known: &RouteSettings, request: v1::AddRouteRequest) -> Result<(), ApiError> {
+    let way_back_of = switched_route(&request)?;
     let given = |patterns: Vec<String>| (!patterns.is_empty()).then_some(v1::TopicPatterns { patterns });
     let update = v1::UpdateRouteRequest {
-        include: given(asked.include),
-        exclude: given(asked.exclude),
-        delivery: Some(asked.delivery),
-        start: asked.start,
-        leave_topics: (asked.leave_topics || asked.manage_topics).then_some(asked.leave_topics),
-        accept_foreign_offsets: asked.accept_foreign_offsets.then_some(true),
-        pool: asked.pool,
-        groups: given(asked.groups),
-        exclude_groups: given(asked.exclude_groups),
-        rename: Some(asked.rename).filter(|template| !template.is_empty()),
-        options: asked.options,
+        include: given(request.include),
+        exclude: given(request.exclude),
+        delivery: Some(request.delivery),
+        start: request.start,
+        leave_topics: (request.leave_topics || request.manage_topics).then_some(request.leave_topics),
+        accept_foreign_offsets: request.accept_foreign_offsets.then_some(true),
+        pool: request.pool,
+        groups: given(request.groups),
+        exclude_groups: given(request.exclude_groups),
+        rename: Some(request.rename).filter(|template| !template.is_empty()),
+        options: request.options,
         ..v1::UpdateRouteRequest::default()
     };
     let wanted = RouteSettings {
-        source: parse::name(&asked.source)?,
-        target: parse::name(&asked.target)?,
-        engine: match engines::wanted(asked.engine, asked.delivery)? {
+        source: parse::name(&request.source)?,
+        target: parse::name(&request.target)?,
+        engine: match engines::wanted(request.engine, request.delivery)? {
             Wanted::Auto => known.engine,
             Wanted::Only(engine) => engine,
         },
@@ -124,18 +124,19 @@ fn flags(settings: &RouteSettings) -> Vec<(String, String)> {
 }
 
 /// Parses a start position, if the request has one.
-pub fn start(asked: Option<v1::StartPosition>) -> Result<Option<StartPosition>, Malformed> {
-    asked.map(TryInto::try_into).transpose()
+pub fn start(request: Option<v1::StartPosition>) -> Result<Option<StartPosition>, Malformed> {
+    request.map(TryInto::try_into).transpose()
 }
 
 /// The settings after an update.
 pub fn updated(
     route: &RouteName,
     from: &RouteSettings,
-    asked: v1::UpdateRouteRequest,
+    request: v1::UpdateRouteRequest,
 ) -> Result<RouteSettings, ApiError> {
-    for (side, asked, known) in [("source", &asked.source, &from.source), ("target", &asked.target, &from.target)] {
-        if !asked.is_empty() && asked != known.as_str() {
+    for (side, request, known) in [("source", &request.source, &from.source), ("target", &request.target, &from.target)]
+    {
+        if !request.is_empty() && request != known.as_str() {
             return Err(ApiError::Conflict(format!(
                 "route {route}: its {side} cluster is {known} and cannot be changed, because the committed offsets belong to \
                  its clusters; if only the address has changed: `replisome cluster update {known}`; otherwise add another \
@@ -144,18 +145,18 @@ pub fn updated(
         }
     }
     let mut to = from.clone();
-    let patterns = |asked: Option<v1::TopicPatterns>, known| asked.map_or(known, |asked| asked.patterns);
-    to.filter.include = patterns(asked.include, to.filter.include);
-    to.filter.exclude = patterns(asked.exclude, to.filter.exclude);
-    check_delivery(asked.delivery.unwrap_or_default())?;
-    to.start = start(asked.start)?.unwrap_or(to.start);
-    to.manage_topics = asked.leave_topics.map_or(to.manage_topics, |leaves| !leaves);
-    to.accept_foreign_offsets = asked.accept_foreign_offsets.unwrap_or(to.accept_foreign_offsets);
-    to.pool = parse::filter(&asked.pool)?.unwrap_or(to.pool);
+    let patterns = |request: Option<v1::TopicPatterns>, known| request.map_or(known, |request| request.patterns);
+    to.filter.include = patterns(request.include, to.filter.include);
+    to.filter.exclude = patterns(request.exclude, to.filter.exclude);
+    check_delivery(request.delivery.unwrap_or_default())?;
+    to.start = start(request.start)?.unwrap_or(to.start);
+    to.manage_topics = request.leave_topics.map_or(to.manage_topics, |leaves| !leaves);
+    to.accept_foreign_offsets = request.accept_foreign_offsets.unwrap_or(to.accept_foreign_offsets);
+    to.pool = parse::filter(&request.pool)?.unwrap_or(to.pool);
     let known = to.groups.unwrap_or_default();
-    to.groups = groups(patterns(asked.groups, known.include), patterns(asked.exclude_groups, known.exclude))?;
-    to.rename = asked.rename.map_or(to.rename, rename);
-    to = with_options(to, asked.options.unwrap_or_default())?;
+    to.groups = groups(patterns(request.groups, known.include), patterns(request.exclude_groups, known.exclude))?;
+    to.rename = request.rename.map_or(to.rename, rename);
+    to = with_options(to, request.options.unwrap_or_default())?;
     to.has_target_defaults |= to.options.widen_topics == WidenTopics::On;
     let old_filter = from.options.record_filter();
     to.had_record_filter |= !old_filter.is_empty() && old_filter != to.options.record_filter();
@@ -210,8 +211,8 @@ fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilte
 }
 
 /// The guarantee is not stored: it selects the engine.
-fn check_delivery(asked: i32) -> Result<(), ApiError> {
-    match v1::Delivery::try_from(asked) {
+fn check_delivery(request: i32) -> Result<(), ApiError> {
+    match v1::Delivery::try_from(request) {
         Ok(_) => Ok(()),
         Err(_) => Err(ApiError::Invalid("delivery: only at-least-once and exactly-once are there".into())),
     }
@@ -223,18 +224,18 @@ fn rename(template: String) -> Option<String> {
 }
 
 /// Sets the options that a request contains.
-fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
-    let has_on_delete = asked.on_delete.is_some();
-    let has_schemas = asked.schemas.is_some();
-    if let Some(text) = &asked.replication_factor
+fn with_options(mut to: RouteSettings, request: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
+    let has_on_delete = request.on_delete.is_some();
+    let has_schemas = request.schemas.is_some();
+    if let Some(text) = &request.replication_factor
         && let Err(why) = text.parse::<ReplicationFactor>()
     {
         return Err(ApiError::Invalid(format!("--replication-factor {text:?}: {why}")));
     }
-    if asked.widen_topics.is_some_and(|number| v1::WidenTopics::try_from(number).is_err()) {
+    if request.widen_topics.is_some_and(|number| v1::WidenTopics::try_from(number).is_err()) {
         return Err(ApiError::Invalid("--widen-topics: must be auto, on or off".into()));
     }
-    let given = GivenOptions::from(asked);
+    let given = GivenOptions::from(request);
     if has_schemas && given.schemas.is_none() {
         return Err(ApiError::Invalid("--schemas: must be none, check, copy or translate".into()));
     }
@@ -327,11 +328,11 @@ pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), A
 ///
 /// # Errors
 /// With the first mistake.
-pub fn check_new_route(asked: v1::AddRouteRequest) -> Result<(), String> {
+pub fn check_new_route(request: v1::AddRouteRequest) -> Result<(), String> {
     let check = || {
-        let route: RouteName = parse::name(&asked.name)?;
-        let engine = if asked.engine() == v1::Engine::Records { Engine::Records } else { Engine::Batches };
-        check_engine(&route, &RouteSettings { engine, ..added(&route, &parse::name("any")?, asked)? })
+        let route: RouteName = parse::name(&request.name)?;
+        let engine = if request.engine() == v1::Engine::Records { Engine::Records } else { Engine::Batches };
+        check_engine(&route, &RouteSettings { engine, ..added(&route, &parse::name("any")?, request)? })
     };
     check().map_err(|error| error.to_string())
 }
@@ -374,8 +375,8 @@ mod tests {
             |translate_keys| RouteOptions { schemas: Schemas::Translate, translate_keys, ..RouteOptions::default() };
         for (before, after, is_late) in [(false, true, true), (true, true, false), (false, false, false)] {
             let from = with_options(with_groups(&["a"]), options(before).into()).unwrap();
-            let asked = v1::UpdateRouteRequest { options: Some(options(after).into()), ..Default::default() };
-            assert_eq!(updated(&"r".parse().unwrap(), &from, asked).unwrap().translates_since_update, is_late);
+            let request = v1::UpdateRouteRequest { options: Some(options(after).into()), ..Default::default() };
+            assert_eq!(updated(&"r".parse().unwrap(), &from, request).unwrap().translates_since_update, is_late);
         }
     }
 

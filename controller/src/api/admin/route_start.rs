@@ -36,7 +36,7 @@ pub async fn take_over(api: &Api, group: String, own: String, source: ClusterCon
     let failed = |text: String| ApiError::Conflict(format!("--take-over-group {group}: {text}"));
     let from = group.clone();
     let cluster = source.name.clone();
-    let question = move |admin: &dyn ClusterAdmin| {
+    let request = move |admin: &dyn ClusterAdmin| {
         if !admin.group_members(&from)?.is_empty() {
             return Ok(None);
         }
@@ -47,7 +47,7 @@ pub async fn take_over(api: &Api, group: String, own: String, source: ClusterCon
         }
         Ok(Some(offsets.len()))
     };
-    match api.probes.ask(source, TIMEOUT, question).await {
+    match api.probes.send(source, TIMEOUT, request).await {
         Ok(Some(0)) => Err(failed(format!("it has no offsets on cluster {cluster}"))),
         Ok(Some(count)) => Ok(format!(
             "{} at the offsets of group {group}",
@@ -88,10 +88,10 @@ pub async fn at_ends(
     source: ClusterConfig,
 ) -> Result<(), ApiError> {
     let own = settings.group.clone();
-    let question = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
+    let request = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
     let failed =
         |error| ApiError::Conflict(format!("committing its first offsets on cluster {}: {error}", settings.source));
-    api.probes.ask(source, TIMEOUT, question).await.map_err(failed)
+    api.probes.send(source, TIMEOUT, request).await.map_err(failed)
 }
 
 /// Sets the offsets of a group to one end of all partitions of these topics.

@@ -32,16 +32,16 @@ use crate::switch::reverse;
 
 /// Adds a route. Clusters that do not respond are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
-pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let api = &api.with_shared_admins();
     let received_at = Instant::now();
-    let context = parse::asked(asked.context.clone())?;
+    let context = parse::context(request.context.clone())?;
     // A repeated request could select another engine, so it gets the first response.
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
-    let route: RouteName = parse::name(&asked.name)?;
-    let group = asked.take_over_group.clone();
+    let route: RouteName = parse::name(&request.name)?;
+    let group = request.take_over_group.clone();
     let known = api
         .leading()
         .await?
@@ -52,12 +52,12 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
         .filter(|known| !known.leaving)
         .map(|known| known.settings.clone());
     if let Some(settings) = known {
-        route_settings::check_repeated(&route, &settings, asked)?;
+        route_settings::check_repeated(&route, &settings, request)?;
         let note = format!("the route exists and keeps its own offsets, not those of group {group}");
         let notes = if group.is_empty() { Vec::new() } else { vec![note] };
         return api.change(context, Command::AddRoute { route, settings }, notes).await;
     }
-    let NewRoute { settings, mut notes, has_responses } = check_new(api, &route, asked).await?;
+    let NewRoute { settings, mut notes, has_responses } = check_new(api, &route, request).await?;
     let command = Command::AddRoute { route: route.clone(), settings: settings.clone() };
     notes.extend(admit(api, &route, &command, has_responses && settings.way_back_of.is_none(), received_at).await?);
     let (source, exists) = {
@@ -110,21 +110,21 @@ pub struct NewRoute {
     has_responses: bool,
 }
 
-pub async fn check_new(api: &Api, route: &RouteName, mut asked: v1::AddRouteRequest) -> Result<NewRoute, ApiError> {
-    let wanted = engines::wanted(asked.engine, asked.delivery)?;
-    let is_exact = engines::is_exact(asked.delivery);
+pub async fn check_new(api: &Api, route: &RouteName, mut request: v1::AddRouteRequest) -> Result<NewRoute, ApiError> {
+    let wanted = engines::wanted(request.engine, request.delivery)?;
+    let is_exact = engines::is_exact(request.delivery);
     let can_hold_ids = schemas::can_hold_ambiguous_ids(&api.leading().await?.handle);
     let leading = api.leading().await?;
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
-        // Storing it would end the way back to an earlier release, which is the operator's decision.
+        // Storing it would prevent a downgrade to an earlier release, which is the operator's decision.
         let mut has_target_defaults = state.enabled_format() >= TARGETS;
-        let switched = route_settings::switched_route(&asked)?.and_then(|name| state.routes().get(&name));
+        let switched = route_settings::switched_route(&request)?.and_then(|name| state.routes().get(&name));
         if let Some(switched) = switched {
-            reverse::inherit_schemas(&mut asked, &switched.settings.options);
+            reverse::inherit_schemas(&mut request, &switched.settings.options);
             has_target_defaults = switched.settings.has_target_defaults;
         }
-        let mut settings = route_settings::added(route, state.fleet(), asked)?;
+        let mut settings = route_settings::added(route, state.fleet(), request)?;
         settings.has_target_defaults = has_target_defaults || settings.options.widen_topics == WidenTopics::On;
         settings.recompresses = state.enabled_format() >= TARGETS;
         if switched.is_some_and(|switched| switched.settings.assumes_schemas()) {
@@ -172,14 +172,14 @@ async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -
 }
 
 /// Changes settings of a route.
-pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn update(api: &Api, request: v1::UpdateRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let api = &api.with_shared_admins();
     let received_at = Instant::now();
-    let context = parse::asked(asked.context.clone())?;
+    let context = parse::context(request.context.clone())?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
-    let (command, mut notes) = check_update(api, asked).await?;
+    let (command, mut notes) = check_update(api, request).await?;
     if let Command::UpdateRoute { route, from, to, .. } = &command {
         notes.extend(admit(api, route, &command, from.filter != to.filter, received_at).await?);
     }
@@ -194,13 +194,13 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
 }
 
 /// The command for an update, and notes on it.
-pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(Command, Vec<String>), ApiError> {
-    let route: RouteName = parse::name(&asked.name)?;
-    let has_start = asked.start.is_some();
+pub async fn check_update(api: &Api, request: v1::UpdateRouteRequest) -> Result<(Command, Vec<String>), ApiError> {
+    let route: RouteName = parse::name(&request.name)?;
+    let has_start = request.start.is_some();
     // Both engines deliver at least once, so that alone changes no engine.
-    let is_exact = asked.delivery.is_some_and(engines::is_exact);
-    let wanted = (asked.engine.is_some() || is_exact)
-        .then(|| engines::wanted(asked.engine.unwrap_or_default(), asked.delivery.unwrap_or_default()))
+    let is_exact = request.delivery.is_some_and(engines::is_exact);
+    let wanted = (request.engine.is_some() || is_exact)
+        .then(|| engines::wanted(request.engine.unwrap_or_default(), request.delivery.unwrap_or_default()))
         .transpose()?;
     let (from, mut to, unmatched, unseen, targets, clusters, mut notes) = {
         let leading = api.leading().await?;
@@ -208,7 +208,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         let known = lookup::route(&state, &route)?;
         route_recover::check_not_recovery(&state, &route)?;
         let from = known.settings.clone();
-        let to = route_settings::updated(&route, &from, asked)?;
+        let to = route_settings::updated(&route, &from, request)?;
         rolling_limits::check_update(&state, &route, &from, &to)?;
         record_options::check_paths(&state, &route, &to)?;
         let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
@@ -298,7 +298,7 @@ fn unmatched(
     Ok(topics.map(|(name, _)| name.clone()).collect())
 }
 
-/// Whether the two clusters are really two, as far as they answer, and which topics they have. Each note names a
+/// Whether the two clusters are really two, as far as they respond, and which topics they have. Each note names a
 /// cluster that has not responded.
 async fn compare(
     api: &Api,
@@ -325,47 +325,47 @@ async fn compare(
              its own copies",
             names.0, names.1
         ))),
-        Comparison::NoAnswer(unanswered) => {
+        Comparison::NoResponse(failures) => {
             let note = |(cluster, error)| {
                 format!("cluster {cluster} can't be reached from this controller yet, so it was not checked: {error}")
             };
-            Ok((unanswered.into_iter().map(note).collect(), Topics::new()))
+            Ok((failures.into_iter().map(note).collect(), Topics::new()))
         }
     }
 }
 
 /// Removes a route.
-pub async fn remove(api: &Api, asked: v1::RemoveRouteRequest) -> Result<v1::ChangeReply, ApiError> {
-    let route: RouteName = parse::name(&asked.name)?;
+pub async fn remove(api: &Api, request: v1::RemoveRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+    let route: RouteName = parse::name(&request.name)?;
     route_conflicts::check_removed_route(&api.leading().await?.handle.state(), &route)?;
     let mut notes = stranded::check_removal(api, &route).await?;
     notes.extend(groups::note_on_removal(api, route.clone(), None).await?);
     notes.extend(schemas::note_on_removal(&api.leading().await?.handle.state(), &route));
-    let command = Command::RemoveRoute { route, keep_offsets: asked.keep_offsets };
-    path_change::propose(api, parse::asked(asked.context)?, command, notes).await
+    let command = Command::RemoveRoute { route, keep_offsets: request.keep_offsets };
+    path_change::propose(api, parse::context(request.context)?, command, notes).await
 }
 
 /// Stops a route until it is resumed.
-pub async fn pause(api: &Api, asked: v1::PauseRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn pause(api: &Api, request: v1::PauseRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let command =
-        Command::PauseRoute { route: parse::name(&asked.name)?, reason: parse::text("reason", asked.reason)? };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+        Command::PauseRoute { route: parse::name(&request.name)?, reason: parse::text("reason", request.reason)? };
+    api.change(parse::context(request.context)?, command, Vec::new()).await
 }
 
 /// Ends a pause.
-pub async fn resume(api: &Api, asked: v1::ResumeRouteRequest) -> Result<v1::ChangeReply, ApiError> {
-    let route: RouteName = parse::name(&asked.name)?;
+pub async fn resume(api: &Api, request: v1::ResumeRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+    let route: RouteName = parse::name(&request.name)?;
     let resumed = route.clone();
     api.look(move |leading| route_conflicts::check_resumed_route(&leading.handle.state(), &resumed)).await??;
-    api.change(parse::asked(asked.context)?, Command::ResumeRoute { route }, Vec::new()).await
+    api.change(parse::context(request.context)?, Command::ResumeRoute { route }, Vec::new()).await
 }
 
 /// Lists routes.
-pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, ApiError> {
-    let only: Option<RouteName> = parse::filter(&asked.name)?;
+pub async fn list(api: &Api, request: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, ApiError> {
+    let only: Option<RouteName> = parse::filter(&request.name)?;
     let listed = api.look(move |leading| {
         let observed = Observed::of(&leading.handle);
-        let troubles = leading.handle.topic_errors();
+        let errors = leading.handle.topic_errors();
         let state = leading.handle.state();
         if let Some(only) = &only {
             lookup::route(&state, only)?;
@@ -378,17 +378,17 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
                 sums.insert((route.clone(), name.clone()), sum);
             }
         }
-        let mut routes = all(&state, &observed, &sums, &troubles);
+        let mut routes = all(&state, &observed, &sums, &errors);
         add_outlook(&mut routes, &standing::all(leading, &state));
         add_outlook(&mut routes, &offsets.conditions());
         routes.retain(|route| only.as_ref().is_none_or(|only| route.name == only.as_str()));
         Ok::<_, ApiError>(routes)
     });
     let mut routes = listed.await??;
-    if asked.with_engine_reason {
+    if request.with_engine_reason {
         for route in &mut routes {
             engines::explain(api, route).await?;
-            if !asked.name.is_empty() {
+            if !request.name.is_empty() {
                 filters::confirm_counts(api, route).await?;
             }
         }
@@ -397,8 +397,8 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
 }
 
 /// Lag and throughput of routes during the last hour.
-pub async fn history(api: &Api, asked: v1::GetHistoryRequest) -> Result<v1::GetHistoryReply, ApiError> {
-    let only: Option<RouteName> = parse::filter(&asked.route)?;
+pub async fn history(api: &Api, request: v1::GetHistoryRequest) -> Result<v1::GetHistoryReply, ApiError> {
+    let only: Option<RouteName> = parse::filter(&request.route)?;
     api.look(move |leading| {
         let state = leading.handle.state();
         if let Some(only) = &only {
@@ -415,7 +415,7 @@ pub fn all(
     state: &State,
     observed: &Observed,
     sums: &BTreeMap<(RouteName, TopicName), Sum>,
-    troubles: &RouteErrors,
+    errors: &RouteErrors,
 ) -> Vec<v1::Route> {
     let mut by_route = BTreeMap::<&RouteName, (u32, Sum)>::new();
     for ((route, _), sum) in sums {
@@ -456,20 +456,20 @@ pub fn all(
             groups_not_current: at_source.not_current(sum.lag),
             pause_reason: pauses.reason(name, None, None),
             source_seen_ms: observed.source_seen_ms(state, name),
-            ..row(name, route, topics, sum, troubles.get(name))
+            ..row(name, route, topics, sum, errors.get(name))
         }
     };
     state.routes().iter().map(row).collect()
 }
 
 /// The addresses of a route with partitions have worked, so advice to correct them would mislead in an outage.
-fn trouble_text(route: &Route, error: &Error) -> String {
-    if route.slots == 0 { error.to_string() } else { error.without_advice_on_settings().to_string() }
+fn error_text(route: &Route, error: &Error) -> String {
+    if route.partitions == 0 { error.to_string() } else { error.without_advice_on_settings().to_string() }
 }
 
-fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&Error>) -> v1::Route {
+fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, error: Option<&Error>) -> v1::Route {
     let settings = route.settings.clone();
-    let state = match trouble {
+    let state = match error {
         _ if route.leaving => RouteState::Leaving,
         _ if route.paused => RouteState::Paused,
         Some(_) => RouteState::Failing,
@@ -487,7 +487,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         lag: sum.lag.certain(),
         lag_records: sum.lag.records(),
         lag_state: sum.lag.state().to_owned(),
-        trouble: trouble.map(|error| trouble_text(route, error)).unwrap_or_default(),
+        trouble: error.map(|error| error_text(route, error)).unwrap_or_default(),
         pool: settings.pool.into(),
         group: settings.group,
         include: settings.filter.include,

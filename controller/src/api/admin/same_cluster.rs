@@ -15,22 +15,22 @@ pub enum Comparison {
     /// They are one.
     One,
     /// These did not respond.
-    NoAnswer(Vec<(ClusterName, Error)>),
+    NoResponse(Vec<(ClusterName, Error)>),
 }
 
-/// Asks both at once.
+/// Probes both at once.
 pub async fn compare(probes: &Probes, source: ClusterConfig, target: ClusterConfig) -> Comparison {
     let names = (source.name.clone(), target.name.clone());
     let look = |cluster: ClusterConfig| {
         let bootstrap = bootstrap(&cluster.properties);
-        probes.ask(cluster, TIMEOUT, move |admin| ClusterIdentity::of(admin, &bootstrap))
+        probes.send(cluster, TIMEOUT, move |admin| ClusterIdentity::of(admin, &bootstrap))
     };
     match tokio::join!(look(source), look(target)) {
         (Ok(source), Ok(target)) if source.is_same(&target) => Comparison::One,
         (Ok(source), Ok(target)) => Comparison::Two(source, target),
         (source, target) => {
             let failed = [(names.0, source.err()), (names.1, target.err())];
-            Comparison::NoAnswer(failed.into_iter().filter_map(|(name, error)| Some((name, error?))).collect())
+            Comparison::NoResponse(failed.into_iter().filter_map(|(name, error)| Some((name, error?))).collect())
         }
     }
 }

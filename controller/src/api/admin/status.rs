@@ -1,4 +1,4 @@
-//! The status of the fleet. Every controller answers, but only the leader knows all of it.
+//! The status of the fleet. Every controller responds, but only the leader knows all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
@@ -73,7 +73,7 @@ pub fn all_conditions(
 /// Visits each partition of the table.
 pub fn survey(leading: &Leadership) -> Survey {
     let observed = Observed::of(&leading.handle);
-    let troubles = leading.handle.topic_errors();
+    let errors = leading.handle.topic_errors();
     let state = leading.handle.state();
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
@@ -97,13 +97,13 @@ pub fn survey(leading: &Leadership) -> Survey {
     let workers = workers::all(&state, &observed);
     let mut of_targets = standing::all(leading, &state);
     of_targets.extend(offsets.conditions());
-    let mut routes = routes::all(&state, &observed, &sums, &troubles);
+    let mut routes = routes::all(&state, &observed, &sums, &errors);
     condition::add_outlook(&mut routes, &of_targets);
-    let is_there = |session| observed.liveness.get(&session).is_some_and(|heard| heard.connected);
+    let is_there = |session| observed.liveness.get(&session).is_some_and(|liveness| liveness.connected);
     let throttled = quotas.clusters(&state);
-    let reachability = leading.answers.borrow().clusters.clone();
+    let reachability = leading.responses.borrow().clusters.clone();
     let outages = Outages::new(&reachability, &routes, &copying);
-    let troubles = outages.unexplained(troubles);
+    let errors = outages.unexplained(errors);
     stalls.retain(|stall| !outages.explains(stall) && !rolling::explains(&state, stall));
     of_targets.retain(|condition| !rolling::replaces(&state, condition));
     let mut conditions = outages.conditions();
@@ -112,14 +112,14 @@ pub fn survey(leading: &Leadership) -> Survey {
     conditions.extend(members::of_flapping(leading.handle.flapping()));
     conditions.extend(members::of_foreign_workers(&state, &leading.handle.foreign_workers()));
     conditions.extend(switches::conditions(&state, &leading.switches));
-    conditions.extend(task_errors::of_routes(&state, &troubles));
+    conditions.extend(task_errors::of_routes(&state, &errors));
     conditions
         .extend(stalls::of_stalls(stalls).into_iter().map(|held| schemas::without_repeated_remedy(held, &of_targets)));
     conditions.extend(condition::merge_topics(of_targets));
     conditions.extend(delivery::conditions(&routes));
     conditions.extend(quotas.conditions(&state));
     conditions.extend(of_rate_limits(&routes, &leading.handle.rate_limited()));
-    conditions.extend(task_errors::of_retired(&state, &troubles));
+    conditions.extend(task_errors::of_retired(&state, &errors));
     conditions.extend(members::of_balance(state.balance()));
     conditions.extend(task_errors::of_claims(&state, &outages.unexplained(leading.handle.claim_errors())));
     conditions.extend(task_errors::of_purges(&state, &outages.unexplained(leading.handle.purge_errors())));

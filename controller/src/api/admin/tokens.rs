@@ -16,8 +16,8 @@ const HASH_BYTES: usize = 32;
 /// The longest time for which a token can be valid.
 const VALID_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 
-pub async fn create(api: &Api, asked: v1::CreateTokenRequest) -> Result<v1::ChangeReply, ApiError> {
-    let v1::CreateTokenRequest { context, name, role, valid_ms, hash } = asked;
+pub async fn create(api: &Api, request: v1::CreateTokenRequest) -> Result<v1::ChangeReply, ApiError> {
+    let v1::CreateTokenRequest { context, name, role, valid_ms, hash } = request;
     let role = role.parse().ok().filter(|role| matches!(role, Role::Operator | Role::Viewer));
     let role = role.ok_or_else(|| ApiError::Invalid("role: a token has the role operator or viewer".into()))?;
     if hash.len() != HASH_BYTES {
@@ -36,12 +36,12 @@ pub async fn create(api: &Api, asked: v1::CreateTokenRequest) -> Result<v1::Chan
     notes.extend(
         shorter_ms.map(|_| "the token expires with yours: use a certificate to create one for longer".to_owned()),
     );
-    api.change(parse::asked(context)?, command, notes).await
+    api.change(parse::context(context)?, command, notes).await
 }
 
-pub async fn revoke(api: &Api, asked: v1::RevokeTokenRequest) -> Result<v1::ChangeReply, ApiError> {
-    let command = Command::RemoveToken { name: parse::name(&asked.name)? };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+pub async fn revoke(api: &Api, request: v1::RevokeTokenRequest) -> Result<v1::ChangeReply, ApiError> {
+    let command = Command::RemoveToken { name: parse::name(&request.name)? };
+    api.change(parse::context(request.context)?, command, Vec::new()).await
 }
 
 pub async fn list(api: &Api, _: v1::ListTokensRequest) -> Result<v1::ListTokensReply, ApiError> {

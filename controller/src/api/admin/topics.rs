@@ -20,17 +20,17 @@ use crate::leader::topics::notes;
 use crate::state::{Command, State, Topic, TopicState};
 
 /// Adds a topic by name. One that the source does not have yet is awaited.
-pub async fn add(api: &Api, asked: v1::AddTopicRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(asked.context)?;
-    let route: RouteName = parse::name(&asked.route)?;
+pub async fn add(api: &Api, request: v1::AddTopicRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::context(request.context)?;
+    let route: RouteName = parse::name(&request.route)?;
     super::route_recover::check_not_recovery(&api.leading().await?.handle.state(), &route)?;
-    let topic = copyable(&asked.topic)?;
+    let topic = copyable(&request.topic)?;
     rolling_limits::check_added_topic(&api.leading().await?.handle.state(), &route, &topic)?;
-    let target = match asked.target.as_str() {
+    let target = match request.target.as_str() {
         "" => default_target(api, &route, &topic).await?,
         target => copyable(target)?,
     };
-    let start = route_settings::start(asked.start)?;
+    let start = route_settings::start(request.start)?;
     let notes = route_conflicts::check_topic(api, &route, &topic, &target).await?;
     let command = Command::AddTopic { route: route.clone(), topic: topic.clone(), target, start };
     let (reply, note) = tokio::join!(api.change(context, command, notes), look_for(api, route, topic));
@@ -62,7 +62,7 @@ fn copyable(name: &str) -> Result<TopicName, ApiError> {
 }
 
 /// What the source says of a topic, where that is worth a note. A source that does not respond at once says nothing:
-/// whether it answers is another question.
+/// whether it responds is another question.
 async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<String> {
     let source = {
         let leading = api.current_leader.leading()?;
@@ -70,18 +70,18 @@ async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<Strin
         let settings = &state.routes().get(&route)?.settings;
         lookup::cluster(&state, &settings.source).ok()?
     };
-    let asked = topic.clone();
-    let question = move |admin: &dyn ClusterAdmin| match admin
-        .describe_topics_with(std::slice::from_ref(&asked), AuthorizedOperations::Include)?
+    let source_topic = topic.clone();
+    let request = move |admin: &dyn ClusterAdmin| match admin
+        .describe_topics_with(std::slice::from_ref(&source_topic), AuthorizedOperations::Include)?
         .pop()
     {
         Some(Err(error)) if error.kind == ErrorKind::UnknownTopic => {
-            let similar = admin.topics().map(|topics| notes::similar(&asked, topics.keys())).unwrap_or_default();
+            let similar = admin.topics().map(|topics| notes::similar(&source_topic, topics.keys())).unwrap_or_default();
             Ok((Some(Err(error)), similar))
         }
         found => Ok((found, Vec::new())),
     };
-    let (found, similar) = api.probes.ask(source, BRIEFLY, question).await.ok()?;
+    let (found, similar) = api.probes.send(source, BRIEFLY, request).await.ok()?;
     match found? {
         Ok(found) if !found.may_read => {
             Some(format!("the source denies reading topic {topic}: it is not copied before Read is granted"))
@@ -97,29 +97,30 @@ async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<Strin
 }
 
 /// Removes a topic.
-pub async fn remove(api: &Api, asked: v1::RemoveTopicRequest) -> Result<v1::ChangeReply, ApiError> {
-    let route: RouteName = parse::name(&asked.route)?;
-    let topic: TopicName = parse::name(&asked.topic)?;
+pub async fn remove(api: &Api, request: v1::RemoveTopicRequest) -> Result<v1::ChangeReply, ApiError> {
+    let route: RouteName = parse::name(&request.route)?;
+    let topic: TopicName = parse::name(&request.topic)?;
     let note = groups::note_on_removal(api, route.clone(), Some(topic.clone())).await?;
-    api.change(parse::asked(asked.context)?, Command::RemoveTopic { route, topic }, Vec::from_iter(note)).await
+    api.change(parse::context(request.context)?, Command::RemoveTopic { route, topic }, Vec::from_iter(note)).await
 }
 
 /// Stops a topic or one partition of it until it is resumed.
-pub async fn pause(api: &Api, asked: v1::PauseTopicRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn pause(api: &Api, request: v1::PauseTopicRequest) -> Result<v1::ChangeReply, ApiError> {
     let command = Command::PauseTopic {
-        route: parse::name(&asked.route)?,
-        topic: parse::name(&asked.topic)?,
-        partition: asked.partition.map(Partition),
-        reason: parse::text("reason", asked.reason)?,
+        route: parse::name(&request.route)?,
+        topic: parse::name(&request.topic)?,
+        partition: request.partition.map(Partition),
+        reason: parse::text("reason", request.reason)?,
     };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+    api.change(parse::context(request.context)?, command, Vec::new()).await
 }
 
 /// Lists topics.
-pub async fn list(api: &Api, asked: v1::ListTopicsRequest) -> Result<v1::ListTopicsReply, ApiError> {
-    let route: Option<RouteName> = parse::filter(&asked.route)?;
-    let topic: Option<TopicName> = parse::filter(&asked.topic)?;
-    api.look(move |leading| found(leading, route.as_ref(), topic.as_ref(), Page::new(asked.skip, asked.limit))).await?
+pub async fn list(api: &Api, request: v1::ListTopicsRequest) -> Result<v1::ListTopicsReply, ApiError> {
+    let route: Option<RouteName> = parse::filter(&request.route)?;
+    let topic: Option<TopicName> = parse::filter(&request.topic)?;
+    api.look(move |leading| found(leading, route.as_ref(), topic.as_ref(), Page::new(request.skip, request.limit)))
+        .await?
 }
 
 fn found(

@@ -90,7 +90,7 @@ fn settled_ranges(state: &State, name: &RouteName, route: &Route) -> Vec<v1::Set
 fn two_way_topics(state: &State, route: &RouteName) -> Vec<v1::TwoWayTopic> {
     let mut topics = Vec::new();
     for (name, topic) in state.topics_of(route).filter(|(_, topic)| state.first_rolling(route, topic).is_some()) {
-        let partitions = state.slots_of(route, name).filter_map(|(id, _)| {
+        let partitions = state.partitions_of(route, name).filter_map(|(id, _)| {
             let TwoWay { source, target } = state.two_way(id, topic)?;
             Some(v1::TwoWayPartition {
                 partition: id.partition.0,

@@ -10,13 +10,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::history::History;
-use super::reachability::Answers;
+use super::reachability::Responses;
 use super::switches::SwitchRuns;
 use crate::condition::{Condition, Onsets};
 use crate::leader::LeaderHandle;
 use crate::leader::net::Dialer;
 
-/// The shared slot for the leadership on this node. Cheap to clone.
+/// Holds the leadership on this node. Cheap to clone.
 #[derive(Clone)]
 pub struct CurrentLeader(Arc<watch::Sender<Option<Leadership>>>);
 
@@ -29,7 +29,7 @@ pub struct Leadership {
     pub dialer: Dialer,
     pub(crate) history: History,
     pub(crate) switches: SwitchRuns,
-    pub(crate) answers: watch::Sender<Answers>,
+    pub(crate) responses: watch::Sender<Responses>,
     /// The failures that checks with requests have found.
     pub(crate) checked: Arc<Mutex<BTreeMap<RouteName, Vec<Condition>>>>,
     pub(crate) onsets: Arc<Mutex<Onsets>>,
@@ -52,7 +52,7 @@ impl CurrentLeader {
             dialer,
             history: History::default(),
             switches: SwitchRuns::default(),
-            answers: watch::Sender::default(),
+            responses: watch::Sender::default(),
             checked: Arc::default(),
             onsets: Arc::default(),
             over: CancellationToken::new(),

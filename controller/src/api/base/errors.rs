@@ -34,7 +34,7 @@ pub enum ApiError {
 }
 
 impl ApiError {
-    /// The status for the client. Contains the leader's address if another node must answer.
+    /// The status for the client. Contains the leader's address if another node must respond.
     pub fn into_status(self, leader: Option<&str>) -> Status {
         let code = match self {
             Self::Invalid(_) => Code::InvalidArgument,

@@ -27,7 +27,7 @@ use tokio::time::timeout;
 use tonic::{Response, Status};
 
 use crate::leader::clusters::ClusterAccess;
-use crate::leader::{Asked, now_ms};
+use crate::leader::{RequestContext, now_ms};
 use crate::raft::RaftNode;
 use crate::state::stored::{OLDEST, format_of};
 use crate::state::{Command, Effect, RequestId, State};
@@ -93,14 +93,14 @@ impl Api {
     }
 
     /// Replaces what the client says about itself by what the connection proves.
-    pub(super) fn signed(&self, asked: Asked) -> Asked {
+    pub(super) fn signed(&self, context: RequestContext) -> RequestContext {
         match self.caller.clone() {
             Some(Caller { member, address, token }) => {
                 // A token can have the name of a certificate.
                 let actor = if token.is_some() { format!("{member} (token)") } else { member.to_string() };
-                Asked { actor, address: Some(address), ..asked }
+                RequestContext { actor, address: Some(address), ..context }
             }
-            None => asked,
+            None => context,
         }
     }
 
@@ -169,34 +169,38 @@ impl Api {
 
     pub(super) async fn change(
         &self,
-        asked: Asked,
+        context: RequestContext,
         command: Command,
         mut notes: Vec<String>,
     ) -> Result<v1::ChangeReply, ApiError> {
         let Leadership { handle, .. } = self.leading().await?;
-        let asked = self.signed(asked);
-        self.check_support(&command, asked.address.is_some()).await?;
+        let context = self.signed(context);
+        self.check_support(&command, context.address.is_some()).await?;
         // In the first leadership of a fleet, no earlier release has run it.
         if handle.state().controller_epoch().0 > 1 {
-            notes.extend(releases::note_on_format(self.raft.format(), format_of(&command, asked.address.is_some())));
+            notes.extend(releases::note_on_format(self.raft.format(), format_of(&command, context.address.is_some())));
         }
-        let outcome = handle.propose_request(asked, command).await?;
+        let outcome = handle.propose_request(context, command).await?;
         Ok(v1::ChangeReply { revision: outcome.revision.0, existed: outcome.effect == Effect::Exists, notes })
     }
 
     /// Proposes further commands of a request concurrently, each under a new request id.
-    pub(super) async fn change_all(&self, asked: &Asked, commands: Vec<Command>) -> Result<(), ApiError> {
+    pub(super) async fn change_all(&self, context: &RequestContext, commands: Vec<Command>) -> Result<(), ApiError> {
         /// Leaves room in the queue of proposals for the leader's own.
         const IN_FLIGHT_MAX: usize = 64;
         let changes = stream::iter(commands).map(|command| {
-            self.change(Asked { request: RequestId(ulid::Ulid::generate()), ..asked.clone() }, command, Vec::new())
+            self.change(
+                RequestContext { request: RequestId(ulid::Ulid::generate()), ..context.clone() },
+                command,
+                Vec::new(),
+            )
         });
         changes.buffer_unordered(IN_FLIGHT_MAX).map_ok(drop).try_collect().await
     }
 
     /// The reply to a repeated request that was applied before.
-    pub(super) async fn repeated(&self, asked: &Asked) -> Result<Option<v1::ChangeReply>, ApiError> {
-        let change = self.leading().await?.handle.state().change_of(asked.request);
+    pub(super) async fn repeated(&self, context: &RequestContext) -> Result<Option<v1::ChangeReply>, ApiError> {
+        let change = self.leading().await?.handle.state().change_of(context.request);
         Ok(change.map(|revision| v1::ChangeReply { revision: revision.0, existed: false, notes: Vec::new() }))
     }
 
@@ -227,7 +231,7 @@ impl Api {
         error.into_status(self.other_leader().as_deref())
     }
 
-    /// An answer that every node can give, with the address of the leader, if another node leads.
+    /// A response that every node can give, with the address of the leader, if another node leads.
     pub(super) fn with_hint<T>(&self, reply: T) -> Response<T> {
         let mut response = Response::new(reply);
         if let Some(leader) = self.other_leader().as_deref() {
@@ -236,14 +240,14 @@ impl Api {
         response
     }
 
-    pub(super) async fn answer<T>(
+    pub(super) async fn respond<T>(
         &self,
         work: impl Future<Output = Result<T, ApiError>>,
     ) -> Result<Response<T>, Status> {
         work.await.map(Response::new).map_err(|error| self.status(error))
     }
 
-    /// The answering controllers that do not support a data format.
+    /// The responding controllers that do not support a data format.
     pub(super) async fn controllers_before(&self, format: u8) -> Vec<String> {
         // An enabled format was checked before, and a failover must not wait for a lost controller.
         if format == OLDEST || format <= self.raft.log().read().enabled_format() {
@@ -254,7 +258,7 @@ impl Api {
         behind.map(|one| format!("{} (version {})", one.id, one.software)).collect()
     }
 
-    /// Refuses a command that one of the answering controllers does not know. It could not apply any later change.
+    /// Refuses a command that one of the responding controllers does not know. It could not apply any later change.
     pub(super) async fn check_support(&self, command: &Command, is_audited: bool) -> Result<(), ApiError> {
         let format = format_of(command, is_audited);
         let behind = self.controllers_before(format).await;

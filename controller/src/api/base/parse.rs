@@ -8,7 +8,7 @@ use common::ids::InvalidName;
 use proto::v1;
 
 use super::errors::ApiError;
-use crate::leader::Asked;
+use crate::leader::RequestContext;
 use crate::leader::topics::NameMatcher;
 use crate::state::RequestId;
 
@@ -16,7 +16,7 @@ use crate::state::RequestId;
 const TEXT_BYTES_MAX: usize = 1_024;
 
 /// Validates the context of a change.
-pub fn asked(context: Option<v1::RequestContext>) -> Result<Asked, ApiError> {
+pub fn context(context: Option<v1::RequestContext>) -> Result<RequestContext, ApiError> {
     let context =
         context.ok_or_else(|| ApiError::Invalid("context: is missing; send a request id with each change".into()))?;
     let invalid = |error| {
@@ -24,7 +24,7 @@ pub fn asked(context: Option<v1::RequestContext>) -> Result<Asked, ApiError> {
         ApiError::Invalid(format!("context.request_id: {id:?} is not a ULID ({error}); generate one for each request"))
     };
     let request = RequestId(ulid::Ulid::from_string(&context.request_id).map_err(invalid)?);
-    Ok(Asked { request, actor: text("context.actor", context.actor)?, address: None })
+    Ok(RequestContext { request, actor: text("context.actor", context.actor)?, address: None })
 }
 
 /// Validates a free text.

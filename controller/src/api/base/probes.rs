@@ -32,7 +32,7 @@ const EXTENSION_MAX: Duration = Duration::from_secs(30);
 
 /// The maximum number of concurrent requests to one cluster. After a timeout, the thread continues until its client times
 /// out, so a limit for all clusters would let a lost one block the others.
-const QUESTIONS_MAX: usize = 16;
+const REQUESTS_MAX: usize = 16;
 
 type Threads = Arc<Mutex<BTreeMap<ClusterName, Arc<Semaphore>>>>;
 
@@ -40,9 +40,9 @@ type Threads = Arc<Mutex<BTreeMap<ClusterName, Arc<Semaphore>>>>;
 pub struct Probes {
     clusters: Arc<dyn ClusterAccess>,
     threads: Threads,
-    /// For `ask_both`, whose requests can read records for seconds. They must not delay the short ones.
+    /// For `send_to_both`, whose requests can read records for seconds. They must not delay the short ones.
     reading_threads: Threads,
-    /// For `ask_registry`. A registry that hangs must not delay requests to brokers.
+    /// For `send_to_registry`. A registry that hangs must not delay requests to brokers.
     registry_threads: Threads,
     /// A cluster that is waited for only briefly.
     lost: Option<ClusterName>,
@@ -77,64 +77,64 @@ impl Probes {
     fn threads_of(&self, cluster: &ClusterName) -> Arc<Semaphore> {
         let mut threads = self.threads.lock();
         threads.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
-        threads.entry(cluster.clone()).or_insert_with(|| Arc::new(Semaphore::new(QUESTIONS_MAX))).clone()
+        threads.entry(cluster.clone()).or_insert_with(|| Arc::new(Semaphore::new(REQUESTS_MAX))).clone()
     }
 
-    /// For questions that need further clients.
+    /// For probes that need further clients.
     pub fn access(&self) -> Arc<dyn ClusterAccess> {
         self.clusters.clone()
     }
 
     /// Sends requests to both clusters of a route.
-    pub async fn ask_both<T: Send + 'static>(
+    pub async fn send_to_both<T: Send + 'static>(
         &self,
         (source, target): (ClusterConfig, ClusterConfig),
         max_wait: Duration,
-        question: impl FnOnce(&dyn ClusterAdmin, &dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+        request: impl FnOnce(&dyn ClusterAdmin, &dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let clusters = self.clusters.clone();
         let probes = Self { threads: self.reading_threads.clone(), ..self.clone() };
         let admins = UsedAdmins::default();
         let used = admins.clone();
-        let request = move |source: &dyn ClusterAdmin| {
+        let with_target = move |source: &dyn ClusterAdmin| {
             let target = clusters.admin(&target)?;
             used.add(&target);
-            question(source, &*target)
+            request(source, &*target)
         };
-        probes.send(source, max_wait, admins, request).await
+        probes.send_with(source, max_wait, admins, with_target).await
     }
 
     /// Sends requests to the schema registry of a cluster.
-    pub async fn ask_registry<T: Send + 'static>(
+    pub async fn send_to_registry<T: Send + 'static>(
         &self,
         cluster: &ClusterName,
-        question: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
+        request: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        self.send_to_registry(cluster, TIMEOUT, question).await
+        self.run_on_registry_thread(cluster, TIMEOUT, request).await
     }
 
     /// Sends requests to both schema registries of a route.
-    pub async fn ask_registries<T: Send + 'static>(
+    pub async fn send_to_registries<T: Send + 'static>(
         &self,
         setup: &Setup,
         max_wait: Duration,
-        question: impl FnOnce(&Registries) -> Result<T, Error> + Send + 'static,
+        request: impl FnOnce(&Registries) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let registries = setup.registries(&*self.clusters)?;
-        self.send_to_registry(&setup.target.name, max_wait, move |_| question(&registries)).await
+        self.run_on_registry_thread(&setup.target.name, max_wait, move |_| request(&registries)).await
     }
 
-    async fn send_to_registry<T: Send + 'static>(
+    async fn run_on_registry_thread<T: Send + 'static>(
         &self,
         cluster: &ClusterName,
         max_wait: Duration,
-        question: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
+        request: impl FnOnce(&dyn ClusterAccess) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let threads = Self { threads: self.registry_threads.clone(), ..self.clone() }.threads_of(cluster);
         let access = self.access();
         let response = async {
             let permit = threads.acquire_owned().await.expect("it is never closed");
-            call(&*self.clusters, move || (question(&*access), permit)).await
+            call(&*self.clusters, move || (request(&*access), permit)).await
         };
         match timeout(max_wait, response).await {
             Ok(Ok((result, _permit))) => result,
@@ -147,43 +147,43 @@ impl Probes {
     }
 
     /// Sends a request to one cluster.
-    pub async fn ask<T: Send + 'static>(
+    pub async fn send<T: Send + 'static>(
         &self,
         cluster: ClusterConfig,
         max_wait: Duration,
-        question: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+        request: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        self.send(cluster, max_wait, UsedAdmins::default(), question).await
+        self.send_with(cluster, max_wait, UsedAdmins::default(), request).await
     }
 
-    async fn send<T: Send + 'static>(
+    async fn send_with<T: Send + 'static>(
         &self,
         cluster: ClusterConfig,
         max_wait: Duration,
         admins: UsedAdmins,
-        question: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+        request: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let used = admins.clone();
         let clusters = self.clusters.clone();
         let threads = self.threads_of(&cluster.name);
         let max_wait = if self.lost.as_ref() == Some(&cluster.name) { max_wait.min(BRIEFLY) } else { max_wait };
-        let answer = async move {
+        let response = async move {
             let permit = threads.acquire_owned().await.expect("it is never closed");
             let access = clusters.clone();
-            let asking = call(&*clusters, move || {
+            let sending = call(&*clusters, move || {
                 let admin = access.admin(&cluster)?;
                 used.add(&admin);
-                Ok((question(admin.as_ref()), admin, permit))
+                Ok((request(admin.as_ref()), admin, permit))
             });
             let failed = |error| Err(Error::new(ErrorKind::Other, format_args!("asking: {error}")));
-            let (answer, admin, permit) = asking.await.unwrap_or_else(failed)?;
+            let (response, admin, permit) = sending.await.unwrap_or_else(failed)?;
             // The end of a client can take seconds, for example while a name server does not respond.
             drop(clusters.run(Box::new(move || drop((admin, permit)))));
-            answer
+            response
         };
         tokio::select! {
             biased;
-            result = answer => result,
+            result = response => result,
             limit = expired(max_wait, move || admins.time_since_response()) => {
                 Err(Error::new(ErrorKind::Unreachable, format_args!("no response within {limit:?}")))
             }
@@ -289,13 +289,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_does_not_wait_for_the_end_of_the_client() {
+    async fn a_response_does_not_wait_for_the_end_of_the_client() {
         let cluster = ClusterConfig { name: ClusterName::new("c").unwrap(), properties: ClientProperties::default() };
         let clients = FakeClients::new([(cluster.name.clone(), FakeCluster::new("c"))]);
         let admin = Clients::admin(&clients, &cluster).unwrap();
         let probes = Probes::new(Arc::new(Clusters { admin: admin.clone(), calls: Mutex::default() }));
-        let answer = probes.ask(cluster, TIMEOUT, |admin| admin.cluster_id()).await;
-        assert_eq!(answer, Ok(Some("c".to_owned())));
+        let response = probes.send(cluster, TIMEOUT, |admin| admin.cluster_id()).await;
+        assert_eq!(response, Ok(Some("c".to_owned())));
         assert_eq!(Arc::strong_count(&admin), 3, "the test, the clusters and a client that has not ended");
     }
 }

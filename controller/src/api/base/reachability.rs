@@ -6,9 +6,9 @@ use common::ids::ClusterName;
 use kafka::error::Error;
 use proto::v1;
 
-/// The latest answers of one leadership. What was not asked yet is missing.
+/// The latest responses of one leadership. Whatever was not polled yet is missing.
 #[derive(Clone, Default)]
-pub struct Answers {
+pub struct Responses {
     pub controllers: Option<Vec<v1::Controller>>,
     pub clusters: BTreeMap<ClusterName, Reachability>,
 }

@@ -73,7 +73,7 @@ pub struct Observed {
 /// One row of the assignment table, with what its owner reports.
 pub struct Row<'a> {
     pub id: &'a RoutePartition,
-    pub slot: &'a PartitionRow,
+    pub partition_row: &'a PartitionRow,
     pub topic: &'a Topic,
     pub condition: PartitionState,
     /// Why it is not being copied, or may not be.
@@ -98,9 +98,9 @@ pub struct Sum {
     conditions: [u32; PartitionState::ALL.len()],
     /// The greatest lag in time that a worker reports.
     lag_time: Duration,
-    /// Whether a worker has one of its partitions, and whether such a worker is heard.
+    /// Whether a worker has one of its partitions, and whether such a worker is responsive.
     is_owned: bool,
-    is_heard: bool,
+    is_responsive: bool,
 }
 
 impl Default for Sum {
@@ -111,7 +111,7 @@ impl Default for Sum {
             conditions: Default::default(),
             lag_time: Duration::ZERO,
             is_owned: false,
-            is_heard: false,
+            is_responsive: false,
         }
     }
 }
@@ -123,10 +123,10 @@ impl Observed {
         Self { handle: handle.clone(), served: OnceLock::new(), deleted: OnceLock::new(), liveness, missing_after }
     }
 
-    /// Whether a session is connected and was heard just now.
-    pub fn is_heard(&self, session: SessionId) -> bool {
-        let heard = self.liveness.get(&session);
-        heard.is_some_and(|heard| heard.connected && heard.silent_for <= self.missing_after)
+    /// Whether a session is connected and has sent a recent heartbeat.
+    pub fn is_responsive(&self, session: SessionId) -> bool {
+        let liveness = self.liveness.get(&session);
+        liveness.is_some_and(|liveness| liveness.connected && liveness.silent_for <= self.missing_after)
     }
 
     /// The rate of a row's partition in bytes per second; `None` until shortly after its first report.
@@ -138,8 +138,8 @@ impl Observed {
     pub fn rates_of_sessions(&self, state: &State) -> BTreeMap<SessionId, Option<u64>> {
         let all = self.handle.rates();
         let mut rates = BTreeMap::new();
-        for (id, slot) in state.slots() {
-            let Some((session, _)) = slot.life.owner() else { continue };
+        for (id, partition_row) in state.partitions() {
+            let Some((session, _)) = partition_row.assignment.owner() else { continue };
             let sum: &mut Option<u64> = rates.entry(session).or_default();
             if let Some(rate) = all.get(id) {
                 *sum.get_or_insert(0) += rate;
@@ -154,7 +154,7 @@ impl Observed {
         let rate = self.handle.session_throughput(session).map(|copied| copied.bytes);
         if partitions == 0 {
             Some(rate.unwrap_or(0))
-        } else if self.is_heard(session) {
+        } else if self.is_responsive(session) {
             rate
         } else {
             None
@@ -182,9 +182,11 @@ impl Observed {
             None => unless_switched(state, route, self.handle.lag_beyond(route, name, topic)),
         };
         let mut sum = Sum { lag: beyond, ..Sum::default() };
-        for (id, slot) in state.slots_of(route, name).filter(|(id, slot)| state.is_listed(id, slot)) {
-            let row = self.row(state, topic, id, slot);
-            let owner = slot.life.owner();
+        for (id, partition_row) in
+            state.partitions_of(route, name).filter(|(id, partition_row)| state.is_listed(id, partition_row))
+        {
+            let row = self.row(state, topic, id, partition_row);
+            let owner = partition_row.assignment.owner();
             sum.add(Sum {
                 partitions: 1,
                 lag: row.lag,
@@ -194,7 +196,7 @@ impl Observed {
                     _ => Duration::ZERO,
                 },
                 is_owned: owner.is_some(),
-                is_heard: owner.is_some_and(|(owner, _)| self.is_heard(owner)),
+                is_responsive: owner.is_some_and(|(owner, _)| self.is_responsive(owner)),
             });
             see(row);
         }
@@ -212,16 +214,18 @@ impl Observed {
         if !state.routes().get(route)?.settings.may_have_dropped_records() {
             return None;
         }
-        let slots = state.slots_with_topics_of(route);
-        let mut syncs = slots.filter_map(|(id, slot, _)| self.handle.reached(id, slot)?.offset_syncs).peekable();
+        let partitions = state.partitions_with_topics_of(route);
+        let mut syncs = partitions
+            .filter_map(|(id, partition_row, _)| self.handle.reached(id, partition_row)?.offset_syncs)
+            .peekable();
         syncs.peek()?;
         Some(syncs.map(|syncs| FilterCounts::of_syncs(&syncs)).sum())
     }
 
     /// How many records a partition has copied with its current producer id. `None` unless its topic is rolling.
-    pub fn rolling_sequence(&self, state: &State, id: &RoutePartition, slot: &PartitionRow) -> Option<u64> {
+    pub fn rolling_sequence(&self, state: &State, id: &RoutePartition, partition_row: &PartitionRow) -> Option<u64> {
         state.rolling_role(&id.route, &id.topic)?;
-        Some(self.handle.reached(id, slot)?.offset_syncs?.newest().sequence)
+        Some(self.handle.reached(id, partition_row)?.offset_syncs?.newest().sequence)
     }
 
     /// See `OffsetSyncs::hides_sequences`.
@@ -234,9 +238,9 @@ impl Observed {
         self.handle.source_seen_ms(state, route)
     }
 
-    /// What a route with this sum copies per second. Unknown if none of its workers is heard: they may still copy.
+    /// What a route with this sum copies per second. Unknown if none of its workers is responsive: they may still copy.
     pub fn throughput(&self, route: &RouteName, sum: Sum) -> Option<Copied> {
-        match (sum.is_owned, sum.is_heard) {
+        match (sum.is_owned, sum.is_responsive) {
             (true, false) => None,
             (true, true) => self.handle.throughput(route),
             (false, _) => Some(self.handle.throughput(route).unwrap_or_default()),
@@ -259,9 +263,9 @@ impl Observed {
     /// Why no worker of a partition's pool can take it, if that is so.
     fn unserved(&self, state: &State, id: &RoutePartition) -> Option<String> {
         let pool = &state.routes()[&id.route].settings.pool;
-        let [served, heard] =
-            self.served.get_or_init(|| [state.served_pools(), state.pools_served_by(|id| self.is_heard(id))]);
-        match (served.contains(pool), heard.contains(pool)) {
+        let [served, responsive] =
+            self.served.get_or_init(|| [state.served_pools(), state.pools_served_by(|id| self.is_responsive(id))]);
+        match (served.contains(pool), responsive.contains(pool)) {
             (true, true) => None,
             (true, false) => Some(format!("no worker of pool {pool} can be heard")),
             (false, _) => Some(format!("no worker of pool {pool} takes work")),
@@ -269,8 +273,8 @@ impl Observed {
     }
 
     /// Why a partition may be stalled although its owner reports no reason.
-    fn unheard(&self, state: &State, owner: SessionId) -> Option<Reason> {
-        if self.is_heard(owner) {
+    fn unresponsive_reason(&self, state: &State, owner: SessionId) -> Option<Reason> {
+        if self.is_responsive(owner) {
             return None;
         }
         let session = &state.sessions()[&owner];
@@ -298,12 +302,12 @@ impl Observed {
         &self,
         state: &State,
         id: &RoutePartition,
-        slot: &PartitionRow,
+        partition_row: &PartitionRow,
         progress: Option<&Progress>,
     ) -> u64 {
         let Some(cursor) = state.recovered_cursor(id) else { return 0 };
         let reported = progress.and_then(|progress| progress.next_offset);
-        let next = reported.or_else(|| Some(self.handle.reached(id, slot)?.next_offset));
+        let next = reported.or_else(|| Some(self.handle.reached(id, partition_row)?.next_offset));
         next.map_or(cursor.records, |next| cursor.records_from(next.0))
     }
 
@@ -313,38 +317,39 @@ impl Observed {
         state: &State,
         topic: &'a Topic,
         id: &'a RoutePartition,
-        slot: &'a PartitionRow,
+        partition_row: &'a PartitionRow,
     ) -> Row<'a> {
-        let (phase, progress) = slot.life.owner().map(|owner| self.handle.reported(owner, id)).unwrap_or_default();
+        let (phase, progress) =
+            partition_row.assignment.owner().map(|owner| self.handle.reported(owner, id)).unwrap_or_default();
         let is_deleted = self.is_deleted(state, topic, id);
         // The owner still reports the offsets of the previous source topic.
         let progress = if is_deleted || topic.is_source_recreated() { None } else { progress };
         let (condition, reason) = match is_deleted {
             true => (PartitionState::Paused, topic.waiting.clone()),
-            false => condition(slot.life, state.desired_state_in(topic, id), phase.as_ref()),
+            false => condition(partition_row.assignment, state.desired_state_in(topic, id), phase.as_ref()),
         };
-        let reason = reason.or_else(|| match slot.life {
+        let reason = reason.or_else(|| match partition_row.assignment {
             AssignmentState::Assigned { session, .. } => {
-                self.unheard(state, session).or_else(|| progress.as_ref()?.long_transaction(now_ms()))
+                self.unresponsive_reason(state, session).or_else(|| progress.as_ref()?.long_transaction(now_ms()))
             }
-            _ => passing(slot, || self.unserved(state, id)),
+            _ => passing(partition_row, || self.unserved(state, id)),
         });
-        let is_heard = slot.life.owner().is_some_and(|(owner, _)| self.is_heard(owner));
+        let is_responsive = partition_row.assignment.owner().is_some_and(|(owner, _)| self.is_responsive(owner));
         // The records that a switched topic gets are copies, and a deleted one has none.
         let lag = if topic.switched || is_deleted {
             Lag::ZERO
         } else if state.routes()[&id.route].recovers.is_some() {
-            let left = self.left_to_recover(state, id, slot, progress.as_ref());
-            let may_be_outdated = left > 0 && slot.life.owner().is_some() && !is_heard;
+            let left = self.left_to_recover(state, id, partition_row, progress.as_ref());
+            let may_be_outdated = left > 0 && partition_row.assignment.owner().is_some() && !is_responsive;
             Lag::new(left, if may_be_outdated { Basis::LastKnown } else { Basis::Current })
         } else {
-            self.handle.lag(state, id, slot, progress.as_ref(), is_heard)
+            self.handle.lag(state, id, partition_row, progress.as_ref(), is_responsive)
         };
         let keeps_offsets = state.routes()[&id.route].settings.options.keeps_offsets();
-        let reached = keeps_offsets.then(|| self.handle.reached(id, slot)).flatten();
+        let reached = keeps_offsets.then(|| self.handle.reached(id, partition_row)).flatten();
         Row {
             id,
-            slot,
+            partition_row,
             topic,
             condition,
             reason,
@@ -360,7 +365,7 @@ impl Row<'_> {
     /// Why its worker does not copy it completely. Omits partitions without an owner, which have the reason of their topic, and
     /// those that are being released.
     pub fn standstill(&self) -> Option<&Reason> {
-        self.slot.life.owner()?;
+        self.partition_row.assignment.owner()?;
         let reason = self.reason.as_ref()?;
         let stands_still = matches!(self.condition, PartitionState::Waiting | PartitionState::Failed)
             || matches!(reason, Reason::OpenTransaction { .. });
@@ -381,7 +386,7 @@ impl Sum {
         self.conditions.iter_mut().zip(other.conditions).for_each(|(count, more)| *count += more);
         self.lag_time = self.lag_time.max(other.lag_time);
         self.is_owned |= other.is_owned;
-        self.is_heard |= other.is_heard;
+        self.is_responsive |= other.is_responsive;
     }
 }
 
@@ -391,8 +396,12 @@ fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
 }
 
 /// The state of a partition, and the reason if it is stalled.
-fn condition(life: AssignmentState, desired: DesiredState, phase: Option<&Phase>) -> (PartitionState, Option<Reason>) {
-    match (life, desired) {
+fn condition(
+    assignment: AssignmentState,
+    desired: DesiredState,
+    phase: Option<&Phase>,
+) -> (PartitionState, Option<Reason>) {
+    match (assignment, desired) {
         (AssignmentState::Releasing { .. }, _) => (PartitionState::Releasing, None),
         (AssignmentState::Assigned { .. }, _) => match phase {
             Some(Phase::Held(reason)) => (PartitionState::standing_still(reason), Some((**reason).clone())),
@@ -410,8 +419,8 @@ fn condition(life: AssignmentState, desired: DesiredState, phase: Option<&Phase>
 }
 
 /// Why a partition that should run is not copied: it is moving, or has no worker.
-fn passing(slot: &PartitionRow, unserved: impl Fn() -> Option<String>) -> Option<Reason> {
-    let text = match (slot.life, &slot.destination) {
+fn passing(partition_row: &PartitionRow, unserved: impl Fn() -> Option<String>) -> Option<Reason> {
+    let text = match (partition_row.assignment, &partition_row.destination) {
         (AssignmentState::Assigned { .. }, _) => return None,
         (AssignmentState::Releasing { .. }, Some(sent)) => format!("it goes to another worker; {}", sent.why),
         (AssignmentState::Unassigned(_), _) => unserved().unwrap_or_else(|| "it goes to a worker now".to_owned()),
@@ -438,7 +447,7 @@ mod tests {
         let heals = || Reason::GroupHasMembers;
         let fails = || Reason::ForeignOffset { text: String::new() };
         let paused = || DesiredState::stop(Cause::Paused, Reason::Paused);
-        for (life, desired, phase, expected) in [
+        for (assignment, desired, phase, expected) in [
             (assigned, DesiredState::Run, None, (PartitionState::Assigned, None)),
             (assigned, DesiredState::Run, Some(Phase::Claiming), (PartitionState::Assigned, None)),
             (assigned, DesiredState::Run, Some(Phase::held(heals())), (PartitionState::Waiting, Some(heals()))),
@@ -451,7 +460,11 @@ mod tests {
             (vacant, DesiredState::stay(fails()), None, (PartitionState::Failed, Some(fails()))),
             (vacant, DesiredState::Run, None, (PartitionState::Unassigned, None)),
         ] {
-            assert_eq!(condition(life, desired.clone(), phase.as_ref()), expected, "{life:?} {desired:?} {phase:?}");
+            assert_eq!(
+                condition(assignment, desired.clone(), phase.as_ref()),
+                expected,
+                "{assignment:?} {desired:?} {phase:?}"
+            );
         }
     }
 }

@@ -27,7 +27,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// Asks the source and the target at the same time.
+    /// Reads from the source and the target at the same time.
     pub async fn of_both(
         api: &Api,
         settings: &RouteSettings,
@@ -38,13 +38,13 @@ impl Access {
 
     async fn of(api: &Api, cluster: ClusterConfig, with_groups: bool) -> Self {
         let config = cluster.clone();
-        let question = move |admin: &dyn ClusterAdmin| {
+        let request = move |admin: &dyn ClusterAdmin| {
             let acls = admin.acls();
             let has_acls = matches!(acls, Ok(Some(_)));
             let groups = if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) };
             Ok(Self { cluster: config, acls, users: admin.scram_users(), quotas: admin.quotas(), groups })
         };
-        api.probes.ask(cluster.clone(), TIMEOUT, question).await.unwrap_or_else(|error| Self {
+        api.probes.send(cluster.clone(), TIMEOUT, request).await.unwrap_or_else(|error| Self {
             cluster,
             acls: Err(error.clone()),
             users: Err(error.clone()),
@@ -53,9 +53,9 @@ impl Access {
         })
     }
 
-    /// An answer of this cluster, or why there is none.
-    fn told<'a, T>(&self, answer: &'a Result<T, Error>) -> Result<&'a T, String> {
-        answer.as_ref().map_err(|error| match error.kind {
+    /// A response of this cluster, or why there is none.
+    fn response_of<'a, T>(&self, response: &'a Result<T, Error>) -> Result<&'a T, String> {
+        response.as_ref().map_err(|error| match error.kind {
             // The check of the cluster has the details.
             ErrorKind::Unreachable => format!("no response from cluster {}", self.cluster.name),
             _ => format!("cluster {}: {error}", self.cluster.name),
@@ -93,15 +93,15 @@ fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Ac
     let code = Code::AclsMissing;
     let from = &source.cluster.name;
     let to = &target.cluster.name;
-    let Some(there) = target.told(&target.acls)? else {
+    let Some(there) = target.response_of(&target.acls)? else {
         return Ok(Condition::ok(code, format_args!("cluster {to} has no authorizer, and allows everything")));
     };
-    let Some(here) = source.told(&source.acls)? else {
+    let Some(here) = source.response_of(&source.acls)? else {
         return Err(format!(
             "cluster {to} has an authorizer and cluster {from} has none, so nothing tells what applications need"
         ));
     };
-    source.told(&source.groups)?;
+    source.response_of(&source.groups)?;
     let translated = names.translate(here);
     if translated.is_empty() {
         let summary =
@@ -125,13 +125,13 @@ fn withdrawn(names: &Names, source: &Access, target: &Access) -> Result<Conditio
     let code = Code::AclsExtra;
     let from = &source.cluster.name;
     let to = &target.cluster.name;
-    let Some(there) = target.told(&target.acls)? else {
+    let Some(there) = target.response_of(&target.acls)? else {
         return Ok(Condition::ok(code, format_args!("cluster {to} has no ACLs")));
     };
-    let Some(here) = source.told(&source.acls)? else {
+    let Some(here) = source.response_of(&source.acls)? else {
         return Ok(Condition::ok(code, format_args!("cluster {from} has no ACLs to withdraw")));
     };
-    source.told(&source.groups)?;
+    source.response_of(&source.groups)?;
     let mut extra: BTreeSet<&Acl> = names.reversed().lacking(there, here).into_values().collect();
     extra.retain(|acl| !is_for_fleet(acl, &target.cluster));
     if extra.is_empty() {
@@ -149,11 +149,11 @@ fn users(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) 
     let code = Code::UsersMissing;
     let from = &source.cluster.name;
     let to = &target.cluster.name;
-    let here = source.told(&source.users)?;
+    let here = source.response_of(&source.users)?;
     if here.is_empty() {
         return Ok(Condition::ok(code, format_args!("cluster {from} has no SCRAM users")));
     }
-    let lacking = names.lacking_users(acls, here, target.told(&target.users)?);
+    let lacking = names.lacking_users(acls, here, target.response_of(&target.users)?);
     if lacking.is_empty() {
         return Ok(Condition::ok(code, format_args!("cluster {to} has the SCRAM users of the applications")));
     }
@@ -174,14 +174,14 @@ fn quotas(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access)
         return Ok(Condition::cleared(code));
     }
     let may_use_route = names.user_filter(acls);
-    let mut needed = source.told(&source.quotas)?.clone();
+    let mut needed = source.response_of(&source.quotas)?.clone();
     // A limit on the connections of an address belongs to the network of its cluster.
     needed.retain(|quota, _| !quota.entity.contains_key("ip"));
     needed.retain(|quota, _| quota.user().is_none_or(&may_use_route) && !limits_fleet(quota, &source.cluster));
     if needed.is_empty() {
         return Ok(Condition::cleared(code));
     }
-    let there = target.told(&target.quotas)?;
+    let there = target.response_of(&target.quotas)?;
     needed.retain(|quota, _| !there.contains_key(quota));
     if needed.is_empty() {
         return Ok(Condition::ok(code, format_args!("cluster {to} has the quotas of the applications")));

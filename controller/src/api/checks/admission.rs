@@ -28,7 +28,7 @@ pub async fn notes(api: &Api, route: &RouteName, command: Command) -> Result<Vec
     let settings = preview.view.settings.clone();
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let planning =
-        api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target));
+        api.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target));
     let (planned, access) =
         tokio::join!(timeout(DURATION_MAX, planning), timeout(DURATION_MAX, Access::of_both(api, &settings, clusters)));
     let (Ok(Ok(Planned { mut conditions, topics, .. })), Ok(access)) = (planned, access) else {

@@ -141,9 +141,11 @@ fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<
     let copies = RouteCopies::of(&state, route);
     let mut partitions = Vec::new();
     let deleted_topics = state.deleted_topics(route);
-    for (id, slot, topic) in state.slots_with_topics_of(route).filter(|(id, ..)| !deleted_topics.contains(&id.topic)) {
+    for (id, row, topic) in
+        state.partitions_with_topics_of(route).filter(|(id, ..)| !deleted_topics.contains(&id.topic))
+    {
         if !topic.leaving && !topic.switched && (moving.is_empty() || moving.contains(&id.topic)) {
-            let reached = leading.handle.reached(id, slot);
+            let reached = leading.handle.reached(id, row);
             partitions
                 .extend(reached.and_then(|reached| copies.partition(id, reached.next_offset, reached.offset_syncs)));
         }
@@ -162,7 +164,7 @@ async fn find(
         return Ok(Findings::default());
     }
     let request = move |target: &dyn ClusterAdmin| candidates(target, &partitions);
-    let (mut candidates, mut findings) = api.probes.ask(clusters.1.clone(), TIMEOUT, request).await?;
+    let (mut candidates, mut findings) = api.probes.send(clusters.1.clone(), TIMEOUT, request).await?;
     // The route's own purges are no loss.
     candidates.retain(|it| purged.get(&it.partition.source).is_none_or(|(_, end)| it.offsets.start > *end));
     if depth == Depth::Suspicious {
@@ -211,7 +213,7 @@ async fn find(
         }
         Ok(findings)
     };
-    match api.probes.ask_both(clusters, TIMEOUT, request).await {
+    match api.probes.send_to_both(clusters, TIMEOUT, request).await {
         Err(_) if of_target.suspicious.is_empty() => Ok(of_target),
         Err(error) => Ok(Findings { error: Some(error), ..of_target }),
         findings => findings,

@@ -14,7 +14,7 @@ pub fn of_route(state: &State, handle: &LeaderHandle, route: &RouteName) -> Vec<
         return Vec::new();
     }
     let describe = |topic: &TopicName| {
-        let lags = state.slots_of(route, topic).map(|(id, slot)| match handle.reached(id, slot) {
+        let lags = state.partitions_of(route, topic).map(|(id, row)| match handle.reached(id, row) {
             Some(reached) => handle.without_opposite_copies(state, id, reached.next_offset, reached.checkpoint().lag()),
             None => Lag::UNKNOWN,
         });

@@ -41,7 +41,7 @@ pub struct Findings {
 impl Findings {
     /// Partitions without an owner are left out: the applications of a switched topic have moved already.
     pub fn note(&mut self, row: &Row<'_>) {
-        if row.slot.life.owner().is_none() {
+        if row.partition_row.assignment.owner().is_none() {
             return;
         }
         let Some(reached) = row.reached else { return };

@@ -39,7 +39,7 @@ impl Markers {
         if !view.settings.options.keeps_offsets() {
             return None;
         }
-        let support = api.probes.ask(view.target.clone(), TIMEOUT, |admin| admin.check_markers());
+        let support = api.probes.send(view.target.clone(), TIMEOUT, |admin| admin.check_markers());
         let (support, topics) = tokio::join!(support, survey(api, view, BTreeSet::new(), SURVEY_TIMEOUT));
         Some(Self { support, topics })
     }
@@ -158,7 +158,7 @@ async fn survey(
         let is_selected = |topic: &TopicName| topics.is_empty() || topics.contains(topic);
         reports(&view, source, target, &reader, is_selected, deadline, cancellation)
     };
-    api.probes.ask_both(clusters, timeout, request).await
+    api.probes.send_to_both(clusters, timeout, request).await
 }
 
 /// Adds the rows about single topics.

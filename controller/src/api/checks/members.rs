@@ -30,7 +30,7 @@ pub fn of_controllers(
             format!("controller {node} does not lead, so this page is incomplete"),
             format!("ask controller {leader}, which leads: {}", command!("replisome status --controllers {}", address)),
         )),
-        // The controller waits to join a fleet; its trouble says so.
+        // The controller waits to join a fleet; its status says so.
         _ if !standing.initialized && controllers.is_empty() => {}
         _ if !standing.initialized => conditions.push(Condition::failed(
             Code::FleetNotCreated,
@@ -252,7 +252,7 @@ pub fn of_releases(
 ) -> Vec<Condition> {
     let mut of_worker = BTreeMap::<&WorkerId, (usize, RoutePartition, Duration)>::new();
     for (partition, waited) in overdue {
-        let owner = state.slots().get(&partition).and_then(|slot| slot.life.owner());
+        let owner = state.partitions().get(&partition).and_then(|row| row.assignment.owner());
         let Some((session, _)) = owner.filter(|(session, _)| is_there(*session)) else { continue };
         let Some(session) = state.sessions().get(&session) else { continue };
         let (count, _, longest) = of_worker.entry(&session.worker).or_insert((0, partition, waited));

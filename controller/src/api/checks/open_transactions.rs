@@ -79,7 +79,7 @@ fn target_partitions(
     let mut partitions = Vec::new();
     for (name, topic) in topics {
         let reverse = state.rolling_role(route, name).and(state.rolling_partner(route));
-        for (id, _) in state.slots_of(route, name) {
+        for (id, _) in state.partitions_of(route, name) {
             let partition = TopicPartition::new(topic.target.clone(), id.partition);
             if reverse.is_none_or(|reverse| has_long_transaction(handle, &state, reverse, &partition)) {
                 partitions.push(partition);
@@ -91,7 +91,7 @@ fn target_partitions(
 
 fn has_long_transaction(handle: &LeaderHandle, state: &State, route: &RouteName, source: &TopicPartition) -> bool {
     let id = RoutePartition { route: route.clone(), topic: source.topic.clone(), partition: source.partition };
-    let owner = state.slots().get(&id).and_then(|slot| slot.life.owner());
+    let owner = state.partitions().get(&id).and_then(|row| row.assignment.owner());
     owner.and_then(|owner| handle.reported(owner, &id).1?.long_transaction(now_ms())).is_some()
 }
 
@@ -100,10 +100,10 @@ async fn without_progress(
     cluster: &ClusterConfig,
     partitions: Vec<TopicPartition>,
 ) -> Result<Vec<OpenTransaction>, Error> {
-    let open = api.probes.ask(cluster.clone(), TIMEOUT, move |admin| transactions::find(admin, &partitions)).await?;
+    let open = api.probes.send(cluster.clone(), TIMEOUT, move |admin| transactions::find(admin, &partitions)).await?;
     if open.is_empty() {
         return Ok(open);
     }
     sleep(WATCH_TIME).await;
-    api.probes.ask(cluster.clone(), TIMEOUT, move |admin| transactions::unchanged(admin, &open)).await
+    api.probes.send(cluster.clone(), TIMEOUT, move |admin| transactions::unchanged(admin, &open)).await
 }

@@ -84,10 +84,10 @@ impl<'a> Outages<'a> {
     }
 
     /// The errors of the leader's requests that no outage explains.
-    pub fn unexplained(&self, mut troubles: RouteErrors) -> RouteErrors {
+    pub fn unexplained(&self, mut errors: RouteErrors) -> RouteErrors {
         let has_outage = |route: &RouteName| self.outages.values().any(|outage| outage.side_of(route).is_some());
-        troubles.retain(|route, error| !(error.is_retryable() && has_outage(route)));
-        troubles
+        errors.retain(|route, error| !(error.is_retryable() && has_outage(route)));
+        errors
     }
 
     /// Whether a stall follows from an outage. If other workers reach the cluster, it has a cause of its own.

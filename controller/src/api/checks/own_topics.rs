@@ -24,7 +24,7 @@ pub async fn find(
     let Some(own) = OwnTopics::of(&handle.state(), route, back, is_whole) else { return Ok(Ok(BTreeSet::new())) };
     let name = lookup::route(&handle.state(), route)?.settings.target.clone();
     let target = lookup::cluster(&handle.state(), &name)?;
-    let found = api.probes.ask(target, TIMEOUT, move |admin| Ok(own.among(admin.topics()?.into_keys()))).await;
+    let found = api.probes.send(target, TIMEOUT, move |admin| Ok(own.among(admin.topics()?.into_keys()))).await;
     Ok(found.map_err(|error| error.context(format_args!("listing the topics of cluster {name}"))))
 }
 

@@ -100,7 +100,7 @@ fn a_problem_has_all_its_routes_although_its_text_names_one() {
 }
 
 #[test]
-fn a_learner_counts_for_no_majority_and_an_even_number_is_told() {
+fn a_learner_counts_for_no_majority_and_an_even_number_is_reported() {
     let all = [controller(1, "leader"), controller(2, "follower"), controller(3, "learner")];
     let problems = of_controllers(&all, &RaftStatus::default(), 1, true);
     assert_eq!(problems.len(), 2, "{problems:?}");
@@ -123,7 +123,7 @@ fn workers_are_missed_only_where_their_pool_has_work() {
 }
 
 #[test]
-fn of_a_lost_worker_it_is_told_whether_others_of_its_pool_have_its_partitions() {
+fn of_a_lost_worker_it_is_reported_whether_others_of_its_pool_have_its_partitions() {
     let in_pool = |pool: &str, worker| v1::Worker { pool: pool.to_owned(), ..worker };
     assert_eq!(of_pools(&fleet(), &BTreeMap::new(), &[worker("w1", "live"), worker("w2", "drained")]), []);
     let all = |lost| [in_pool("near", worker("w1", "live")), in_pool(lost, worker("w2", "lost"))];

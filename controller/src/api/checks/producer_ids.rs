@@ -54,9 +54,9 @@ impl Query {
             let mut routes = limited.iter().filter_map(|name| state.routes().get(name));
             Self { is_known_to_hide: routes.any(|route| route.settings.target == cluster.name), cluster, partitions }
         };
-        let slots = state.slots_with_topics_of(route);
+        let rows = state.partitions_with_topics_of(route);
         let (sources, targets): (Vec<_>, Vec<_>) =
-            slots.map(|(id, _, topic)| (id.source(), TopicPartition::new(topic.target.clone(), id.partition))).unzip();
+            rows.map(|(id, _, topic)| (id.source(), TopicPartition::new(topic.target.clone(), id.partition))).unzip();
         Ok([
             query(lookup::cluster(&state, &settings.source)?, sources),
             query(lookup::cluster(&state, &settings.target)?, targets),
@@ -70,7 +70,7 @@ impl Query {
             return vec![hidden(&cluster)];
         }
         let access = api.probes.access();
-        let has_id = api.probes.ask(cluster.clone(), READ_TIMEOUT, move |admin| self.finds_id(&*access, admin)).await;
+        let has_id = api.probes.send(cluster.clone(), READ_TIMEOUT, move |admin| self.finds_id(&*access, admin)).await;
         let result = match (has_id, scratch) {
             (Ok(true), _) => Ok(vec![returned(&cluster)]),
             (Ok(false), ScratchTopic::Allowed) => try_scratch_topic(api, cluster.clone()).await,
@@ -105,7 +105,7 @@ impl Query {
 async fn try_scratch_topic(api: &Api, cluster: ClusterConfig) -> Result<Vec<Condition>, Error> {
     let topic = TopicName::new(format!("{SCRATCH_TOPIC}-{}", ulid::Ulid::generate())).expect("a short legal name");
     let access = api.probes.access();
-    let response = api.probes.ask(cluster.clone(), SCRATCH_TIMEOUT, move |admin| {
+    let response = api.probes.send(cluster.clone(), SCRATCH_TIMEOUT, move |admin| {
         let mut client = access.batch_client(&cluster, &cluster)?;
         let findings = kafka::check::run_for_producer_ids(admin, &mut *client, &topic)?;
         let mut conditions = vec![judge(&cluster, &findings)];

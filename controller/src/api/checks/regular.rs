@@ -142,7 +142,7 @@ async fn compare_partitions(api: &Api, leading: &Leadership, routes: &[RouteName
         let Some(RouteView { clusters: (_, target), .. }) = view_of(leading, route) else { continue };
         let response = match responses.entry(target.name.clone()) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(api.probes.ask(target, TIMEOUT, |admin| admin.topics()).await),
+            Entry::Vacant(entry) => entry.insert(api.probes.send(target, TIMEOUT, |admin| admin.topics()).await),
         };
         if let Ok(counts) = response {
             let fresh = wider_topics(&leading.handle.state(), route, counts);

@@ -151,7 +151,7 @@ async fn describe(
         }
         Ok(found)
     };
-    api.probes.ask(cluster, TIMEOUT, request).await.map_err(|error: Error| {
+    api.probes.send(cluster, TIMEOUT, request).await.map_err(|error: Error| {
         let detail = format!("{context}: {error}");
         Box::new(if error.is_retryable() {
             Condition::unknown(Code::RollingRefused, detail)

@@ -194,7 +194,7 @@ impl RouteView {
             let id = topic.facts.map(|facts| facts.target_topic_id).or_else(|| originals.get(name).copied());
             target_ids.extend(id.map(|id| (topic.target.clone(), id)));
         }
-        // A reverse route has no topics in the table before both clusters have answered.
+        // A reverse route has no topics in the table before both clusters have responded.
         if !lookup::route(state, route)?.surveyed && settings.rename.is_none() && !settings.filter.include.is_empty() {
             target_ids.extend(originals.into_iter().filter(|(name, _)| !topics.contains_key(name)));
         }
@@ -212,9 +212,9 @@ async fn identity(
 ) -> Condition {
     let name = cluster.name.clone();
     let topics = known.clone();
-    // The id is only requested so that a cluster without topics has to answer, too.
-    let question = move |admin: &dyn ClusterAdmin| admin.cluster_id().and_then(|_| describe(admin, topics.keys()));
-    let found = api.probes.ask(cluster, TIMEOUT, question).await.and_then(|(found, _)| replaced(&known, found));
+    // The id is only requested so that a cluster without topics has to respond, too.
+    let request = move |admin: &dyn ClusterAdmin| admin.cluster_id().and_then(|_| describe(admin, topics.keys()));
+    let found = api.probes.send(cluster, TIMEOUT, request).await.and_then(|(found, _)| replaced(&known, found));
     let findings = match found {
         Ok(findings) => findings,
         Err(error) => {

@@ -57,7 +57,7 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let (at_source, at_target, counts) = tokio::join!(
         request(api, source, topics.iter().map(|one| one.topic.clone()).collect(), starts),
         request(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect(), Starts::new()),
-        api.probes.ask(target, TIMEOUT, |admin| admin.topics())
+        api.probes.send(target, TIMEOUT, |admin| admin.topics())
     );
     let mut conditions = gaps.map(|gaps| gaps.conditions(&at_source, &at_target)).unwrap_or_default();
     conditions.extend(partitions(&topics, counts));
@@ -94,7 +94,7 @@ fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<Topi
 async fn request(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>, starts: Starts) -> Responses {
     let count = topics.len();
     let read = move |admin: &dyn ClusterAdmin| Responses::read(admin, &topics, &starts);
-    api.probes.ask(cluster, TIMEOUT, read).await.unwrap_or_else(|error| Responses::failed(error, count))
+    api.probes.send(cluster, TIMEOUT, read).await.unwrap_or_else(|error| Responses::failed(error, count))
 }
 
 fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>) -> Option<Condition> {

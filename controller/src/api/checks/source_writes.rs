@@ -74,8 +74,8 @@ impl Query {
                 query.incomplete.insert(name.clone());
                 continue;
             }
-            for (id, slot) in state.slots_of(route, name) {
-                match handle.reached(id, slot).zip(state.batch_filter(id, topic)) {
+            for (id, row) in state.partitions_of(route, name) {
+                match handle.reached(id, row).zip(state.batch_filter(id, topic)) {
                     Some((reached, filter)) => {
                         query.positions.push(Position {
                             partition: id.source(),
@@ -96,9 +96,9 @@ impl Query {
             let ends = admin.partition_offsets(&partitions, OffsetQuery::HighWatermark)?;
             ends.into_iter().map(|end| Ok(end?.0)).collect::<Result<Vec<i64>, Error>>()
         };
-        let ends = api.probes.ask(self.source.clone(), TIMEOUT, request).await?;
+        let ends = api.probes.send(self.source.clone(), TIMEOUT, request).await?;
         let access = api.probes.access();
-        api.probes.ask(self.source.clone(), READ_TIMEOUT, move |_| self.written_topics(&*access, ends)).await
+        api.probes.send(self.source.clone(), READ_TIMEOUT, move |_| self.written_topics(&*access, ends)).await
     }
 
     /// Blocks.

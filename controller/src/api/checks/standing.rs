@@ -88,7 +88,7 @@ fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
     conditions
 }
 
-/// Routes of 0.3.0 whose target asks for a codec.
+/// Routes of 0.3.0 whose target has a codec configured.
 fn of_ignored_codecs(state: &State) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, route) in state.routes() {

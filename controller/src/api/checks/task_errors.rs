@@ -59,7 +59,7 @@ pub fn of_clusters(errors: Vec<Error>) -> impl Iterator<Item = Condition> {
 }
 
 /// Routes whose topics cannot be inspected.
-pub fn of_routes(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
+pub fn of_routes(state: &State, errors: &RouteErrors) -> Vec<Condition> {
     let describe = |(route, error): (&RouteName, &Error)| {
         let settings = &state.routes().get(route)?.settings;
         let source = &settings.source;
@@ -84,18 +84,18 @@ pub fn of_routes(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
                 .on_route(route),
         )
     };
-    troubles.iter().filter_map(describe).collect()
+    errors.iter().filter_map(describe).collect()
 }
 
 /// Routes with partitions that lost their worker and cannot be claimed.
-pub fn of_claims(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
+pub fn of_claims(state: &State, errors: &RouteErrors) -> Vec<Condition> {
     let describe = |(route, error): (&RouteName, &Error)| {
-        let claimed = state.slots().iter().filter(|(id, slot)| id.route == *route && slot.owes_claim());
+        let claimed = state.partitions().iter().filter(|(id, row)| id.route == *route && row.owes_claim());
         let source = &state.routes().get(route)?.settings.source;
         let what = format!(
             "{} worker and cannot be claimed, so a worker without connection may still copy there: {error}",
             counted_with(
-                claimed.filter(|(_, slot)| slot.leader_claim.is_some()).count(),
+                claimed.filter(|(_, row)| row.leader_claim.is_some()).count(),
                 "partition",
                 ["lost its", "lost their"]
             )
@@ -108,12 +108,12 @@ pub fn of_claims(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
             ),
         ).on_route(route))
     };
-    troubles.iter().filter_map(describe).collect()
+    errors.iter().filter_map(describe).collect()
 }
 
 /// Routes that cannot keep consumer groups at the target.
-pub fn of_groups(troubles: &RouteErrors) -> impl Iterator<Item = Condition> {
-    troubles.iter().map(|(route, error)| {
+pub fn of_groups(errors: &RouteErrors) -> impl Iterator<Item = Condition> {
+    errors.iter().map(|(route, error)| {
         Condition::failed(
             Code::GroupSyncFailed,
             format!("the offsets of consumer groups do not reach the target: {error}"),
@@ -138,9 +138,9 @@ pub fn of_purges(state: &State, errors: &RouteErrors) -> Vec<Condition> {
 }
 
 /// Removed routes whose offsets cannot be deleted.
-pub fn of_retired(state: &State, troubles: &RouteErrors) -> Vec<Condition> {
+pub fn of_retired(state: &State, errors: &RouteErrors) -> Vec<Condition> {
     let describe = |(route, Retired { source, group, .. }): (&RouteName, &Retired)| {
-        let error = troubles.get(route)?;
+        let error = errors.get(route)?;
         let what = format!("removed route {route}: its offsets (group {group} on cluster {source}) cannot be deleted");
         let leave = format!("`replisome route remove {route} --keep-offsets`");
         Some(Condition::failed(

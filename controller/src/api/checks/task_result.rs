@@ -42,5 +42,5 @@ async fn clusters(api: &Api, route: &RouteName) -> Result<(ClusterConfig, Cluste
 }
 
 async fn responds(api: &Api, cluster: ClusterConfig) -> bool {
-    api.probes.ask(cluster, TIMEOUT - BRIEFLY, |admin| admin.cluster_id()).await.is_ok()
+    api.probes.send(cluster, TIMEOUT - BRIEFLY, |admin| admin.cluster_id()).await.is_ok()
 }

@@ -34,7 +34,7 @@ pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Ve
     let matcher = parse::matcher(&filter)?;
     let read = |cluster, topics: BTreeSet<TopicName>| {
         let matcher = matcher.clone();
-        api.probes.ask(cluster, TIMEOUT, move |admin| unselected_readers(admin, &matcher, &topics))
+        api.probes.send(cluster, TIMEOUT, move |admin| unselected_readers(admin, &matcher, &topics))
     };
     let found =
         tokio::join!(read(source, topics.keys().cloned().collect()), read(target, topics.values().cloned().collect()));

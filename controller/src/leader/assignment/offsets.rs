@@ -56,9 +56,9 @@ fn changed(context: &Context, mut sessions: Vec<SessionId>) -> (Vec<NotedOffset>
         let progress = context.registry.progress_of(session);
         let state = context.log.read();
         for of in progress {
-            let Some((stored, slot)) = of.stored_offset.zip(state.slots().get(&of.partition)) else { continue };
-            let is_its_own = slot.life == (AssignmentState::Assigned { session, epoch: of.epoch });
-            let is_news = is_its_own && slot.noted_offset.get() != Some(stored);
+            let Some((stored, row)) = of.stored_offset.zip(state.partitions().get(&of.partition)) else { continue };
+            let is_its_own = row.assignment == (AssignmentState::Assigned { session, epoch: of.epoch });
+            let is_news = is_its_own && row.noted_offset.get() != Some(stored);
             let noted = NotedOffset { partition: of.partition, epoch: of.epoch, stored };
             if is_news && state.check_noted(&noted).is_ok() {
                 changed.push(noted);

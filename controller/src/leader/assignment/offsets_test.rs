@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use crate::leader::fleet_test::{Fleet, Worker, clusters, id, lead, settings};
 
 /// The noted offsets in the grants that follow the loss of their owner.
-async fn told_after(fleet: &Fleet, owner: Worker) -> Vec<Option<NextOffset>> {
+async fn granted_after(fleet: &Fleet, owner: Worker) -> Vec<Option<NextOffset>> {
     let (lost, partitions) = (owner.session, owner.grants().len());
     owner.stop();
     fleet.until(move |state| !state.sessions().contains_key(&lost)).await;
@@ -20,7 +20,7 @@ async fn told_after(fleet: &Fleet, owner: Worker) -> Vec<Option<NextOffset>> {
 #[tokio::test(start_paused = true)]
 async fn how_far_a_partition_is_stored_is_noted_each_minute_and_told_with_its_next_grant() {
     let fleet = lead(clusters(&[("a", 2)]), settings()).await;
-    let noted = || fleet.handle.state().slots()[&id("a", 0)].noted_offset.get();
+    let noted = || fleet.handle.state().partitions()[&id("a", 0)].noted_offset.get();
     fleet.rates.lock().insert(id("a", 0), 100);
     let owner = fleet.worker(0).await;
     fleet.until_all_assigned(2).await;
@@ -39,7 +39,7 @@ async fn how_far_a_partition_is_stored_is_noted_each_minute_and_told_with_its_ne
     let (revision, last) = (fleet.handle.state().revision(), noted());
     sleep(Duration::from_secs(600)).await;
     assert_eq!(fleet.handle.state().revision(), revision, "what did not change is not noted again");
-    assert_eq!(told_after(&fleet, owner).await, [last, None]);
+    assert_eq!(granted_after(&fleet, owner).await, [last, None]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,6 +52,6 @@ async fn no_offsets_are_noted_without_topic_ids() {
     let owner = fleet.worker(0).await;
     fleet.until_all_assigned(1).await;
     sleep(Duration::from_secs(20)).await;
-    assert_eq!(fleet.handle.state().slots()[&id("a", 0)].noted_offset.get(), None);
-    assert_eq!(told_after(&fleet, owner).await, [None]);
+    assert_eq!(fleet.handle.state().partitions()[&id("a", 0)].noted_offset.get(), None);
+    assert_eq!(granted_after(&fleet, owner).await, [None]);
 }

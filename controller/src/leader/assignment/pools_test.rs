@@ -39,7 +39,11 @@ async fn near_worker(fleet: &Fleet, number: u128) -> Worker {
 }
 
 fn near_owners(state: &State) -> BTreeSet<SessionId> {
-    state.slots_of_route(&near_route()).filter_map(|(_, slot)| slot.life.owner()).map(|(session, _)| session).collect()
+    state
+        .partitions_of_route(&near_route())
+        .filter_map(|(_, row)| row.assignment.owner())
+        .map(|(session, _)| session)
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -54,7 +58,7 @@ async fn a_rebalance_ends_although_another_pool_has_no_workers() {
     for partition in 0..8 {
         propose(&fleet, Command::MovePartition { partition: id("a", partition), to: to.clone() }).await;
     }
-    fleet.until(|state| state.slots().values().filter(|slot| slot.life.owner().is_some()).count() == 8).await;
+    fleet.until(|state| state.partitions().values().filter(|row| row.assignment.owner().is_some()).count() == 8).await;
     propose(&fleet, Command::Rebalance { moves_max: None }).await;
     fleet.until(|state| state.balance() == Balance::Idle).await;
     assert_eq!(ours.each_ref().map(|worker| fleet.owned_by(worker)), [4, 4]);

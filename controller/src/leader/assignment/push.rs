@@ -67,11 +67,11 @@ fn changed(state: &State, routes: &Routes, sent: BTreeMap<SessionId, Option<Sent
     let registered = sent.iter().filter(|(session, _)| state.sessions().contains_key(session));
     let mut slices: BTreeMap<SessionId, Slice<'_>> =
         registered.map(|(session, sent)| (*session, Slice::new(*sent))).collect();
-    for (partition, slot, topic) in state.slots_with_topics() {
-        let Some(slice) = slot.life.owner().and_then(|(session, _)| slices.get_mut(&session)) else { continue };
-        match slot.life {
+    for (partition, row, topic) in state.partitions_with_topics() {
+        let Some(slice) = row.assignment.owner().and_then(|(session, _)| slices.get_mut(&session)) else { continue };
+        match row.assignment {
             AssignmentState::Assigned { epoch, .. } => {
-                slice.add(routes, grant(state, partition, topic, slot, epoch), &partition.route)
+                slice.add(routes, grant(state, partition, topic, row, epoch), &partition.route)
             }
             // Only a snapshot of this revision or later can confirm the release.
             AssignmentState::Releasing { since, .. } => slice.releases = slice.releases.max(Some(since)),
@@ -123,16 +123,16 @@ fn fill(state: &State, sessions: BTreeMap<SessionId, u64>) -> BTreeMap<SessionId
     if slices.is_empty() {
         return slices;
     }
-    for (partition, slot, topic) in state.slots_with_topics() {
-        let AssignmentState::Assigned { session, epoch } = slot.life else { continue };
+    for (partition, row, topic) in state.partitions_with_topics() {
+        let AssignmentState::Assigned { session, epoch } = row.assignment else { continue };
         let Some((grants, _)) = slices.get_mut(&session) else { continue };
-        grants.extend(grant(state, partition, topic, slot, epoch));
+        grants.extend(grant(state, partition, topic, row, epoch));
     }
     slices
 }
 
-/// The grant for an assigned slot; `None` while its topic has no facts.
-fn grant(state: &State, partition: &RoutePartition, topic: &Topic, slot: &PartitionRow, epoch: Epoch) -> Option<Grant> {
+/// The grant for an assigned partition; `None` while its topic has no facts.
+fn grant(state: &State, partition: &RoutePartition, topic: &Topic, row: &PartitionRow, epoch: Epoch) -> Option<Grant> {
     let facts = topic.facts?;
     let grant = Grant {
         partition: partition.clone(),
@@ -140,9 +140,9 @@ fn grant(state: &State, partition: &RoutePartition, topic: &Topic, slot: &Partit
         target_topic: topic.target.clone(),
         source_topic_id: facts.source_topic_id,
         target_topic_id: facts.target_topic_id,
-        start: slot.start,
-        noted_offset: slot.noted_offset.get().filter(|_| !bug::is(Bug::ForgetsWithKafka)),
-        accept_foreign_offset: slot.accepts(epoch),
+        start: row.start,
+        noted_offset: row.noted_offset.get().filter(|_| !bug::is(Bug::ForgetsWithKafka)),
+        accept_foreign_offset: row.accepts(epoch),
         filter: None,
         is_rolling: state.rolling_role(&partition.route, &partition.topic).is_some(),
     };

@@ -17,14 +17,15 @@ async fn propose(fleet: &Fleet, command: Command) {
 }
 
 fn is_moving(state: &State) -> bool {
-    state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. }))
+    state.partitions().values().any(|row| matches!(row.assignment, AssignmentState::Releasing { .. }))
 }
 
 /// Waits until the first move, then until all moves are complete.
 async fn until_moved(fleet: &Fleet, partitions: usize) {
     fleet.until(is_moving).await;
     let at_rest = move |state: &State| {
-        let assigned = state.slots().values().filter(|slot| matches!(slot.life, AssignmentState::Assigned { .. }));
+        let assigned =
+            state.partitions().values().filter(|row| matches!(row.assignment, AssignmentState::Assigned { .. }));
         assigned.count() == partitions && state.budget(&PoolName::default()) == 0
     };
     fleet.until(at_rest).await;

@@ -182,14 +182,13 @@ impl Unsettled {
 /// Commands that raise the epochs of grants whose claim found a greater stored pair, because the table is older than
 /// the offsets.
 fn superseded(state: &State, context: &Context) -> Vec<Command> {
-    if context.config.may_have_rival {
+    if context.config.is_mirror {
         return Vec::new();
     }
     let raise = |superseded: Superseded| {
         let Superseded { session, partition, granted, stored } = superseded;
-        let life = state.slots().get(&partition)?.life;
-        let is_granted =
-            matches!(life, AssignmentState::Assigned { session: owner, epoch } if (owner, epoch) == (session, granted));
+        let assignment = state.partitions().get(&partition)?.assignment;
+        let is_granted = matches!(assignment, AssignmentState::Assigned { session: owner, epoch } if (owner, epoch) == (session, granted));
         is_granted.then_some(Command::RaiseEpoch { partition, granted, stored })
     };
     context.registry.superseded().into_iter().filter_map(raise).collect()
@@ -229,11 +228,11 @@ fn applied<T>(items: impl Iterator<Item = T>, outcome: Option<&Outcome>) -> impl
 
 /// All partitions that sessions must release.
 fn releasing(state: &State) -> Vec<Releasing<'_>> {
-    let releasing = |(partition, slot): (_, &PartitionRow)| match slot.life {
+    let releasing = |(partition, row): (_, &PartitionRow)| match row.assignment {
         AssignmentState::Releasing { session, epoch, since } => Some(Releasing { partition, session, epoch, since }),
         _ => None,
     };
-    state.slots().iter().filter_map(releasing).collect()
+    state.partitions().iter().filter_map(releasing).collect()
 }
 
 /// The partitions that a session has released but that the table still shows as releasing.

@@ -64,12 +64,14 @@ async fn moves_whose_outcome_is_unknown_are_planned_again_without_another_change
     let fleet = lead_over(log.clone(), clusters(&[("a", 4)]), settings()).await;
     let _first = fleet.worker(0).await;
     let begin = tokio::time::Instant::now();
-    fleet.until(|state| state.slots().values().filter(|slot| slot.life.owner().is_some()).count() == 4).await;
+    fleet.until(|state| state.partitions().values().filter(|row| row.assignment.owner().is_some()).count() == 4).await;
     assert!(begin.elapsed() < Duration::from_secs(5), "{:?}", begin.elapsed());
     log.moves.store(1, Ordering::SeqCst);
     let second = fleet.worker(1).await;
     fleet
-        .until(|state| state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. })))
+        .until(|state| {
+            state.partitions().values().any(|row| matches!(row.assignment, AssignmentState::Releasing { .. }))
+        })
         .await;
     fleet.until_all_assigned(4).await;
     assert_eq!(fleet.owned_by(&second), 2, "the share of one that joined is not lost with a proposal");
@@ -90,7 +92,9 @@ async fn a_new_leader_gives_the_share_that_the_one_before_owed() {
     let after = lead_over(log, clusters, settings()).await;
     let (_first, second) = (after.worker(0).await, after.worker(1).await);
     after
-        .until(|state| state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. })))
+        .until(|state| {
+            state.partitions().values().any(|row| matches!(row.assignment, AssignmentState::Releasing { .. }))
+        })
         .await;
     after.until_all_assigned(4).await;
     assert_eq!(after.owned_by(&second), 2);
@@ -101,7 +105,7 @@ async fn superseded(fleet: Fleet, next_offset: Option<NextOffset>) -> (Fleet, Le
     let link = fleet.dialer.dial().await.unwrap();
     let session = SessionId::from_number(5);
     link.send(Up::Hello(hello("w", session))).await.unwrap();
-    fleet.until(|state| state.slots().get(&id("a", 0)).is_some_and(|slot| slot.life.owner().is_some())).await;
+    fleet.until(|state| state.partitions().get(&id("a", 0)).is_some_and(|row| row.assignment.owner().is_some())).await;
     let epoch = Epoch(1);
     let phase = Phase::held(Reason::Superseded { epoch: Epoch(9), session: None });
     let running = vec![Running { partition: id("a", 0), epoch, phase }];
@@ -116,7 +120,7 @@ async fn superseded(fleet: Fleet, next_offset: Option<NextOffset>) -> (Fleet, Le
 async fn a_grant_that_finds_a_greater_epoch_stored_is_granted_above_it() {
     let fleet = lead(clusters(&[("a", 1)]), settings()).await;
     let (fleet, mut link, session) = superseded(fleet, None).await;
-    assert_eq!(fleet.handle.state().slots()[&id("a", 0)].epoch, Epoch(9));
+    assert_eq!(fleet.handle.state().partitions()[&id("a", 0)].epoch, Epoch(9));
     let applied = loop {
         if let Down::Snapshot(snapshot) = link.receive().await.unwrap()
             && snapshot.grants.is_empty()
@@ -126,7 +130,9 @@ async fn a_grant_that_finds_a_greater_epoch_stored_is_granted_above_it() {
     };
     link.send(Up::Inventory(Inventory { applied, ..Inventory::default() })).await.unwrap();
     fleet
-        .until(|state| state.slots()[&id("a", 0)].life == AssignmentState::Assigned { session, epoch: Epoch(10) })
+        .until(|state| {
+            state.partitions()[&id("a", 0)].assignment == AssignmentState::Assigned { session, epoch: Epoch(10) }
+        })
         .await;
 }
 
@@ -134,12 +140,15 @@ async fn a_grant_that_finds_a_greater_epoch_stored_is_granted_above_it() {
 async fn a_grant_that_was_claimed_and_superseded_does_not_fight() {
     let fleet = lead(clusters(&[("a", 1)]), settings()).await;
     let (fleet, _link, _) = superseded(fleet, Some(NextOffset(3))).await;
-    assert_eq!(fleet.handle.state().slots()[&id("a", 0)].epoch, Epoch(1));
+    assert_eq!(fleet.handle.state().partitions()[&id("a", 0)].epoch, Epoch(1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_finds_a_greater_epoch_at_a_claim_leaves_the_partition_to_the_other_one() {
     let fleet = lead_mirror(clusters(&[("a", 1)]), settings()).await;
     let (fleet, _link, session) = superseded(fleet, None).await;
-    assert_eq!(fleet.handle.state().slots()[&id("a", 0)].life, AssignmentState::Assigned { session, epoch: Epoch(1) });
+    assert_eq!(
+        fleet.handle.state().partitions()[&id("a", 0)].assignment,
+        AssignmentState::Assigned { session, epoch: Epoch(1) }
+    );
 }

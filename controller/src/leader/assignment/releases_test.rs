@@ -69,7 +69,10 @@ async fn a_partition_that_is_not_given_back_in_time_is_named_and_given_to_nobody
     assert_eq!(scene.fleet.handle.overdue_releases().len(), 0);
     scene.live_on(RELEASE_TIMEOUT).await;
     assert!(scene.fleet.handle.overdue_releases()[&id("a", 0)] >= RELEASE_TIMEOUT);
-    assert!(matches!(scene.fleet.handle.state().slots()[&id("a", 0)].life, AssignmentState::Releasing { .. }));
+    assert!(matches!(
+        scene.fleet.handle.state().partitions()[&id("a", 0)].assignment,
+        AssignmentState::Releasing { .. }
+    ));
     scene.report(inventory(&scene.released, false)).await;
     scene.live_on(Duration::from_secs(1)).await;
     assert_eq!(scene.fleet.handle.overdue_releases().len(), 0);
@@ -82,17 +85,25 @@ async fn an_unclean_release_is_an_event_and_is_treated_like_a_loss() {
         let scene = Scene::new().await;
         let unclean = vec![UncleanRelease { partition: id("a", 0), epoch }];
         scene.report(Inventory { unclean, ..inventory(&scene.released, false) }).await;
-        scene.fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Unassigned(_))).await;
-        let (life, texts) =
-            (scene.fleet.handle.state().slots()[&id("a", 0)].life, scene.fleet.event_texts(EventKind::Fence));
+        scene
+            .fleet
+            .until(|state| matches!(state.partitions()[&id("a", 0)].assignment, AssignmentState::Unassigned(_)))
+            .await;
+        let (assignment, texts) = (
+            scene.fleet.handle.state().partitions()[&id("a", 0)].assignment,
+            scene.fleet.event_texts(EventKind::Fence),
+        );
         if epoch == Epoch(1) {
-            assert_eq!(life, AssignmentState::Unassigned(UnassignedReason::Unclean));
+            assert_eq!(assignment, AssignmentState::Unassigned(UnassignedReason::Unclean));
             assert!(texts[0].starts_with("unclean release: r:a/0 was released by w"), "{texts:?}");
             scene.live_on(Duration::from_secs(10)).await;
-            assert!(!scene.fleet.handle.state().slots()[&id("a", 0)].owes_claim(), "it is not to run: it is claimed");
+            assert!(
+                !scene.fleet.handle.state().partitions()[&id("a", 0)].owes_claim(),
+                "it is not to run: it is claimed"
+            );
         } else {
             assert_eq!(
-                (life, texts.len()),
+                (assignment, texts.len()),
                 (AssignmentState::Unassigned(UnassignedReason::Released), 0),
                 "another grant's was not clean"
             );

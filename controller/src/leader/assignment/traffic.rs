@@ -61,7 +61,7 @@ pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Op
 fn observe(context: &Context, observations: &Observations, now: Instant) {
     {
         let state = context.log.read();
-        observations.meters.align(state.slots().keys());
+        observations.meters.align(state.partitions().keys());
         observations.session_throughput.retain(|session| state.sessions().contains_key(session));
         observations.route_throughput.retain(|route| state.routes().contains_key(route));
     }

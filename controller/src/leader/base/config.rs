@@ -21,9 +21,9 @@ pub struct LeaderConfig {
     pub topics_interval: Duration,
     /// How long changes are collected before a plan.
     pub reconcile_debounce: Duration,
-    /// Whether another leader may use the same consumer group, as a second mirror does. Grants then use epochs above those stored at
-    /// the start, and never overtake a later one. So one of two mirrors wins every partition.
-    pub may_have_rival: bool,
+    /// Whether this is the leader of a mirror. A second mirror may use the same consumer group, so grants use epochs above
+    /// those committed at the start, and never overtake a later one. Then one of two mirrors wins every partition.
+    pub is_mirror: bool,
 }
 
 impl Default for LeaderConfig {
@@ -37,7 +37,7 @@ impl Default for LeaderConfig {
             offsets_interval: Duration::from_secs(60),
             topics_interval: Duration::from_secs(3),
             reconcile_debounce: Duration::from_millis(20),
-            may_have_rival: false,
+            is_mirror: false,
         }
     }
 }

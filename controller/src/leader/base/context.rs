@@ -56,7 +56,7 @@ impl Context {
         self.registry.missing(Instant::now(), self.config.missing_after())
     }
 
-    /// The answer to a heartbeat.
+    /// The response to a heartbeat.
     pub fn renewal(&self, heartbeat: u64) -> Renewal {
         let LeaderConfig { heartbeat: every, lease, .. } = self.config;
         let progress_every = PROGRESS_EVERY * self.registry.registered().div_ceil(PROGRESS_SESSIONS).max(1);

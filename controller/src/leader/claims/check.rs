@@ -104,8 +104,8 @@ impl Check {
     /// Whether the claim is still pending in the table.
     fn is_open(&self, claim: &Claim) -> bool {
         let state = self.log.read();
-        let slot = state.slots().get(&claim.partition);
-        slot.is_some_and(|slot| slot.epoch == claim.epoch && slot.leader_claim.is_some())
+        let row = state.partitions().get(&claim.partition);
+        row.is_some_and(|row| row.epoch == claim.epoch && row.leader_claim.is_some())
     }
 }
 
@@ -138,7 +138,7 @@ fn decide(stored: Option<GroupOffset>, claimant: &Claimant, claim: &Claim) -> De
             let position = claim.furthest.filter(|known| known.next_offset > position.next_offset).unwrap_or(position);
             let owner = Owner { epoch: claim.epoch, session };
             let claimed = Identity { owner, route_incarnation: incarnation, ..found };
-            // The trail may be older than the position. A worker that continues it looks at the target first.
+            // The offset syncs may be older than the position. A worker that continues them looks at the target first.
             Decision::Store(
                 CommittedOffset { position, offset_syncs, rules, committed_by: CommittedBy::Us(claimed) }.into(),
                 position,

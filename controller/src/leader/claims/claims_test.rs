@@ -70,7 +70,7 @@ impl Scene {
     }
 
     async fn until_ended(&self) {
-        self.fleet.until(|state| state.slots()[&id("a", 0)].leader_claim == Some(LeaderClaim::Ended)).await;
+        self.fleet.until(|state| state.partitions()[&id("a", 0)].leader_claim == Some(LeaderClaim::Ended)).await;
     }
 }
 
@@ -89,7 +89,10 @@ async fn a_paused_partition_of_a_lost_owner_is_claimed_at_its_offset() {
     let (route, name) = (route(), topic("a"));
     let _again = scene.fleet.worker(1).await;
     scene.propose(Command::ResumeTopic { route, topic: name, partition: None, accept_foreign_offsets: false }).await;
-    scene.fleet.until(|state| state.slots()[&id("a", 0)].life.owner().is_some_and(|owner| owner.1 == Epoch(3))).await;
+    scene
+        .fleet
+        .until(|state| state.partitions()[&id("a", 0)].assignment.owner().is_some_and(|owner| owner.1 == Epoch(3)))
+        .await;
     scene.store(2, 9);
     sleep(RECHECK_INTERVAL * 2).await;
     assert_eq!(scene.stored(), Some((2, 9)), "what somebody has is not claimed");
@@ -152,7 +155,7 @@ async fn a_removed_topic_without_stored_offsets_is_deleted_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_that_does_not_answer_is_a_trouble_and_keeps_no_removed_topic_for_ever() {
+async fn a_source_that_does_not_respond_is_reported_and_keeps_no_removed_topic_for_ever() {
     let scene = Scene::new().await;
     scene.worker.stop();
     scene.fleet.source.set_unreachable(true);
@@ -176,7 +179,7 @@ async fn the_next_leader_completes_a_started_claim() {
     scene.fleet.source.set_unreachable(true);
     scene.worker.stop();
     scene.pause().await;
-    scene.fleet.until(|state| state.slots()[&id("a", 0)].leader_claim == Some(LeaderClaim::Begun)).await;
+    scene.fleet.until(|state| state.partitions()[&id("a", 0)].leader_claim == Some(LeaderClaim::Begun)).await;
     let Scene { fleet, worker } = scene;
     drop(fleet);
     clusters.0.set_unreachable(false);
@@ -189,7 +192,10 @@ async fn the_next_leader_completes_a_started_claim() {
 async fn a_clean_release_is_not_claimed() {
     let scene = Scene::new().await;
     scene.pause().await;
-    scene.fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Unassigned(_))).await;
+    scene
+        .fleet
+        .until(|state| matches!(state.partitions()[&id("a", 0)].assignment, AssignmentState::Unassigned(_)))
+        .await;
     scene.worker.stop();
     sleep(Duration::from_secs(60)).await;
     assert_eq!(scene.stored(), Some((1, 7)));

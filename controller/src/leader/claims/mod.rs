@@ -7,7 +7,7 @@
 //!        |                                       |
 //!        v                                       v
 //!  BeginClaims: an epoch --> check the stored pair --> still the claim: EndClaims --> check periodically while
-//!  of the leader's own        ^  a lower pair: store    (deletes removed slots)     the partition has no owner
+//!  of the leader's own        ^  a lower pair: store    (deletes removed rows)     the partition has no owner
 //!                             +--the same offset-+
 //! ```
 //!
@@ -165,7 +165,7 @@ impl RouteClaims {
         Ok(is_begun)
     }
 
-    /// Reads the stored offsets, and stores claims that are missing. Shares no answer with other routes: a commit follows the read.
+    /// Reads the stored offsets, and stores claims that are missing. Shares no response with other routes: a commit follows the read.
     async fn check(
         &mut self,
         (source, group): (ClusterConfig, String),
@@ -184,7 +184,7 @@ impl RouteClaims {
         let now = Instant::now();
         let found = found.unwrap_or_else(|error| vec![ClaimStatus::Failed(error); open.len()]);
         let mut ends = Vec::new();
-        let mut trouble = None;
+        let mut last_error = None;
         for (open, found) in open.iter().zip(found) {
             let seen = self.seen.get_mut(&open.key()).expect("each open claim was seen");
             let stands = match found {
@@ -200,7 +200,7 @@ impl RouteClaims {
                     None
                 }
                 ClaimStatus::Failed(error) => {
-                    trouble = Some(error);
+                    last_error = Some(error);
                     None
                 }
             };
@@ -215,7 +215,7 @@ impl RouteClaims {
                 ends.push(ClaimEnd { partition: open.partition.clone(), epoch: open.epoch, outcome });
             }
         }
-        match trouble {
+        match last_error {
             Some(error) => self.errors.note(&self.route.0, "claiming partitions", error),
             None => self.errors.clear(&self.route.0),
         }

@@ -22,7 +22,7 @@ pub(super) struct Open {
     pub partition: RoutePartition,
     pub epoch: Epoch,
     pub has_ended: bool,
-    /// Whether the slot is deleted when its claim ends.
+    /// Whether the row is deleted when its claim ends.
     pub is_leaving: bool,
 }
 
@@ -34,12 +34,12 @@ impl View {
         let group = settings.group.clone();
         let mut owed = Vec::new();
         let mut open = Vec::new();
-        for (id, slot) in state.slots_of_route(route) {
-            let epoch = slot.epoch;
-            if let Some(claim) = slot.leader_claim {
+        for (id, row) in state.partitions_of_route(route) {
+            let epoch = row.epoch;
+            if let Some(claim) = row.leader_claim {
                 let is_leaving = matches!(state.desired_state(id), DesiredState::Stop(Cause::Removed, _));
                 open.push(Open { partition: id.clone(), epoch, has_ended: claim == LeaderClaim::Ended, is_leaving });
-            } else if state.is_to_be_claimed(id, slot) {
+            } else if state.is_to_be_claimed(id, row) {
                 owed.push(ClaimBegin { partition: id.clone(), planned_on: epoch });
             }
         }

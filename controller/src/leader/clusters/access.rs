@@ -44,7 +44,7 @@ pub trait ClusterAccess: Blocking + 'static {
     }
 }
 
-/// The size of an answer with batches.
+/// The size of a response with batches.
 const READ_BYTES: usize = 4 << 20;
 
 impl<C: Clients> ClusterAccess for C {

@@ -1,7 +1,7 @@
 //! One cluster, as the routes of one round see it. All calls block.
 //!
-//! The first route that needs an answer sends the request, for itself and for what the other routes expect to need. The others reuse
-//! the answer, also if it is an error. `admin` and `group` always send a request: use them for changes, and for the read that a
+//! The first route that needs a response sends the request, for itself and for what the other routes expect to need. The others reuse
+//! the response, also if it is an error. `admin` and `group` always send a request: use them for changes, and for the read that a
 //! change depends on if the change cannot be undone.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,9 +25,9 @@ use super::access::ClusterAccess;
 use super::off_runtime::OffRuntime;
 
 /// One result for each key of a request, unless the whole request has failed.
-type Answers<T> = Result<Vec<Result<T, Error>>, Error>;
+type Responses<T> = Result<Vec<Result<T, Error>>, Error>;
 
-/// What the routes of a round expect to ask a cluster. It only saves requests: a route may ask for more, or for less.
+/// What the routes of a round expect to request from a cluster. It only saves requests: a route may request more, or less.
 #[derive(Clone, Default)]
 pub(crate) struct Expected {
     pub descriptions: BTreeSet<TopicName>,
@@ -93,7 +93,7 @@ impl Cluster {
         }
     }
 
-    /// The same cluster without the answers of the round.
+    /// The same cluster without the responses of the round.
     pub fn fresh(&self) -> Self {
         Self::new(self.client.clone(), Expected::default())
     }
@@ -156,15 +156,15 @@ impl Cluster {
         Ok(names)
     }
 
-    pub fn describe_topics(&self, topics: &[TopicName]) -> Answers<TopicDescription> {
+    pub fn describe_topics(&self, topics: &[TopicName]) -> Responses<TopicDescription> {
         self.descriptions.get(topics, |topics| self.admin().describe_topics(topics))
     }
 
-    pub fn topic_configs(&self, topics: &[TopicName]) -> Answers<TopicConfigs> {
+    pub fn topic_configs(&self, topics: &[TopicName]) -> Responses<TopicConfigs> {
         self.configs.get(topics, |topics| self.admin().topic_configs(topics))
     }
 
-    pub fn offsets_of_groups(&self, groups: &[String]) -> Answers<Arc<GroupOffsets>> {
+    pub fn offsets_of_groups(&self, groups: &[String]) -> Responses<Arc<GroupOffsets>> {
         self.group_offsets.get(groups, |groups| self.read_groups(groups))
     }
 
@@ -174,7 +174,7 @@ impl Cluster {
     }
 
     /// The stored offset of each group and partition.
-    pub fn stored(&self, keys: &[(String, TopicPartition)]) -> Answers<Option<GroupOffset>> {
+    pub fn stored(&self, keys: &[(String, TopicPartition)]) -> Responses<Option<GroupOffset>> {
         self.stored.get(keys, |keys| {
             let keys: Vec<_> = keys.iter().map(|(group, partition)| (group.as_str(), partition)).collect();
             self.client.with_store(|store| store.read(&keys))
@@ -182,73 +182,73 @@ impl Cluster {
     }
 
     /// The first available offsets.
-    pub fn starts(&self, partitions: &[TopicPartition]) -> Answers<NextOffset> {
+    pub fn starts(&self, partitions: &[TopicPartition]) -> Responses<NextOffset> {
         self.starts.get(partitions, |partitions| self.admin().partition_offsets(partitions, OffsetQuery::Earliest))
     }
 
     /// The high watermarks.
-    pub fn ends(&self, partitions: &[TopicPartition]) -> Answers<NextOffset> {
+    pub fn ends(&self, partitions: &[TopicPartition]) -> Responses<NextOffset> {
         self.ends.get(partitions, |partitions| self.admin().partition_offsets(partitions, OffsetQuery::HighWatermark))
     }
 
-    fn read_groups(&self, groups: &[String]) -> Answers<Arc<GroupOffsets>> {
+    fn read_groups(&self, groups: &[String]) -> Responses<Arc<GroupOffsets>> {
         Ok(self.admin().offsets_of_groups(groups)?.into_iter().map(|offsets| offsets.map(Arc::new)).collect())
     }
 }
 
-fn once<T>(answer: &OnceLock<Result<T, Error>>, request: impl FnOnce() -> Result<T, Error>) -> Result<&T, Error> {
-    answer.get_or_init(request).as_ref().map_err(Clone::clone)
+fn once<T>(response: &OnceLock<Result<T, Error>>, request: impl FnOnce() -> Result<T, Error>) -> Result<&T, Error> {
+    response.get_or_init(request).as_ref().map_err(Clone::clone)
 }
 
-/// The answers to one kind of request, by key.
+/// The responses to one kind of request, by key.
 struct Batched<K, T>(Mutex<Batch<K, T>>);
 
 struct Batch<K, T> {
     /// The expected keys, until they are requested.
     pending: BTreeSet<K>,
-    answers: BTreeMap<K, Result<T, Error>>,
+    responses: BTreeMap<K, Result<T, Error>>,
     /// After the request for the expected keys has failed as a whole, no further one is sent.
     failure: Option<Error>,
 }
 
 impl<K: Ord + Clone, T: Clone> Batched<K, T> {
     fn new(expected: BTreeSet<K>) -> Self {
-        Self(Mutex::new(Batch { pending: expected, answers: BTreeMap::new(), failure: None }))
+        Self(Mutex::new(Batch { pending: expected, responses: BTreeMap::new(), failure: None }))
     }
 
-    /// Routes wait for the answers to the expected keys. A request for other keys delays only its own route.
-    fn get(&self, keys: &[K], request: impl Fn(&[K]) -> Answers<T>) -> Answers<T> {
+    /// Routes wait for the responses to the expected keys. A request for other keys delays only its own route.
+    fn get(&self, keys: &[K], request: impl Fn(&[K]) -> Responses<T>) -> Responses<T> {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
         let mut batch = self.0.lock();
-        let Batch { pending, answers, failure } = &mut *batch;
+        let Batch { pending, responses, failure } = &mut *batch;
         if !pending.is_empty() {
             pending.extend(keys.iter().cloned());
-            *failure = request_all(std::mem::take(pending), &request, answers).err();
+            *failure = request_all(std::mem::take(pending), &request, responses).err();
         }
-        let others: BTreeSet<K> = keys.iter().filter(|key| !answers.contains_key(key)).cloned().collect();
+        let others: BTreeSet<K> = keys.iter().filter(|key| !responses.contains_key(key)).cloned().collect();
         if !others.is_empty() {
             failure.clone().map_or(Ok(()), Err)?;
             drop(batch);
             let mut found = BTreeMap::new();
             request_all(others, &request, &mut found)?;
             batch = self.0.lock();
-            batch.answers.extend(found);
+            batch.responses.extend(found);
         }
         let missing = || Error::new(ErrorKind::Other, "the response is incomplete");
-        keys.iter().map(|key| batch.answers.get(key).cloned().ok_or_else(missing)).collect()
+        keys.iter().map(|key| batch.responses.get(key).cloned().ok_or_else(missing)).collect()
     }
 }
 
 /// Sends bounded requests until one fails as a whole.
 fn request_all<K: Ord + Clone, T>(
     keys: BTreeSet<K>,
-    request: &impl Fn(&[K]) -> Answers<T>,
-    answers: &mut BTreeMap<K, Result<T, Error>>,
+    request: &impl Fn(&[K]) -> Responses<T>,
+    responses: &mut BTreeMap<K, Result<T, Error>>,
 ) -> Result<(), Error> {
     for chunk in Vec::from_iter(keys).chunks(KEYS_MAX) {
-        answers.extend(chunk.iter().cloned().zip(request(chunk)?));
+        responses.extend(chunk.iter().cloned().zip(request(chunk)?));
     }
     Ok(())
 }
@@ -322,7 +322,7 @@ mod tests {
     fn calls_for(key_count: usize) -> usize {
         let keys = Vec::from_iter(0..key_count);
         let calls = Cell::new(0);
-        let request = |chunk: &[usize]| -> Answers<usize> {
+        let request = |chunk: &[usize]| -> Responses<usize> {
             calls.set(calls.get() + 1);
             Ok(chunk.iter().copied().map(Ok).collect())
         };

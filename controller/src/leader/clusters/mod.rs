@@ -1,7 +1,7 @@
 //! The leader's access to Kafka. Routes between the same clusters share clients, threads and requests.
 //!
 //! ```text
-//! task of a route --> pool: joins a round, waits for a thread --> cluster: the answers of the round --> access: the clients
+//! task of a route --> pool: joins a round, waits for a thread --> cluster: the responses of the round --> access: the clients
 //! ```
 
 mod access;

@@ -66,7 +66,7 @@ fn pools(latency: Duration) -> (Pools<1>, FakeCluster, Arc<Slow>) {
     (KafkaThreads::new(access.clone()).pools(), cluster, access)
 }
 
-/// A route describes its own topic, and then creates all topics. Returns whether its topic was in the answer.
+/// A route describes its own topic, and then creates all topics. Returns whether its topic was in the response.
 async fn describe(mut pools: Pools<1>, cluster: &FakeCluster, own: &TopicName, all: &[TopicName]) -> bool {
     let (cluster, expected, own, all) = (cluster.clone(), own.clone(), own.clone(), all.to_vec());
     let config = config("a");
@@ -98,7 +98,7 @@ async fn one_client_and_one_request_serve_a_round_and_the_next_round_asks_again(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_route_gets_no_answer_from_before_its_call() {
+async fn a_route_gets_no_response_from_before_its_call() {
     let ((pools, cluster, _), all) = (pools(Duration::from_millis(100)), topics(3 * POOL_THREADS_MAX));
     let round = join_all(all.iter().map(|own| describe(pools.clone(), &cluster, own, &all)));
     let late = async {
@@ -110,7 +110,7 @@ async fn a_route_gets_no_answer_from_before_its_call() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_route_that_waits_long_for_a_thread_gets_new_answers() {
+async fn a_route_that_waits_long_for_a_thread_gets_new_responses() {
     let ((pools, cluster, _), all) = (pools(2 * REUSE_MAX), topics(POOL_THREADS_MAX + 1));
     let exist = join_all(all.iter().map(|own| describe(pools.clone(), &cluster, own, &all))).await;
     assert_eq!(exist.iter().filter(|exists| **exists).count(), 1, "{exist:?}");

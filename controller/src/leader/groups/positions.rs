@@ -65,7 +65,7 @@ impl Requests {
             }
             // An offset beyond the end would skip whatever is written next.
             let current = position.committed_at_target.filter(|current| end.is_none_or(|end| *current <= end));
-            let floor = match memory.synced.at_standby.get(partition) {
+            let other_offset = match memory.synced.at_standby.get(partition) {
                 _ if position.is_shared && overwriting.is_none() => current,
                 Some(synced) if position.committed_at_target.is_some() => Some(synced.next_offset.0),
                 _ if overwriting.is_some() => None,
@@ -76,7 +76,7 @@ impl Requests {
                 source: position.at(status.home, Side::Source).clone(),
                 home: status.home,
                 offset: position.next_at_source,
-                floor: floor.max(memory.passed.get(partition).copied()),
+                other_offset: other_offset.max(memory.passed.get(partition).copied()),
                 passes_foreign_records: !*is_synced_by_route,
                 is_shared: position.is_shared,
                 is_thorough: request.is_some(),
@@ -90,7 +90,7 @@ impl Requests {
                 Some(_) if precedes_failover => _ = leads.insert(partition.clone(), Lead::BeforeFailover),
                 Some(offset) if memory.doubted.contains(partition) => {
                     let home = status.home.other();
-                    self.all.push(Request { home, offset, floor: None, is_thorough: true, ..forward.clone() });
+                    self.all.push(Request { home, offset, other_offset: None, is_thorough: true, ..forward.clone() });
                     self.owners.push((group_index, index));
                 }
                 Some(_) => {}

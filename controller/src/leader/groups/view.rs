@@ -318,11 +318,11 @@ fn shared_targets(state: &State, links: Vec<Link>) -> BTreeMap<TopicName, Shared
     all
 }
 
-/// Returns the target offset of the newest offset sync in the partition's slot (its entry in `State`). Returns `None`
+/// Returns the target offset of the newest offset sync in the partition's row in `State`. Returns `None`
 /// if the target can have copies after that offset sync.
 fn copies_end(state: &State, flow: &Flow, partition: Partition) -> Option<i64> {
     let id = RoutePartition { route: flow.route.clone(), topic: flow.source.topic.clone(), partition };
-    let checkpoint = state.slots().get(&id)?.checkpoint.as_deref()?;
+    let checkpoint = state.partitions().get(&id)?.checkpoint.as_deref()?;
     let route = state.routes().get(&flow.route)?;
     let cursor = route.handed_over(&id.topic).and_then(|topic| topic.cursors.get(partition.0 as usize));
     // In a two-way log, the search of a failover can end before the last copy.

@@ -1,4 +1,4 @@
-//! The lag that no worker reports. The leader asks the source for it. This concerns partitions without a worker, or whose
+//! The lag that no worker reports. The leader reads it from the source. This concerns partitions without a worker, or whose
 //! worker is silent, cannot reach the source or has not claimed them yet;
 //! topics that wait; and topics and partitions of the source that the table does not contain yet.
 //!
@@ -40,7 +40,7 @@ pub(super) use unreported::has_more;
 
 /// The interval of scans.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// How long partitions must be unreported before the source is asked. A move takes less.
+/// How long partitions must be unreported before the leader queries the source. A move takes less.
 const READ_AFTER: Duration = Duration::from_secs(1);
 /// The rest after a read, as a multiple of its time.
 const READ_REST: u32 = 4;

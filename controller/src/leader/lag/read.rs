@@ -1,4 +1,4 @@
-//! Reads the stored offsets of a route and the ends of the source's partitions. Blocks, so it runs outside of the runtime's
+//! Reads the committed offsets of a route and the ends of the source's partitions. Blocks, so it runs outside of the runtime's
 //! threads.
 
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ struct Offsets {
     offset_syncs: Option<OffsetSyncs>,
 }
 
-/// What `read` will ask.
+/// What `read` will request.
 pub(super) fn expect(query: &LagQuery, source: &mut Expected) {
     for Unreported { partition, .. } in &query.partitions {
         source.stored.insert((query.group.clone(), partition.clone()));
@@ -103,7 +103,7 @@ fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Res
     let mut lookups = BTreeMap::<OffsetQuery, Vec<TopicPartition>>::new();
     for (one, stored) in unreported.iter().zip(source.stored(&keys)?) {
         let next = next(one, query, stored?.map(parse));
-        if let Next::Ask(lookup) = next {
+        if let Next::LookUp(lookup) = next {
             lookups.entry(lookup).or_default().push(one.partition.clone());
         }
         nexts.push(next);
@@ -115,7 +115,7 @@ fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Res
     let offsets = |(next, end): (Next, Result<NextOffset, Error>)| {
         let (next, offset_syncs) = match next {
             Next::At(next, offset_syncs) => (next, offset_syncs),
-            Next::Ask(lookup) => (looked_up.get_mut(&lookup)?.next()?.ok()?, None),
+            Next::LookUp(lookup) => (looked_up.get_mut(&lookup)?.next()?.ok()?, None),
             Next::Unknown => return None,
         };
         Some(Offsets { next, end: end.ok()?, offset_syncs })
@@ -127,14 +127,14 @@ fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Res
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Next {
     At(NextOffset, Option<OffsetSyncs>),
-    Ask(OffsetQuery),
+    LookUp(OffsetQuery),
     Unknown,
 }
 
 /// Where a worker would continue.
 fn next(unreported: &Unreported, query: &LagQuery, stored: Option<CommittedOffset>) -> Next {
     if unreported.is_recreated {
-        return Next::Ask(OffsetQuery::Earliest);
+        return Next::LookUp(OffsetQuery::Earliest);
     }
     let policy = StartPolicy {
         // An unknown start and `Latest` both result in an unknown offset.
@@ -145,10 +145,10 @@ fn next(unreported: &Unreported, query: &LagQuery, stored: Option<CommittedOffse
     };
     match continuation(stored.as_ref(), Some(&*unreported.identity), policy) {
         Ok(Continuation::At(position)) => Next::At(position.next_offset, stored.and_then(|offset| offset.offset_syncs)),
-        Ok(Continuation::Earliest) => Next::Ask(OffsetQuery::Earliest),
-        Ok(Continuation::Time(timestamp_ms)) => Next::Ask(OffsetQuery::Time(timestamp_ms)),
+        Ok(Continuation::Earliest) => Next::LookUp(OffsetQuery::Earliest),
+        Ok(Continuation::Time(timestamp_ms)) => Next::LookUp(OffsetQuery::Time(timestamp_ms)),
         // The partition waits for an operator, but its lag is known: no record of the new topic was copied.
-        Err(Reason::TopicRecreated { side: Side::Source, .. }) => Next::Ask(OffsetQuery::Earliest),
+        Err(Reason::TopicRecreated { side: Side::Source, .. }) => Next::LookUp(OffsetQuery::Earliest),
         Ok(Continuation::Latest) | Err(_) => Next::Unknown,
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct RouteLags {
     pub(super) partitions: BTreeMap<TopicPartition, Lag>,
     /// The partitions that the table does not contain, by topic; `None` if the topics of the source were not listed.
     pub(super) beyond: Option<BTreeMap<TopicName, Lag>>,
-    /// Whether the source did not answer the last time.
+    /// Whether the source did not respond the last time.
     pub(super) silent: bool,
     /// Since when each read has found records that wait.
     pub(super) behind_since: Option<Instant>,
@@ -49,7 +49,7 @@ impl Lags {
     pub fn all_beyond(&self, route: &RouteName) -> (BTreeMap<TopicName, Lag>, Basis) {
         match self.routes.lock().get(route) {
             Some(RouteLags { beyond: Some(topics), .. }) => (topics.clone(), Basis::Current),
-            // When the source last answered, the table contained all topics.
+            // When the source last responded, the table contained all topics.
             Some(RouteLags { silent: true, .. }) => (BTreeMap::new(), Basis::LastKnown),
             _ => (BTreeMap::new(), Basis::Partial),
         }
@@ -69,7 +69,7 @@ impl Lags {
         self.routes.lock().insert(route.clone(), lags);
     }
 
-    /// Marks the results as old, because the source did not answer.
+    /// Marks the results as old, because the source did not respond.
     pub(super) fn set_silent(&self, route: &RouteName) {
         let mut all = self.routes.lock();
         let lags = all.entry(route.clone()).or_default();

@@ -15,7 +15,7 @@ use crate::leader::base::each_route::Incarnation;
 use crate::state::{PartitionRow, Topic};
 use crate::topology::Topology;
 
-/// The questions about one route.
+/// The requests for one route.
 pub(super) struct LagQuery {
     /// The source cluster.
     pub source: ClusterConfig,
@@ -79,8 +79,8 @@ impl LagQuery {
                 owner: Owner { epoch: Epoch(0), session: context.session },
             })
         };
-        let is_reported = |id: &_, slot: &PartitionRow| {
-            let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
+        let is_reported = |id: &_, row: &PartitionRow| {
+            let owner = row.assignment.owner().filter(|(session, _)| !missing.contains(session));
             owner.is_some_and(|owner| context.registry.reports_lag(owner, id))
         };
         let is_recovery = route.recovers.is_some();
@@ -95,16 +95,16 @@ impl LagQuery {
             let ids = topic.facts.map(|facts| facts.ids()).unwrap_or_default();
             let identity = identity(ids.0, ids.1);
             let unreported = state
-                .slots_of(name, topic_name)
-                .filter(|(id, slot)| is_copied(id) && (is_recreated || !is_reported(id, slot)));
-            partitions.extend(unreported.map(|(id, slot)| Unreported {
+                .partitions_of(name, topic_name)
+                .filter(|(id, row)| is_copied(id) && (is_recreated || !is_reported(id, row)));
+            partitions.extend(unreported.map(|(id, row)| Unreported {
                 partition: id.source(),
                 is_recreated,
-                checkpoint_epoch: (!route.switched && !is_recreated).then(|| slot.checkpoint_epoch()),
+                checkpoint_epoch: (!route.switched && !is_recreated).then(|| row.checkpoint_epoch()),
                 identity: identity.clone(),
-                noted: slot.noted_offset.get(),
+                noted: row.noted_offset.get(),
                 start: Some(
-                    state.recovered_cursor(id).map_or(slot.start, |it| StartPosition::Offset(NextOffset(it.from))),
+                    state.recovered_cursor(id).map_or(row.start, |it| StartPosition::Offset(NextOffset(it.from))),
                 ),
             }));
         }

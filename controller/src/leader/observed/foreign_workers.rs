@@ -19,7 +19,7 @@ pub(crate) struct ForeignWorkers(Mutex<BTreeMap<WorkerId, (FleetId, Instant)>>);
 impl ForeignWorkers {
     fn recent(&self, now: Instant) -> MutexGuard<'_, BTreeMap<WorkerId, (FleetId, Instant)>> {
         let mut all = self.0.lock();
-        all.retain(|_, (_, asked)| now.saturating_duration_since(*asked) < FORGOTTEN_AFTER);
+        all.retain(|_, (_, last_attempt)| now.saturating_duration_since(*last_attempt) < FORGOTTEN_AFTER);
         all
     }
 

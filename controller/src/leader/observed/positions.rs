@@ -110,15 +110,15 @@ impl Positions {
     }
 
     /// What this leader has observed, or else the checkpoint of an earlier one.
-    pub fn of(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Reached> {
+    pub fn of(&self, partition: &RoutePartition, row: &PartitionRow) -> Option<Reached> {
         let observed = self.0.lock().get(partition).map(|position| position.reached);
-        let observed = observed.filter(|observed| slot.is_checkpoint_epoch(observed.epoch));
-        let Some(checkpoint) = slot.checkpoint.as_deref() else { return observed };
+        let observed = observed.filter(|observed| row.is_checkpoint_epoch(observed.epoch));
+        let Some(checkpoint) = row.checkpoint.as_deref() else { return observed };
         Some(match observed {
             Some(observed) if observed.source_end.get().is_some() => observed,
             Some(observed) => Reached { source_end: checkpoint.source_end, ..observed },
             None => Reached {
-                epoch: slot.checkpoint_epoch(),
+                epoch: row.checkpoint_epoch(),
                 next_offset: checkpoint.next_offset,
                 source_end: checkpoint.source_end,
                 offset_syncs: checkpoint.offset_syncs.map(Into::into),
@@ -127,8 +127,8 @@ impl Positions {
         })
     }
 
-    pub fn writes(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Writes> {
-        self.0.lock().get(partition).filter(|position| slot.is_checkpoint_epoch(position.reached.epoch))?.writes
+    pub fn writes(&self, partition: &RoutePartition, row: &PartitionRow) -> Option<Writes> {
+        self.0.lock().get(partition).filter(|position| row.is_checkpoint_epoch(position.reached.epoch))?.writes
     }
 
     /// The routes whose workers have found that the target hides sequences.
@@ -140,7 +140,7 @@ impl Positions {
                     let reached = &position.reached;
                     let id = || RoutePartition { route: route.clone(), topic: topic.clone(), partition };
                     reached.offset_syncs.is_some_and(|offset_syncs| offset_syncs.hides_sequences)
-                        && state.slots().get(&id()).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch))
+                        && state.partitions().get(&id()).is_some_and(|row| row.is_checkpoint_epoch(reached.epoch))
                 })
             };
             if topics.iter().any(hides_sequences) {
@@ -156,11 +156,11 @@ impl Positions {
         known.routes.retain(|route, topics| {
             topics.retain(|topic, positions| {
                 // Both are in the order of partitions.
-                let mut slots = state.slots_of(route, topic).peekable();
+                let mut partitions = state.partitions_of(route, topic).peekable();
                 positions.retain(|partition, position| {
-                    while slots.next_if(|(id, _)| id.partition < *partition).is_some() {}
-                    let found = slots.next_if(|(id, _)| id.partition == *partition);
-                    found.is_some_and(|(_, slot)| slot.is_checkpoint_epoch(position.reached.epoch))
+                    while partitions.next_if(|(id, _)| id.partition < *partition).is_some() {}
+                    let found = partitions.next_if(|(id, _)| id.partition == *partition);
+                    found.is_some_and(|(_, row)| row.is_checkpoint_epoch(position.reached.epoch))
                 });
                 !positions.is_empty()
             });

@@ -27,7 +27,10 @@ impl PreviousAssignments {
     /// Remembers the current partitions of a session that shuts down.
     pub fn note(&self, state: &State, session: SessionId, now: Instant) {
         let Some(worker) = state.sessions().get(&session).map(|session| session.worker.clone()) else { return };
-        let own = state.slots().iter().filter(|(_, slot)| slot.life.owner().is_some_and(|(owner, _)| owner == session));
+        let own = state
+            .partitions()
+            .iter()
+            .filter(|(_, row)| row.assignment.owner().is_some_and(|(owner, _)| owner == session));
         let shutdown = Shutdown { at: now, session, partitions: own.map(|(id, _)| id.clone()).collect() };
         self.0.lock().insert(worker, shutdown);
     }

@@ -31,7 +31,7 @@ struct Live {
     /// When the session is lost, unless a message arrives before.
     deadline: Instant,
     /// The time of its last message, or of its entry in the registry.
-    heard: Instant,
+    last_contact: Instant,
     rss_bytes: u64,
     /// What the worker can do; `None` until it has connected.
     abilities: Option<Abilities>,
@@ -109,7 +109,7 @@ impl Registry {
     pub fn liveness(&self, now: Instant) -> BTreeMap<SessionId, Liveness> {
         let look = |live: &Live| Liveness {
             connected: live.link.is_some(),
-            silent_for: now.saturating_duration_since(live.heard),
+            silent_for: now.saturating_duration_since(live.last_contact),
             rss_bytes: live.rss_bytes,
         };
         self.live().iter().map(|(session, live)| (*session, look(live))).collect()
@@ -123,7 +123,7 @@ impl Registry {
         live.abilities = Some(abilities);
         live.has_connected = true;
         let number = live.links;
-        (live.deadline, live.heard, live.held_until) = (deadline, Instant::now(), None);
+        (live.deadline, live.last_contact, live.held_until) = (deadline, Instant::now(), None);
         live.link = Some(Link { number, down, sent: None });
         drop(all);
         self.attached.send_modify(|count| *count += 1);
@@ -160,12 +160,12 @@ impl Registry {
     pub fn renew(&self, session: SessionId, number: u64, deadline: Instant) -> bool {
         let mut all = self.live();
         let Some(live) = all.get_mut(&session).filter(|live| live.has(number)) else { return false };
-        (live.deadline, live.heard) = (deadline, Instant::now());
+        (live.deadline, live.last_contact) = (deadline, Instant::now());
         true
     }
 
-    /// Answers a heartbeat.
-    pub fn answer(&self, session: SessionId, heartbeat: &Heartbeat, renewal: Renewal) {
+    /// Responds to a heartbeat.
+    pub fn respond(&self, session: SessionId, heartbeat: &Heartbeat, renewal: Renewal) {
         if let Some(live) = self.live().get_mut(&session) {
             live.rss_bytes = heartbeat.rss_bytes;
             if let Some(link) = &live.link {
@@ -255,7 +255,8 @@ impl Registry {
 
     /// The sessions that have no connection or were not heard for `missing_after`.
     pub fn missing(&self, now: Instant, missing_after: Duration) -> BTreeSet<SessionId> {
-        let is_missing = |live: &Live| live.link.is_none() || now.saturating_duration_since(live.heard) > missing_after;
+        let is_missing =
+            |live: &Live| live.link.is_none() || now.saturating_duration_since(live.last_contact) > missing_after;
         self.live().iter().filter(|(_, live)| is_missing(live)).map(|(session, _)| *session).collect()
     }
 
@@ -388,8 +389,19 @@ impl Live {
     fn until(deadline: Instant) -> Self {
         let (link, links, held_until, has_connected, was_overdue, reports, rss_bytes) = Default::default();
         let abilities = None;
-        let heard = Instant::now();
-        Self { deadline, heard, rss_bytes, abilities, link, links, held_until, has_connected, was_overdue, reports }
+        let last_contact = Instant::now();
+        Self {
+            deadline,
+            last_contact,
+            rss_bytes,
+            abilities,
+            link,
+            links,
+            held_until,
+            has_connected,
+            was_overdue,
+            reports,
+        }
     }
 
     fn has(&self, number: u64) -> bool {

@@ -1,4 +1,4 @@
-//! What operators are told about purges. Pure.
+//! The conditions that report on purges. Pure.
 
 use std::ops::Range;
 

@@ -36,7 +36,7 @@ impl View {
             if !topic.former_writers.is_empty() {
                 shared.insert(source.clone());
             }
-            let switched = settings.way_back_of.iter().flat_map(|route| state.slots_of(route, &topic.target));
+            let switched = settings.way_back_of.iter().flat_map(|route| state.partitions_of(route, &topic.target));
             originals.extend(switched.filter_map(|(id, _)| Some((id.source(), copied_offsets(state, id, topic)?))));
         }
         Some(Self {
@@ -80,8 +80,8 @@ fn copied_offsets(state: &State, id: &RoutePartition, reverse: &Topic) -> Option
     if !is_same_pair || !state.is_cut_over(id) || settings.may_have_dropped_records() {
         return None;
     }
-    let slot = state.slots().get(id)?;
-    let checkpoint = slot.checkpoint.as_deref()?;
+    let row = state.partitions().get(id)?;
+    let checkpoint = row.checkpoint.as_deref()?;
     let offset_syncs = checkpoint.offset_syncs?;
     let end = checkpoint.copied_until().0;
     Some(if settings.tags_copies {

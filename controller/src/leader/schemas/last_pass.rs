@@ -24,7 +24,7 @@ use crate::state::{Risk, SwitchPlan};
 
 /// How long a failover tries the source's registry, which may have survived its brokers.
 const FAILOVER_PASS_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long any other switch asks the source's registry what the reverse route needs.
+/// How long any other switch queries the source's registry for what the reverse route needs.
 const FAILBACK_TIMEOUT: Duration = Duration::from_secs(10);
 /// After a switch was interrupted for this long, the source may have new schemas.
 const INTERRUPTION_MAX: Duration = Duration::from_secs(15);
@@ -135,7 +135,7 @@ async fn pass(access: &dyn ClusterAccess, setup: &Setup, scope: Scope, previous:
     running.await.map_err(|panicked| Error::new(ErrorKind::Other, panicked))
 }
 
-/// Without `source_timeout`, only the target is asked.
+/// Without `source_timeout`, only the target is queried.
 async fn inspect_failback(
     access: &dyn ClusterAccess,
     setup: &Setup,

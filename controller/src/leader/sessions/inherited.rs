@@ -20,7 +20,7 @@ use crate::leader::base::context::Context;
 pub(super) const COME_WITHIN_MIN: Duration = Duration::from_secs(2);
 /// The decision waits until no session has reconnected for this time, because others may follow.
 const COME_NO_MORE: Duration = Duration::from_millis(500);
-/// Additional waiting time per session. If thousands reconnect at once, some get no answer in time and try again after
+/// Additional waiting time per session. If thousands reconnect at once, some get no response in time and try again after
 /// a second or two.
 const COME_NO_MORE_EACH: Duration = Duration::from_millis(2);
 /// The fraction of sessions that must have reconnected before the others are declared lost. With fewer, this leader is

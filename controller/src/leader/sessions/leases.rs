@@ -170,8 +170,8 @@ pub(super) fn moves_of(context: &Context, session: SessionId, lost: &BTreeSet<Se
 }
 
 fn owned_by(state: &State, session: SessionId) -> BTreeSet<RoutePartition> {
-    let is_its = |slot: &PartitionRow| slot.life.owner().is_some_and(|(owner, _)| owner == session);
-    state.slots().iter().filter(|(_, slot)| is_its(slot)).map(|(id, _)| id.clone()).collect()
+    let is_its = |row: &PartitionRow| row.assignment.owner().is_some_and(|(owner, _)| owner == session);
+    state.partitions().iter().filter(|(_, row)| is_its(row)).map(|(id, _)| id.clone()).collect()
 }
 
 #[cfg(test)]

@@ -190,7 +190,9 @@ async fn during_a_hold_a_restarted_worker_gets_its_partitions_back() {
     link.send(Up::Hello(hello("w0", new))).await.unwrap();
     let own: Vec<_> = held.owners.iter().filter(|(_, (owner, _))| *owner == old).map(|(id, _)| id.clone()).collect();
     held.fleet
-        .until(move |state| own.iter().all(|id| state.slots()[id].life.owner().is_some_and(|(owner, _)| owner == new)))
+        .until(move |state| {
+            own.iter().all(|id| state.partitions()[id].assignment.owner().is_some_and(|(owner, _)| owner == new))
+        })
         .await;
     assert!(held.since.elapsed() < Duration::from_secs(1) && !held.fleet.handle.state().holds().is_empty());
     let others = held.fleet.owners().into_iter().filter(|(id, _)| held.owners[id].0 != old);

@@ -123,7 +123,7 @@ async fn listen(
         match message {
             Up::Hello(_) => {}
             Up::Heartbeat(heartbeat) => {
-                registry.answer(session, &heartbeat, renewal(context, server, session, &heartbeat))
+                registry.respond(session, &heartbeat, renewal(context, server, session, &heartbeat))
             }
             Up::Inventory(mut inventory) => {
                 if registry.is_news(session, &inventory) {
@@ -158,7 +158,7 @@ fn renewal(context: &Context, server: &Server, session: SessionId, heartbeat: &H
 /// Replaces received names by the shared ones of the table. In a large fleet, names are most of an inventory.
 fn share_names(state: &State, running: &mut [Running]) {
     for running in running {
-        if let Some((partition, _)) = state.slots().get_key_value(&running.partition) {
+        if let Some((partition, _)) = state.partitions().get_key_value(&running.partition) {
             running.partition = partition.clone();
         }
     }
@@ -180,7 +180,7 @@ enum Unregistered {
     NotLeader,
     /// The outcome is unknown.
     Unknown(String),
-    /// The answer for the worker.
+    /// The response for the worker.
     Refused(RefusalKind, String),
 }
 

@@ -31,7 +31,7 @@ const FOREIGN_BYTES_MAX: usize = 64 << 20;
 const ORIGINAL_DISTANCE_MAX: i64 = 256;
 /// How many copies are compared. Their fingerprints need about 20 MB.
 const COPIES_MAX: u64 = 1_000_000;
-/// The memory for each slot of a set of fingerprints.
+/// The memory for each entry of a set of fingerprints.
 const FINGERPRINT_BYTES: usize = 10;
 
 pub(super) struct Locator<'a> {

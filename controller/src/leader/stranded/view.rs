@@ -53,7 +53,9 @@ impl View {
                 topics: topics.map(|(topic, _)| topic.clone()).collect(),
             })
         });
-        let unfenced = state.slots_of_route(name).filter(|(_, slot)| slot.life.owner().is_some() || slot.owes_claim());
+        let unfenced = state
+            .partitions_of_route(name)
+            .filter(|(_, partition_row)| partition_row.assignment.owner().is_some() || partition_row.owes_claim());
         Some(Self {
             revision: state.revision(),
             config: state.route_config(name)?,

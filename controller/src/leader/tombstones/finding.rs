@@ -19,7 +19,7 @@ pub struct Finding {
     pub stale_keys: u64,
     /// The topic's `delete.retention.ms`, if tombstones have waited for more than half of it.
     pub waiting: Option<Duration>,
-    /// Whether tombstones may have been missed, and no read has told yet.
+    /// Whether tombstones may have been missed, and no read has checked that yet.
     pub is_unchecked: bool,
     /// Whether a read has not ended yet, so that the other fields may be outdated.
     pub is_pending: bool,

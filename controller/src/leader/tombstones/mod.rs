@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Only positions and time count, so a pause, a lack of workers, an outage and a long lag are the same case. A route
-//! that keeps up and whose trails have no gaps causes no requests.
+//! that keeps up and whose offset syncs have no gaps causes no requests.
 //!
 //! Reads run beside the rounds, in steps with a budget each. A partition that exceeds the budget alone stays unknown.
 

@@ -225,7 +225,8 @@ impl Reads<'_> {
             // Some brokers return no producer ids.
             return producer >= 0 && producer != offset_syncs.producer;
         }
-        // Copies before a trail from offset 0 are those of another route, unless an operator has set the offset back.
+        // If the offset syncs begin at source offset 0, earlier copies are those of another route, unless an operator has
+        // reset the offset.
         // That does not repair stale keys.
         let may_have_earlier_offset_syncs = offset_syncs.first().source > 0 || job.read.request.has_stale_keys;
         if is_computed(producer) && may_have_earlier_offset_syncs && !self.is_mirror {

@@ -61,14 +61,18 @@ impl Route {
             let mut topic = known.unwrap_or_else(|| WatchedTopic::new(facts, row.tombstones.clone()));
             topic.facts = facts;
             topic.noted.clone_from(&row.tombstones);
-            for (id, slot) in state.slots_of(&self.name, name) {
+            for (id, partition_row) in state.partitions_of(&self.name, name) {
                 let from = || {
-                    let noted = slot.checkpoint.as_deref().map(|it| it.next_offset).or(slot.noted_offset.get());
+                    let noted = partition_row
+                        .checkpoint
+                        .as_deref()
+                        .map(|it| it.next_offset)
+                        .or(partition_row.noted_offset.get());
                     found_at.get(&id.partition).copied().unwrap_or(noted).map(|offset| offset.0)
                 };
                 let window = topic.window(id.partition, now, now_ms, from);
-                let Some(reached) = positions.of(id, slot) else { continue };
-                let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
+                let Some(reached) = positions.of(id, partition_row) else { continue };
+                let owner = partition_row.assignment.owner().filter(|(session, _)| !missing.contains(session));
                 let is_current = owner.is_some_and(|owner| self.context.registry.reports_lag(owner, id))
                     || self.inputs.lags.of(id).is_some_and(|lag| lag.current().is_some());
                 let next = reached.next_offset.0;
@@ -88,7 +92,7 @@ impl Route {
         let state = self.context.log.read();
         let copies = RouteCopies::of(&state, &self.name);
         let job = |(id, read): &(RoutePartition, Read)| {
-            let reached = self.inputs.observations.positions.of(id, state.slots().get(id)?)?;
+            let reached = self.inputs.observations.positions.of(id, state.partitions().get(id)?)?;
             let partition = copies.partition(id, reached.next_offset, reached.offset_syncs)?;
             let other_writers = copies.other_writers(&partition.target.topic);
             let settings = &state.routes().get(&self.name)?.settings;

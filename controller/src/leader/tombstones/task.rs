@@ -174,7 +174,7 @@ impl TombstonesTask {
             let _cancel_with_task = cancellation.on_drop();
             let access = pools.access();
             let read = move |clusters: &[Cluster; 2]| {
-                let is_mirror = route.context.config.may_have_rival;
+                let is_mirror = route.context.config.is_mirror;
                 let reads = Reads { access: &*access, clusters, is_mirror, cancellation };
                 let (known, jobs) = route.jobs(&due);
                 reads.run(stage, &jobs).map(|results| BTreeMap::from_iter(known.into_iter().zip(results)))

@@ -26,7 +26,7 @@ const LARGE_STALE_INTERVAL: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
     pub next: i64,
-    /// `None` unless the source has just told it.
+    /// The end offset. `None` unless the source has just returned it.
     pub end: Option<i64>,
     /// `None` with the engine `records`.
     pub gaps: Option<Gaps>,
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn after_an_unknown_time_only_a_trail_without_gaps_saves_the_read() {
+    fn after_an_unknown_time_only_offset_syncs_without_gaps_save_the_read() {
         let now = Instant::now();
         assert_eq!(round(&mut Window::new(Some(100), now), 0, 130, 130, DAY).unwrap().from, 100);
         let mut window = Window::new(Some(100), now);

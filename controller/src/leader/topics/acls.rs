@@ -95,7 +95,7 @@ impl Acls {
         acls
     }
 
-    /// Notes the ACLs that the source has at first, if the target may have withdrawn some. Needs no answer of the target, which may be
+    /// Notes the ACLs that the source has at first, if the target may have withdrawn some. Needs no response of the target, which may be
     /// lost.
     pub fn begin(&mut self, view: &RouteView, source: &Cluster) {
         if !view.settings.options.acls {
@@ -162,7 +162,7 @@ impl Acls {
         let groups = if view.settings.groups.is_some() { source.groups()? } else { &[] };
         let topics: BTreeMap<_, _> = topics.collect();
         let names = Names::new(&view.settings, topics.clone().into_iter(), groups, here.iter().chain(there));
-        let is_way_back = view.settings.way_back_of.is_some() && !has_rebuilt_target(view);
+        let is_reverse = view.settings.way_back_of.is_some() && !has_rebuilt_target(view);
         let others = view.topics.iter().filter(|(name, _)| !topics.contains_key(name)).map(|(_, topic)| &topic.target);
         let new = topics.iter().filter(|(name, _)| !view.originals.is_empty() && !view.originals.contains_key(**name));
         // The applications of switched topics run at the target, and any group can be one of theirs.
@@ -173,7 +173,7 @@ impl Acls {
             groups: names.groups().filter(|_| switched.is_empty()).cloned().collect(),
             other_topics: others.chain(&view.removed_topics).chain(switched).map(ToString::to_string).collect(),
             new_topics: new.map(|(_, target)| target.to_string()).collect(),
-            target_withdraws: is_way_back || view.gets_acls_back,
+            target_withdraws: is_reverse || view.gets_acls_back,
         };
         match scope.target_withdraws {
             true => _ = self.history.withheld.get_or_insert_with(|| here.clone()),
@@ -303,7 +303,7 @@ impl Scope {
     }
 }
 
-/// Whether the target of a way back has none of the topics from before the switch. Then its ACLs were lost, not withdrawn.
+/// Whether the target of a reverse route has none of the topics from before the switch. Then its ACLs were lost, not withdrawn.
 fn has_rebuilt_target(view: &RouteView) -> bool {
     let ids = |(topic, original): (&TopicName, &TopicId)| Some((*original, view.facts(topic)?.target_topic_id));
     let mut ids = view.originals.iter().filter_map(ids).peekable();
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_back_gives_old_acls_to_a_new_topic() {
+    fn a_reverse_route_gives_old_acls_to_a_new_topic() {
         let source = acls(&["app topic *"]);
         let mut history = History { withheld: Some(source.clone()), ..History::default() };
         let scope = Scope { new_topics: ["orders".to_owned()].into(), target_withdraws: true, ..Scope::default() };
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_back_adds_new_acls_and_restores_none() {
+    fn a_reverse_route_adds_new_acls_and_restores_none() {
         let history = &mut History { withheld: Some(acls(&[OLD])), ..History::default() };
         let expected = Steps { add: list(&[APP]), withheld: list(&[OLD]), ..Steps::default() };
         assert_eq!(compare(history, &[APP, OLD], &[], true), expected);

@@ -42,7 +42,7 @@ pub fn is_provisional(stored: &CommittedOffset) -> bool {
 /// refusal is left to the claim, which reports the reason.
 ///
 /// # Errors
-/// If the source does not answer.
+/// If the source does not respond.
 pub(super) fn store(
     view: &RouteView,
     source: &Cluster,
@@ -98,6 +98,6 @@ pub(super) fn store(
 }
 
 /// Keeps only the errors that may pass.
-fn unless_refused<T: Default>(answer: Result<T, Error>) -> Result<T, Error> {
-    answer.or_else(|error| if error.is_retryable() { Err(error) } else { Ok(T::default()) })
+fn unless_refused<T: Default>(response: Result<T, Error>) -> Result<T, Error> {
+    response.or_else(|error| if error.is_retryable() { Err(error) } else { Ok(T::default()) })
 }

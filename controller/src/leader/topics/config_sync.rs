@@ -503,7 +503,7 @@ impl Known {
     }
 
     /// A value that is set on the target and that no source has is an operator's. It stays until the source changes.
-    /// Where that cannot be told, and for the brokers' limit on the size, only a new or changed source widens the topic.
+    /// Where that is unknown, and for the brokers' limit on the size, only a new or changed source widens the topic.
     fn may_widen(&self, key: &str, pair: Comparison<'_>, rules: &Rules<'_>, has_baselines: bool) -> bool {
         let before = self.baseline.copied.get(key).map(String::as_str);
         if before.is_some() && before != pair.source.value(key) {

@@ -297,7 +297,7 @@ impl Missing {
         NewTopic { name: self.name.clone(), partitions: self.partitions, replication_factor, configs }
     }
 
-    /// What operators are told after the topic was created without the settings `left_out`.
+    /// The message for operators after the topic was created without the settings `left_out`.
     fn news(&self, selection: &Selection, left_out: &[String], defaults: &Defaults) -> impl Iterator<Item = String> {
         let Self { name, partitions, .. } = self;
         let left_out = left_out.iter().map(move |key| {
@@ -360,8 +360,8 @@ fn selections<'a>(
 }
 
 /// The outcome for each of `count` items of a request. If the whole request has failed, each item has.
-pub(super) fn each<T: Clone>(answer: Result<Vec<Result<T, Error>>, Error>, count: usize) -> Vec<Result<T, Error>> {
-    answer.unwrap_or_else(|error| vec![Err(error); count])
+pub(super) fn each<T: Clone>(response: Result<Vec<Result<T, Error>>, Error>, count: usize) -> Vec<Result<T, Error>> {
+    response.unwrap_or_else(|error| vec![Err(error); count])
 }
 
 fn create_with_accepted(

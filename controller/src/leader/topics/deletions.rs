@@ -1,9 +1,9 @@
-//! Follows the deletion of source topics, for routes that ask for it.
+//! Follows the deletion of source topics, for routes that enable it.
 //!
 //! ```text
 //! copied ── missing at the source ──> grace period ── over ──> target topic kept or deleted, topic forgotten
 //!    ^                                   │    ^  │
-//!    └── back, paused, or no answer ─────┘    └──┘ the target topic gets records
+//!    └── back, paused, or no response ───┘    └──┘ the target topic gets records
 //! ```
 //!
 //! The grace period is kept in memory. With a new leader or new settings it starts again, so it is never too short.

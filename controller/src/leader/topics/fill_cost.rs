@@ -54,17 +54,17 @@ pub(super) fn rows(
     };
     let here = places(source, Vec::from_iter(topics.keys()).into_iter())?;
     let there = places(target, Vec::from_iter(topics.values()).into_iter())?;
-    let ask = |cluster, places: &[TopicPartition], query| offsets(cluster, places.iter().cloned(), query);
+    let list_offsets = |cluster, places: &[TopicPartition], query| offsets(cluster, places.iter().cloned(), query);
     let first = match view.settings.start {
         StartPosition::Latest if !view.surveyed => OffsetQuery::LastStable,
         StartPosition::Time(time) if !view.surveyed => OffsetQuery::Time(time),
         _ => OffsetQuery::Earliest,
     };
     // The target before the stored offsets, so that a running route seems to be at most a commit ahead.
-    let target_starts = ask(target, &there, OffsetQuery::Earliest)?;
-    let target_ends = ask(target, &there, OffsetQuery::HighWatermark)?;
-    let firsts = ask(source, &here, first)?;
-    let ends = ask(source, &here, OffsetQuery::HighWatermark)?;
+    let target_starts = list_offsets(target, &there, OffsetQuery::Earliest)?;
+    let target_ends = list_offsets(target, &there, OffsetQuery::HighWatermark)?;
+    let firsts = list_offsets(source, &here, first)?;
+    let ends = list_offsets(source, &here, OffsetQuery::HighWatermark)?;
     let stored = BTreeMap::from_iter(source.group_offsets(&view.settings.group)?);
     let mut sums = BTreeMap::<&TopicName, Sums>::new();
     for place in &here {
@@ -114,7 +114,7 @@ impl Sums {
             (count > 0)
                 .then(|| ("fill", format!("{} {what}: about {}", counted(count, "offset"), time(count.div_ceil(rate)))))
         };
-        let mark = |count: u64, what: &str| {
+        let fill_with_markers = |count: u64, what: &str| {
             let bytes = count.saturating_mul(MARKER_BYTES);
             fill(count, &format!("{what}, with markers of {bytes} bytes"), MARKERS_PER_SECOND)
         };
@@ -131,8 +131,8 @@ impl Sums {
         });
         let rows = [
             fill(fillers, "before the first records, with records that are deleted again", FILLERS_PER_SECOND),
-            mark(markers, "before the next records"),
-            mark(if is_compacted { self.rest } else { 0 }, "at most that compaction has removed"),
+            fill_with_markers(markers, "before the next records"),
+            fill_with_markers(if is_compacted { self.rest } else { 0 }, "at most that compaction has removed"),
             ahead.or(displaced).or(compared),
         ];
         rows.into_iter().flatten().collect()

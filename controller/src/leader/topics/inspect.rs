@@ -33,7 +33,7 @@ use super::plan::{Plan, Planner};
 use super::replicas::Replicas;
 use super::shared_target::peers;
 use super::view::RouteView;
-use super::{announcement, notes, rolling, tool_state, way_back};
+use super::{announcement, notes, reverse_start, rolling, tool_state};
 use crate::leader::base::command_log::CommandLog;
 use crate::leader::clusters::{Cluster, Expected};
 use crate::state::command::{Finding, TopicReport};
@@ -46,9 +46,9 @@ const MISSING_NAMED_MAX: usize = 10;
 /// retention, or a source topic of another region. By then, the table has the topic of that route.
 const ADOPTION_DELAY: Duration = Duration::from_secs(2);
 
-/// Inspects one route repeatedly, and remembers what it must not ask or report again.
+/// Inspects one route repeatedly, and remembers what it must not request or report again.
 pub(super) struct Inspector {
-    may_have_rival: bool,
+    is_mirror: bool,
     observer: Observer,
     creator: TopicCreator,
     deletions: Deletions,
@@ -79,16 +79,16 @@ impl Memory {
 }
 
 impl Inspector {
-    pub fn new(may_have_rival: bool, memory: Arc<Mutex<Memory>>, log: Arc<dyn CommandLog>) -> Self {
+    pub fn new(is_mirror: bool, memory: Arc<Mutex<Memory>>, log: Arc<dyn CommandLog>) -> Self {
         let (observer, creator, deletions) = Default::default();
-        let opposite = Opposite::new(may_have_rival.then(|| announcement::session(SessionId::generate())));
+        let opposite = Opposite::new(is_mirror.then(|| announcement::session(SessionId::generate())));
         Self {
-            may_have_rival,
+            is_mirror,
             observer,
             creator,
             deletions,
-            advisor: Advisor::new(may_have_rival),
-            markers: MarkerWatch::new(may_have_rival),
+            advisor: Advisor::new(is_mirror),
+            markers: MarkerWatch::new(is_mirror),
             cuts: CutCache::default(),
             adopting: BTreeMap::new(),
             unattributed: BTreeMap::new(),
@@ -98,7 +98,7 @@ impl Inspector {
         }
     }
 
-    /// What the next inspection will probably ask.
+    /// What the next inspection will probably request.
     pub fn expect(&self, view: &RouteView, [source, target]: &mut [Expected; 2]) {
         let topics = view.topics.iter().filter(|(_, topic)| !topic.leaving);
         source.descriptions.extend(topics.clone().map(|(name, _)| name.clone()));
@@ -124,11 +124,11 @@ impl Inspector {
         self.recognize_created(view, target, &mut observed);
         let left_out = tool_state::remove_observed(view, &mut observed, &self.creator.created);
         inspection.warnings.extend(self.advisor.left_out(view, &left_out));
-        inspection.notes.conditions.extend(left_out.iter().map(|topic| topic.condition(view, self.may_have_rival)));
+        inspection.notes.conditions.extend(left_out.iter().map(|topic| topic.condition(view, self.is_mirror)));
 
         let first = self.observer.first.as_ref();
         let created = &self.creator.created;
-        let planner = Planner { view, observed: &observed, first, created, may_have_rival: self.may_have_rival };
+        let planner = Planner { view, observed: &observed, first, created, is_mirror: self.is_mirror };
         let Plan { mut findings, mut create, grow: too_small, adopted } = planner.plan();
         let has_run = view.surveyed || first.is_some_and(|first| !first.is_fresh);
         inspection.warnings.extend(self.advisor.warnings(view, &observed, has_run, &adopted));
@@ -144,14 +144,14 @@ impl Inspector {
         grow(&view.route, target.admin(), too_small, &mut findings, &mut inspection);
         inspection.awaits_topics |= self.delay_unattributed(view, &mut create);
         // The table of a mirror ends with its leader.
-        if !self.may_have_rival {
+        if !self.is_mirror {
             let reports = tool_state::take_unrecorded(view, &mut create);
             inspection.again |= !reports.is_empty();
             inspection.reports.extend(reports);
         }
         self.creator.create(&view.route, clusters, create, &mut findings, &mut inspection);
 
-        way_back::check(view, clusters, &observed, &mut findings, &mut inspection)?;
+        reverse_start::check(view, clusters, &observed, &mut findings, &mut inspection)?;
         if view.settings.options.keeps_offsets() {
             let sync = &mut self.memory.lock().config_sync;
             self.markers.inspect(view, clusters, &observed, sync, &mut findings, &mut inspection);
@@ -162,7 +162,7 @@ impl Inspector {
         Ok(inspection)
     }
 
-    /// Call it after a failed inspection: time without answers does not count for a grace period.
+    /// Call it after a failed inspection: time without responses does not count for a grace period.
     pub fn restart_grace_periods(&mut self) {
         self.deletions = Deletions::default();
     }
@@ -254,7 +254,7 @@ impl Inspector {
         let is_delayed =
             |topic: &TopicName| self.adopting.get(topic).is_some_and(|since| since.elapsed() < ADOPTION_DELAY);
         let compared = names.iter().filter(|(topic, _)| ids.contains_key(*topic) && !is_delayed(topic));
-        let is_mirror = self.may_have_rival;
+        let is_mirror = self.is_mirror;
         let news = sync.inspect(source, target, compared, view.synced.as_deref(), |topic, name| {
             self.rules(Reporter { view, is_mirror, topic, name }, observed, is_ready(topic))
         });
@@ -334,7 +334,7 @@ impl Inspector {
             let is_new = |topic: &TopicName| view.facts(topic).is_none() && !self.opposite.has_announced(topic);
             announced = announcement::store(view, source, session, findings, is_new)?;
         }
-        // Only answers from after an announcement count.
+        // Only responses from after an announcement count.
         let fresh = (!announced.is_empty()).then(|| target.fresh());
         self.opposite.announced(announced);
         let target = fresh.as_ref().unwrap_or(target);
@@ -384,7 +384,7 @@ impl Inspector {
         }
         match self.opposite.judge(topic, view.sessions.get(topic).copied(), Instant::now()) {
             Verdict::Clear => {}
-            Verdict::Answer => _ = inspection.stop.insert(topic.clone()),
+            Verdict::Respond => _ = inspection.stop.insert(topic.clone()),
             Verdict::Unchecked => inspection.warnings.push(Advisor::unchecked(view, topic)),
             Verdict::Unknown => {
                 inspection.again = true;
@@ -415,7 +415,7 @@ fn mode(view: &RouteView, topic: &TopicName, ids: (TopicId, TopicId), is_ready: 
     }
 }
 
-/// The table learns only after an inspection that a topic was created again, perhaps on a rebuilt cluster.
+/// The table records only after an inspection that a topic was created again, perhaps on a rebuilt cluster.
 fn is_new(view: &RouteView, topic: &TopicName, ids: (TopicId, TopicId)) -> bool {
     view.facts(topic).is_none_or(|facts| facts.ids() != ids)
 }

@@ -119,7 +119,7 @@ fn what_is_paused_removed_or_left_out_leads_nowhere() {
 }
 
 #[test]
-fn a_way_back_gets_a_topic_of_the_opposite_route_by_a_switch_and_not_by_a_pause() {
+fn a_reverse_route_gets_a_topic_of_the_opposite_route_by_a_switch_and_not_by_a_pause() {
     let mut state = table(&[("ab", "a", "b", ".*"), ("ba", "b", "a", ".*")]);
     let settings = RouteSettings { way_back_of: Some(name("ab")), ..state.routes()[&name("ba")].settings.clone() };
     let switch = |source| {

@@ -10,7 +10,7 @@
 //!   inspection creates and grows topics for a limited time, then reports; the next inspection continues.
 //! - A deleted target topic is never created again automatically. A target topic that others created is never grown.
 //! - No record is copied before the settings of both topics are compared, and the target topic is widened.
-//! - The way back of a switch starts after the copies only if its target still has their originals.
+//! - The reverse route of a switch starts after the copies only if its target still has their originals.
 //! - The start of the route applies to the partitions of the first complete inspection, and only if the group had no offset of
 //!   Replisome then. Later partitions start at their earliest record, because `latest` would skip records that arrived before
 //!   the leader saw the partition.
@@ -51,6 +51,7 @@ pub(crate) mod positions;
 pub(crate) mod preview;
 pub(crate) mod replicas;
 mod report;
+mod reverse_start;
 mod rolling;
 pub(crate) mod selection;
 #[cfg(test)]
@@ -62,7 +63,6 @@ mod tool_state;
 #[cfg(test)]
 mod topics_test;
 pub(crate) mod view;
-mod way_back;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -135,7 +135,7 @@ pub(crate) async fn run(
         let restore = || Arc::new(Mutex::new(restore_memory(&state, &route.0)));
         let memory = memories.entry((route.0.clone(), added(&route.0))).or_insert_with(restore).clone();
         let inspector =
-            Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory.clone(), context.log.clone())));
+            Arc::new(Mutex::new(Inspector::new(context.config.is_mirror, memory.clone(), context.log.clone())));
         TopicsTask {
             context: context.clone(),
             pools: pools.clone(),
@@ -283,7 +283,7 @@ impl TopicsTask {
             if begun.elapsed() < REUSE_MAX || earlier.revision == log.read().revision() {
                 return inspector.lock().inspect(&earlier, clusters).map(Some);
             }
-            // The table has changed during a long wait for a thread. The round's answers may be older than the new view.
+            // The table has changed during a long wait for a thread. The round's responses may be older than the new view.
             let view = RouteView::of(&log.read(), &route, incarnation);
             let view = view.filter(|view| (&view.source, &view.target) == (&earlier.source, &earlier.target));
             view.map(|view| inspector.lock().inspect(&view, &clusters.each_ref().map(Cluster::fresh))).transpose()

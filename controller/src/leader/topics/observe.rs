@@ -23,7 +23,7 @@ use crate::leader::observed::first_offsets::TopicOffsets;
 use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent};
 
-/// The answers of both clusters.
+/// The responses of both clusters.
 pub(super) struct Observed {
     pub selected: Selected,
     pub source: BTreeMap<TopicName, Described>,

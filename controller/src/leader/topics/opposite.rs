@@ -35,8 +35,8 @@ use crate::leader::clusters::Cluster;
 /// How long a copier is watched before its topic is copied: it stores offsets once a second.
 const WATCHED: Duration = Duration::from_millis(1500);
 
-/// The same after an announcement: a copier that runs needs an inspection and a claim to answer it.
-const ANSWERED: Duration = Duration::from_secs(6);
+/// The same after an announcement: a copier that runs needs an inspection and a claim to respond to it.
+const AFTER_ANNOUNCEMENT: Duration = Duration::from_secs(6);
 
 /// The same if the other one has only announced, and is newer: it may have missed our announcement, and claims at once then.
 const CLAIMED: Duration = Duration::from_millis(2500);
@@ -77,7 +77,7 @@ pub struct Opposite {
     session: Option<SessionId>,
     /// When each topic was announced.
     announced: BTreeMap<TopicName, Instant>,
-    /// Whether some groups were not read since the last new topic, although they may answer.
+    /// Whether some groups were not read since the last new topic, although they may respond.
     is_incomplete: bool,
 }
 
@@ -87,8 +87,8 @@ struct Copier {
     offsets: BTreeMap<TopicPartition, (NextOffset, Owner)>,
     /// When it was found, or has announced the topic again.
     found: Instant,
-    /// Whether it waits for our answer.
-    asks: bool,
+    /// Whether it waits for our response.
+    awaits_response: bool,
     /// When its offsets were first and last seen to move.
     moved: Option<(Instant, Instant)>,
     conflicts: bool,
@@ -102,7 +102,7 @@ pub enum Verdict {
     /// It can be copied, but not all groups were searched in time.
     Unchecked,
     /// It is copied, and must be claimed again for a copier that has announced it.
-    Answer,
+    Respond,
     /// A copier was just found, and it is not known yet whether it runs.
     Unknown,
     /// It has to wait for the copier with this consumer group.
@@ -181,7 +181,7 @@ impl Opposite {
         Ok(())
     }
 
-    /// Whether a search is due, or the target has a new group. A copier that starts expects its answer soon.
+    /// Whether a search is due, or the target has a new group. A copier that starts expects its response soon.
     pub fn needs_search(&self, target: &Cluster, own: &BTreeSet<String>, now: Instant) -> Result<bool, Error> {
         let is_due = self.search.is_none_or(|(due, _)| now >= due);
         Ok(target
@@ -232,13 +232,14 @@ impl Opposite {
         }
         let mut has_moved = false;
         for (topic, offsets) in found {
-            let asks = offsets.values().any(|(_, owner)| is_announced(*owner));
-            let new = || Copier { offsets: offsets.clone(), found: now, asks, moved: None, conflicts: false };
+            let awaits_response = offsets.values().any(|(_, owner)| is_announced(*owner));
+            let new =
+                || Copier { offsets: offsets.clone(), found: now, awaits_response, moved: None, conflicts: false };
             let copier = self.copiers.entry((topic.clone(), group.to_owned())).or_insert_with(new);
             for (_, (_, owner)) in offsets.iter().filter(|(place, offset)| copier.offsets.get(*place) != Some(*offset))
             {
                 if is_announced(*owner) {
-                    (copier.found, copier.asks) = (now, true);
+                    (copier.found, copier.awaits_response) = (now, true);
                 } else {
                     copier.moved = Some((copier.moved.map_or(now, |(first, _)| first), now));
                 }
@@ -261,8 +262,8 @@ impl Opposite {
             if copier.conflicts_with(session) {
                 return Verdict::Conflict(group.clone());
             }
-            if std::mem::take(&mut copier.asks) && session.is_some() {
-                verdict = Verdict::Answer;
+            if std::mem::take(&mut copier.awaits_response) && session.is_some() {
+                verdict = Verdict::Respond;
             }
             if session.is_none() && now - copier.found < copier.timeout(announced.and(self.session)) {
                 verdict = Verdict::Unknown;
@@ -309,7 +310,7 @@ impl Copier {
         match ours {
             None => WATCHED,
             Some(ours) if self.owners().all(|owner| is_announced(owner) && owner.session > ours) => CLAIMED,
-            Some(_) => ANSWERED,
+            Some(_) => AFTER_ANNOUNCEMENT,
         }
     }
 

@@ -73,7 +73,7 @@ impl Scene {
         match self.opposite.judge(&topic(), session, Instant::now()) {
             Verdict::Clear => "clear",
             Verdict::Unchecked => "unchecked",
-            Verdict::Answer => "answer",
+            Verdict::Respond => "answer",
             Verdict::Unknown => "unknown",
             Verdict::Conflict(group) => {
                 assert_eq!(group, GROUP);

@@ -33,7 +33,7 @@ pub(super) struct Planner<'a> {
     pub first: Option<&'a FirstInspection>,
     /// The target topics that this leader has created.
     pub created: &'a BTreeSet<TopicName>,
-    pub may_have_rival: bool,
+    pub is_mirror: bool,
 }
 
 impl Planner<'_> {
@@ -106,10 +106,10 @@ impl Planner<'_> {
         let known = view.facts(topic);
         let is_same = known.is_some_and(|known| known.ids() == (source_topic_id, target_topic_id));
         let known_partitions = known.map_or(0, |known| known.partitions);
-        // Kafka never shrinks a topic, so an answer with fewer partitions is outdated.
+        // Kafka never shrinks a topic, so a response with fewer partitions is outdated.
         let partitions = if is_same { partitions.max(known_partitions) } else { partitions };
-        // Ignores what a rival has stored since then: one of the two must have the greater epoch for all partitions.
-        let first = if self.may_have_rival { self.first.map(|first| first.epoch) } else { None };
+        // Ignores what another mirror has committed since then: one of the two must have the greater epoch for all partitions.
+        let first = if self.is_mirror { self.first.map(|first| first.epoch) } else { None };
         let new_partitions = (known_partitions..partitions).map(Partition).map(|partition| {
             let stored = observed.stored.get(&TopicPartition::new(topic.clone(), partition));
             let stored_epoch = first.or_else(|| Some(stored?.epoch())).unwrap_or_default();

@@ -17,7 +17,7 @@ use crate::leader::clusters::ClusterAccess;
 use crate::state::State;
 
 /// What the table knows of a route.
-pub(crate) struct Question {
+pub(crate) struct PositionQuery {
     view: RouteView,
     /// The first route incarnation whose committed offsets belong to this route.
     offsets_since: Revision,
@@ -33,7 +33,7 @@ pub(crate) struct Position {
     pub end: Option<NextOffset>,
 }
 
-impl Question {
+impl PositionQuery {
     /// `None` if the route does not exist, is being removed, or is switched.
     pub fn of(state: &State, route: &RouteName) -> Option<Self> {
         let row = state.routes().get(route)?;
@@ -45,7 +45,7 @@ impl Question {
     }
 
     /// The positions of all source partitions that the route copies or will copy.
-    pub fn ask(&self, access: &dyn ClusterAccess, source: &dyn ClusterAdmin) -> Result<Vec<Position>, Error> {
+    pub fn run(&self, access: &dyn ClusterAccess, source: &dyn ClusterAdmin) -> Result<Vec<Position>, Error> {
         let view = &self.view;
         let mut offsets = GroupStore::new(access.offset_store(&view.source)?, &view.settings.group);
         let listing = source.topics()?;
@@ -131,7 +131,7 @@ mod tests {
     async fn a_foreign_offset_counts_as_copied_only_if_the_route_accepts_it() {
         for accept_foreign_offsets in [false, true] {
             let fleet = lead(clusters(&[]), RouteSettings { accept_foreign_offsets, ..settings() }).await;
-            let query = Question::of(&fleet.handle.state(), &route()).unwrap();
+            let query = PositionQuery::of(&fleet.handle.state(), &route()).unwrap();
             let own = query.identity(&topic("new"));
             let committers = [
                 CommittedBy::Us(own.clone()),
@@ -152,7 +152,7 @@ mod tests {
 
             let clients = FakeClients::new([(query.source().name, fleet.source.clone())]);
             let admin = ClusterAccess::admin(&clients, &query.source()).unwrap();
-            let positions = query.ask(&clients, &*admin).unwrap();
+            let positions = query.run(&clients, &*admin).unwrap();
 
             let next_offsets: Vec<_> = positions.iter().map(|position| position.next.map(|next| next.0)).collect();
             let foreign = accept_foreign_offsets.then_some(1);

@@ -85,12 +85,12 @@ pub(super) async fn propose_all(context: &Context, commands: &[Command]) -> Resu
 
 /// Releases the partitions of these topics. The topics wait, so their partitions are not granted again.
 fn releases(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Vec<Move> {
-    let release = |(partition, slot): (&RoutePartition, &PartitionRow)| {
-        let AssignmentState::Assigned { session: from, .. } = slot.life else { return None };
+    let release = |(partition, row): (&RoutePartition, &PartitionRow)| {
+        let AssignmentState::Assigned { session: from, .. } = row.assignment else { return None };
         let step = Step::Release { from };
-        Some(Move { partition: partition.clone(), planned_on: slot.epoch, step, cause: Cause::Paused })
+        Some(Move { partition: partition.clone(), planned_on: row.epoch, step, cause: Cause::Paused })
     };
-    topics.iter().flat_map(|topic| state.slots_of(route, topic)).filter_map(release).collect()
+    topics.iter().flat_map(|topic| state.partitions_of(route, topic)).filter_map(release).collect()
 }
 
 /// The size of a report in an entry of the log.

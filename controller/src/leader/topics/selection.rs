@@ -104,7 +104,7 @@ pub(super) fn describe_with_permissions<'a>(
     Ok(describe_with(names.cloned().collect(), describe, || admin.topics())?.0)
 }
 
-/// Like `describe`, with the answers of a round.
+/// Like `describe`, with the responses of a round.
 pub(super) fn describe_shared<'a>(
     cluster: &Cluster,
     names: impl Iterator<Item = &'a TopicName>,

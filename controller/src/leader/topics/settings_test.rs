@@ -53,7 +53,7 @@ impl Site {
         let site = start((source, target), into_all("long")).await;
         let add = Command::AddRoute { route: "second".parse().unwrap(), settings: into_all("short") };
         site.fleet.handle.propose("test", add).await.unwrap();
-        site.fleet.until(|state| state.slots().len() == 2).await;
+        site.fleet.until(|state| state.partitions().len() == 2).await;
         site
     }
 
@@ -221,7 +221,7 @@ async fn each_gap_of_many_topics_is_found_and_outlasts_an_outage() {
         target.create_topic(&name, 1);
     }
     let site = Site::start((source, target), settings()).await;
-    site.fleet.until(|state| state.slots().len() == 600).await;
+    site.fleet.until(|state| state.partitions().len() == 600).await;
     for number in 0..600 {
         site.fleet.target.set_config(&format!("t{number}"), "message.timestamp.type", "LogAppendTime");
     }
@@ -282,7 +282,7 @@ async fn a_change_right_after_the_creation_follows_before_the_first_copy() {
     site.fleet.source.set_config("t", "retention.ms", "1");
     site.until_created("t").await;
     site.fleet.source.set_config("t", "retention.ms", "2");
-    site.fleet.until(|state| state.slots().len() == 1).await;
+    site.fleet.until(|state| state.partitions().len() == 1).await;
     assert_eq!(site.at_target("t", "retention.ms"), "2");
 }
 
@@ -298,6 +298,6 @@ async fn a_state_topic_that_the_previous_leader_has_created_is_copied_unless_a_t
         let site = site.elect().await;
         sleep(ROUNDS).await;
         let expected = usize::from(!is_used);
-        site.fleet.until(|state| state.topics().len() == expected && state.slots().len() == expected).await;
+        site.fleet.until(|state| state.topics().len() == expected && state.partitions().len() == expected).await;
     }
 }

@@ -241,7 +241,9 @@ async fn an_added_topic_is_copied_at_once_and_a_removed_one_stays_away() {
         Command::AddTopic { route: route(), topic: secret.clone(), target: secret.clone(), start: None },
     );
     fleet.handle.propose("test", add).await.unwrap();
-    fleet.until(|state| state.slots().get(&id("secret", 0)).is_some_and(|slot| slot.life.owner().is_some())).await;
+    fleet
+        .until(|state| state.partitions().get(&id("secret", 0)).is_some_and(|row| row.assignment.owner().is_some()))
+        .await;
     assert!(added.elapsed() < Duration::from_secs(1), "{:?}", added.elapsed());
     fleet.handle.propose("test", Command::RemoveTopic { route: route(), topic: topic("a") }).await.unwrap();
     fleet.until(|state| state.topics().len() == 1).await;
@@ -305,7 +307,7 @@ async fn a_topic_for_which_a_pattern_needs_too_many_steps_waits_with_the_pattern
 async fn a_copy_from_the_target_does_not_return_before_the_opposite_route_exists() {
     let there = RouteSettings { rename: Some("source.{topic}".to_owned()), ..settings() };
     let fleet = lead(clusters(&[("orders", 1), ("target.orders", 1)]), there.clone()).await;
-    fleet.until(|state| state.slots().len() == 1).await;
+    fleet.until(|state| state.partitions().len() == 1).await;
     assert!(reason_of(&fleet, "target.orders").contains("a copy from cluster target"));
 
     let rename = Some("target.{topic}".to_owned());
@@ -337,7 +339,7 @@ async fn a_mirror_announces_a_topic_where_it_starts_before_a_worker_gets_it() {
     let (source, target) = clusters(&[("a", 1)]);
     source.append_text("a", 0, "k", "old", 1);
     let fleet = lead_mirror((source, target), settings()).await;
-    fleet.until(|state| state.slots().len() == 1).await;
+    fleet.until(|state| state.partitions().len() == 1).await;
     let GroupOffset { next_offset, metadata, .. } = fleet.source.group_offset(GROUP, "a", 0).unwrap();
     let owner = CommittedOffset::parse(next_offset, None, &metadata).owner().unwrap();
     assert_eq!((next_offset, owner.epoch, is_announced(owner)), (NextOffset(1), Epoch(0), true));
@@ -346,7 +348,7 @@ async fn a_mirror_announces_a_topic_where_it_starts_before_a_worker_gets_it() {
     drop(fleet);
     clusters.0.append_text("a", 0, "k", "new", 1);
     let fleet = lead_mirror(clusters, settings()).await;
-    fleet.until(|state| state.slots().len() == 1).await;
+    fleet.until(|state| state.partitions().len() == 1).await;
     let announced = fleet.source.group_offset(GROUP, "a", 0).unwrap().next_offset;
     assert_eq!(announced, NextOffset(2), "a mirror that has claimed nothing starts at the latest record again");
 }
@@ -357,7 +359,7 @@ async fn topics_that_are_deleted_together_have_their_own_grace_periods() {
     deleting.options.on_delete = OnDelete::Delete;
     deleting.options.on_delete_after = Duration::from_secs(60);
     let fleet = lead(clusters(&[("a", 3), ("b", 2), ("c", 1), ("d", 1)]), deleting).await;
-    fleet.until(|state| state.slots().len() == 7).await;
+    fleet.until(|state| state.partitions().len() == 7).await;
     for name in ["a", "b", "c"] {
         fleet.source.delete_topic(name);
     }

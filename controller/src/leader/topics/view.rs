@@ -59,7 +59,7 @@ pub(crate) struct RouteView {
     pub competes_for_targets: bool,
     /// Where topics come from, if a route renames topics.
     pub origins: Origins,
-    /// For the way back of a switch: by source topic, the id of the topic from which the switched route has copied it.
+    /// For the reverse route of a switch: by source topic, the id of the topic from which the switched route has copied it.
     pub originals: BTreeMap<TopicName, TopicId>,
     /// For the later of two routes that a switch connects: what the earlier one knew of the originals.
     pub synced_before_switch: Option<Arc<Synced>>,
@@ -115,8 +115,8 @@ impl RouteView {
             target: cluster(&route.settings.target)?,
             topics: topics.into_iter().map(|(name, topic)| (name.clone(), topic.clone())).collect(),
             sessions: state
-                .slots_of_route(name)
-                .filter_map(|(id, slot)| Some((id.topic.clone(), slot.life.owner()?.0)))
+                .partitions_of_route(name)
+                .filter_map(|(id, partition_row)| Some((id.topic.clone(), partition_row.assignment.owner()?.0)))
                 .collect(),
             groups_at_target: topology
                 .routes_from(&route.settings.target)
@@ -138,7 +138,7 @@ impl RouteView {
             },
             has_outlived_original: route.has_outlived_original,
             late_starts: state
-                .slots_of_route(name)
+                .partitions_of_route(name)
                 .filter(|(_, row)| row.start != StartPosition::Earliest)
                 .map(|(id, row)| (TopicPartition::new(id.topic.clone(), id.partition), row.start))
                 .collect(),
@@ -197,14 +197,14 @@ impl RouteView {
     pub fn pending_topics(state: &State, route: &RouteName) -> PendingTopics {
         let pending = |(name, topic): (&TopicName, &Topic)| {
             let is_unseen = topic.facts.is_none() && topic.waiting.is_none();
-            let accepting = topic.accepting.as_ref().map(|accepting| accepting.asked);
+            let accepting = topic.accepting.as_ref().map(|accepting| accepting.requested);
             (!topic.leaving && !topic.switched && (is_unseen || accepting.is_some())).then(|| (name.clone(), accepting))
         };
         state.topics_of(route).filter_map(pending).collect()
     }
 }
 
-/// By source topic of a way back: the id of the topic from which the switched or rolling route has copied it. Empty if
+/// By source topic of a reverse route: the id of the topic from which the switched or rolling route has copied it. Empty if
 /// that route is gone.
 pub(crate) fn originals(state: &State, settings: &RouteSettings) -> BTreeMap<TopicName, TopicId> {
     let opposite = settings.way_back_of.iter().filter_map(|name| state.routes().get_key_value(name));

@@ -164,7 +164,7 @@ impl<'a> FirstUnread<'a> {
         let outgoing = outgoing?;
         let start = self.start(self.other);
         // The group needs nothing before this offset, apart from the unread records that are searched now.
-        let passed = self.request.floor.unwrap_or(0).max(self.settled_until(self.other));
+        let passed = self.request.other_offset.unwrap_or(0).max(self.settled_until(self.other));
         let passed = passed.min(self.end(self.other).unwrap_or(passed));
         let mut offset = outgoing.iter().chain(&incoming).map(|point| point.offset).fold(passed.max(start), i64::max);
         if let Some((flow, point)) = self.outgoing.zip(outgoing) {
@@ -309,7 +309,7 @@ impl<'a> FirstUnread<'a> {
             return None;
         }
         let first_copy = if flow.hides_sequences { flow.first.target } else { self.first_copy_since_switch(flow) };
-        Some(first_copy.max(self.request.floor.unwrap_or(0)))
+        Some(first_copy.max(self.request.other_offset.unwrap_or(0)))
     }
 
     fn ignores_foreign(&self) -> bool {
@@ -364,7 +364,7 @@ impl<'a> FirstUnread<'a> {
     /// Whether the other cluster denies Read, and the offset syncs do not explain these offsets.
     fn has_unreadable(&mut self, offsets: Range<i64>) -> Result<bool, Unknown> {
         let Some(unknown) = self.log(self.other).first_unknown(Kind::Original, offsets) else { return Ok(false) };
-        // A new leader has fetched nothing before the floor.
+        // A new leader has fetched nothing before `other_offset`.
         let must_try = self.request.is_thorough && self.log(self.other).access == ReadAccess::Untried;
         if must_try {
             or_if_denied(self.first(self.other, Kind::Original, unknown..unknown + 1), None)?;

@@ -135,8 +135,8 @@ impl Flows {
         topic.own.leads_back = !leads_back;
         topic.opposite = Some(TopicFlow { leads_back, ..flow });
         topic.is_two_way = route.settings.tags_copies && opposite.settings.tags_copies;
-        let slots = state.slots_of(&other.route, &other.source.topic);
-        let filters = slots.filter_map(|(id, _)| Some((id.source(), state.batch_filter(id, row)?)));
+        let partitions = state.partitions_of(&other.route, &other.source.topic);
+        let filters = partitions.filter_map(|(id, _)| Some((id.source(), state.batch_filter(id, row)?)));
         self.filters[Side::Target as usize].extend(filters);
     }
 
@@ -245,7 +245,7 @@ impl TopicFlow {
         let source_topic_id = row.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id);
         flow.add_stranded(route, topic, source_topic_id);
         if let Some(first_rolling) = state.first_rolling(name, row) {
-            for (id, _) in state.slots_of(name, topic) {
+            for (id, _) in state.partitions_of(name, topic) {
                 let start = first_rolling.partition(id.partition.0 as usize, source_topic_id).target.start_offset;
                 let end = row.copied_back_until.get(&id.partition).copied().unwrap_or(start);
                 flow.copied_back.insert(id.partition, start..end);
@@ -253,8 +253,10 @@ impl TopicFlow {
         }
         if flow.has_ended && route.settings.engine == Engine::Batches {
             flow.rules = rules_of(&route.settings.options, topic).unwrap_or_default();
-            for (id, slot) in state.slots_of(name, topic) {
-                if let Some(checkpoint) = slot.checkpoint.as_deref().filter(|known| known.offset_syncs.is_some()) {
+            for (id, partition_row) in state.partitions_of(name, topic) {
+                if let Some(checkpoint) =
+                    partition_row.checkpoint.as_deref().filter(|known| known.offset_syncs.is_some())
+                {
                     flow.checkpoints.insert(id.partition, *checkpoint);
                 } else {
                     flow.stranded.entry(id.partition).or_default().untracked_until = i64::MAX;

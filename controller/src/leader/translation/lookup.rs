@@ -274,7 +274,7 @@ impl Lookup {
             source: source.clone(),
             home: Side::Source,
             offset: *offset,
-            floor: None,
+            other_offset: None,
             passes_foreign_records: false,
             is_shared: false,
             is_thorough: true,

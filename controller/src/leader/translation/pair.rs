@@ -58,7 +58,7 @@ pub(crate) struct Request {
     pub offset: i64,
     /// The group's offset at the other cluster, if the route or the group's own consumers have committed it. Records of
     /// other producers before it count as read. The result is lower only for an unread record that a route copies.
-    pub floor: Option<i64>,
+    pub other_offset: Option<i64>,
     /// Whether the result may skip records of other producers: an operator has accepted that, or another route syncs the
     /// group.
     pub passes_foreign_records: bool,

@@ -337,7 +337,7 @@ fn request(home: Side, offset: i64) -> Request {
         source: partition(),
         home,
         offset,
-        floor: None,
+        other_offset: None,
         passes_foreign_records: false,
         is_shared: false,
         is_thorough: false,
@@ -442,7 +442,7 @@ fn a_group_is_held_before_records_of_another_producer_until_it_may_pass_them() {
     let requests = [
         request(WEST, 1_010),
         at_end.clone(),
-        Request { floor: Some(20), ..at_end.clone() },
+        Request { other_offset: Some(20), ..at_end.clone() },
         Request { passes_foreign_records: true, ..at_end.clone() },
     ];
     let found =
@@ -450,7 +450,7 @@ fn a_group_is_held_before_records_of_another_producer_until_it_may_pass_them() {
     assert_eq!(found, [(10, false, 0), (10, true, 10), (30, false, 0), (30, false, 0)]);
     assert_eq!(world.translate(EAST, 5).missing, 10, "west lacks them");
     world.begin(WEST, 1_020);
-    assert!(world.sync(&[Request { floor: Some(10), ..at_end }])[0].is_held, "with a new producer id");
+    assert!(world.sync(&[Request { other_offset: Some(10), ..at_end }])[0].is_held, "with a new producer id");
     assert!(world.translate(WEST, 1_020).is_held, "and without an offset at the target");
 }
 
@@ -627,7 +627,7 @@ fn a_move_learns_why_foreign_records_can_have_been_passed() {
     world.write(EAST, "key", 3);
     world.write_and_copy(WEST, 10);
     world.cluster(EAST).set_denied("t", true, false);
-    let moving = [Request { floor: Some(23), is_thorough: true, ..request(WEST, 1_020) }];
+    let moving = [Request { other_offset: Some(23), is_thorough: true, ..request(WEST, 1_020) }];
     assert_eq!(world.sync(&moving)[0].skip_reason, Some(SkipReason::ReadDenied));
     world.topic().other_routes = OtherRoutes::Records;
     assert_eq!(world.sync(&moving)[0].skip_reason, Some(SkipReason::SeveralRoutes));

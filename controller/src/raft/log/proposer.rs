@@ -32,7 +32,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 struct Proposal {
     envelope: Envelope,
     bytes: usize,
-    answer: oneshot::Sender<Result<Outcome, ProposeError>>,
+    reply: oneshot::Sender<Result<Outcome, ProposeError>>,
 }
 
 /// The log as the leader uses it.
@@ -70,13 +70,13 @@ impl RaftLog {
         if bytes > COMMAND_BYTES_MAX {
             return Err(Rejection::TooLarge { bytes, bytes_max: COMMAND_BYTES_MAX }.into());
         }
-        let (answer, outcome) = oneshot::channel();
+        let (reply, outcome) = oneshot::channel();
         let proposed = async {
             // Both fail only after the task has ended. It never proposed what it did not receive.
-            self.queue.send(Proposal { envelope, bytes, answer }).await.map_err(|_| ProposeError::NotLeader)?;
+            self.queue.send(Proposal { envelope, bytes, reply }).await.map_err(|_| ProposeError::NotLeader)?;
             outcome.await.map_err(|_| ProposeError::Unknown("the log has stopped".into()))?
         };
-        timeout(TIMEOUT, proposed).await.unwrap_or_else(|_| Err(no_answer()))
+        timeout(TIMEOUT, proposed).await.unwrap_or_else(|_| Err(no_response()))
     }
 }
 
@@ -85,7 +85,7 @@ fn unknown(error: &impl ToString) -> ProposeError {
 }
 
 /// The error for a change that was not committed in time. It may still be committed later.
-pub(crate) fn no_answer() -> ProposeError {
+pub(crate) fn no_response() -> ProposeError {
     ProposeError::Unknown(format!("not committed within {} s", TIMEOUT.as_secs()))
 }
 
@@ -139,7 +139,7 @@ async fn propose_all(raft: Raft, mut proposals: mpsc::Receiver<Proposal>, writte
             }
         }
         // The callers have given up, so these commands can be dropped.
-        gathered.retain(|proposal| !proposal.answer.is_closed());
+        gathered.retain(|proposal| !proposal.reply.is_closed());
         if !gathered.is_empty() {
             commit(&raft, gathered, &written_term).await;
         }
@@ -147,18 +147,18 @@ async fn propose_all(raft: Raft, mut proposals: mpsc::Receiver<Proposal>, writte
 }
 
 async fn commit(raft: &Raft, gathered: Vec<Proposal>, written_term: &AtomicU64) {
-    let (envelopes, answers): (Vec<_>, Vec<_>) =
-        gathered.into_iter().map(|proposal| (proposal.envelope, proposal.answer)).unzip();
+    let (envelopes, replies): (Vec<_>, Vec<_>) =
+        gathered.into_iter().map(|proposal| (proposal.envelope, proposal.reply)).unzip();
     match write(raft, envelopes, written_term).await {
         Ok(outcomes) => {
-            for (answer, outcome) in answers.into_iter().zip(outcomes) {
+            for (reply, outcome) in replies.into_iter().zip(outcomes) {
                 // The caller may have given up.
-                let _ = answer.send(outcome.map_err(Into::into));
+                let _ = reply.send(outcome.map_err(Into::into));
             }
         }
         Err(error) => {
-            for answer in answers {
-                let _ = answer.send(Err(error.clone()));
+            for reply in replies {
+                let _ = reply.send(Err(error.clone()));
             }
         }
     }
@@ -177,7 +177,7 @@ async fn write(
             return Ok(written.data);
         }
         Ok(Err(error)) => error,
-        Err(_) => return Err(no_answer()),
+        Err(_) => return Err(no_response()),
     };
     // After the entry was appended to the log, another leader that has it may still commit it.
     let never_logged = !logged.load(Ordering::Acquire);

@@ -47,9 +47,9 @@ impl Table {
                 false => state.apply(revision, envelope),
             }
         };
-        let answers = envelopes.into_iter().map(apply).collect();
+        let results = envelopes.into_iter().map(apply).collect();
         self.announce(&state, is_news);
-        answers
+        results
     }
 
     /// Sets the id of a new fleet.

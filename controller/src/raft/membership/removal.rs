@@ -7,10 +7,11 @@ use crate::raft::types::{EffectiveMembership, LogId};
 
 /// Whether the asker was removed: the `committed` membership does not contain its store, and the asker knows no later
 /// membership. A removed store is never added again, so no later membership can contain it.
-pub(crate) fn is_removed(asker: &ProbeRequest, committed: &EffectiveMembership) -> bool {
-    let Some(LogPosition { term, leader, index }) = asker.membership else { return false };
+pub(crate) fn is_removed(request: &ProbeRequest, committed: &EffectiveMembership) -> bool {
+    let Some(LogPosition { term, leader, index }) = request.membership else { return false };
     let known = LogId { leader_id: CommittedLeaderId::new(term, leader), index };
-    Some(known) <= *committed.log_id() && committed.membership().nodes().all(|(_, member)| member.store != asker.store)
+    Some(known) <= *committed.log_id()
+        && committed.membership().nodes().all(|(_, member)| member.store != request.store)
 }
 
 #[cfg(test)]
@@ -29,7 +30,7 @@ mod tests {
         EffectiveMembership::new(Some(log_id), openraft::Membership::new(vec![nodes.keys().copied().collect()], nodes))
     }
 
-    fn asker(store: &str, membership: Option<(u64, u64)>) -> ProbeRequest {
+    fn request(store: &str, membership: Option<(u64, u64)>) -> ProbeRequest {
         let membership = membership.map(|(term, index)| LogPosition { term, leader: 1, index });
         ProbeRequest { store: store.into(), membership }
     }
@@ -37,14 +38,17 @@ mod tests {
     #[test]
     fn a_node_is_removed_only_by_a_newer_membership_without_its_store() {
         let now = membership(10, &["a", "b"]);
-        assert!(is_removed(&asker("c", Some((3, 9))), &now));
-        assert!(is_removed(&asker("c", Some((3, 10))), &now), "a leader that removed itself");
-        assert!(is_removed(&asker("c", Some((2, 30))), &now), "a later index from an earlier term was never committed");
-        assert!(!is_removed(&asker("b", Some((3, 9))), &now), "it is a member");
-        assert!(!is_removed(&asker("c", Some((3, 11))), &now), "it knows a later membership");
-        assert!(!is_removed(&asker("c", None), &now), "it has no log yet");
+        assert!(is_removed(&request("c", Some((3, 9))), &now));
+        assert!(is_removed(&request("c", Some((3, 10))), &now), "a leader that removed itself");
         assert!(
-            !is_removed(&asker("c", Some((3, 9))), &EffectiveMembership::default()),
+            is_removed(&request("c", Some((2, 30))), &now),
+            "a later index from an earlier term was never committed"
+        );
+        assert!(!is_removed(&request("b", Some((3, 9))), &now), "it is a member");
+        assert!(!is_removed(&request("c", Some((3, 11))), &now), "it knows a later membership");
+        assert!(!is_removed(&request("c", None), &now), "it has no log yet");
+        assert!(
+            !is_removed(&request("c", Some((3, 9))), &EffectiveMembership::default()),
             "the asked member knows no membership"
         );
     }

@@ -1,4 +1,4 @@
-//! Decides the next step to add a controller to the fleet or to remove it. Pure: takes the membership and the answers
+//! Decides the next step to add a controller to the fleet or to remove it. Pure: takes the membership and the responses
 //! of controllers, returns the next step.
 //!
 //! ```text
@@ -37,8 +37,8 @@ pub enum MemberStep {
 #[error("{0}")]
 pub struct Refused(pub String);
 
-/// The answer of a controller, or why there is none.
-pub(crate) type Answer = Result<ProbeReply, String>;
+/// The response of a controller, or why there is none.
+pub(crate) type ProbeResult = Result<ProbeReply, String>;
 
 /// The membership.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -63,13 +63,13 @@ impl From<&EffectiveMembership> for Members {
 }
 
 impl Members {
-    /// The next step to make controller `id` a voter; `None` if it is one. `answer` is from the controller at
+    /// The next step to make controller `id` a voter; `None` if it is one. `response` is from the controller at
     /// `address`, and `format` is the newest one in the fleet's data.
     pub fn next_to_add(
         &self,
         id: u64,
         address: &str,
-        answer: &Answer,
+        response: &ProbeResult,
         format: u8,
     ) -> Result<Option<MemberStep>, Refused> {
         if self.is_unsettled {
@@ -96,7 +96,7 @@ impl Members {
                 "controller {other} is at {address}: correct the address, or remove controller {other} first"
             ));
         }
-        let reply = match answer {
+        let reply = match response {
             Ok(reply) => reply,
             Err(why) => {
                 return refused(format!(
@@ -118,8 +118,12 @@ impl Members {
         is_learner && !self.is_unsettled && self.voters.len() < MEMBERS_MAX
     }
 
-    /// The next step to remove controller `id`; `None` if it is not a member. `answers` contains all members.
-    pub fn next_to_remove(&self, id: u64, answers: &BTreeMap<u64, Answer>) -> Result<Option<MemberStep>, Refused> {
+    /// The next step to remove controller `id`; `None` if it is not a member. `responses` contains all members.
+    pub fn next_to_remove(
+        &self,
+        id: u64,
+        responses: &BTreeMap<u64, ProbeResult>,
+    ) -> Result<Option<MemberStep>, Refused> {
         if self.is_unsettled {
             return Ok(Some(MemberStep::Settle(self.voters.clone())));
         }
@@ -137,7 +141,7 @@ impl Members {
             )));
         }
         let missing: Vec<String> =
-            rest.iter().filter(|voter| !self.is_there(**voter, answers)).map(|voter| self.named(*voter)).collect();
+            rest.iter().filter(|voter| !self.is_there(**voter, responses)).map(|voter| self.named(*voter)).collect();
         let there = rest.len() - missing.len();
         let majority = rest.len() / 2 + 1;
         if there < majority {
@@ -151,9 +155,9 @@ impl Members {
         Ok(Some(MemberStep::Demote(id)))
     }
 
-    fn is_there(&self, id: u64, answers: &BTreeMap<u64, Answer>) -> bool {
+    fn is_there(&self, id: u64, responses: &BTreeMap<u64, ProbeResult>) -> bool {
         let is_it = |reply: &ProbeReply| reply.node == id && reply.store == self.nodes[&id].store;
-        answers.get(&id).is_some_and(|answer| answer.as_ref().is_ok_and(is_it))
+        responses.get(&id).is_some_and(|response| response.as_ref().is_ok_and(is_it))
     }
 
     fn named(&self, id: u64) -> String {
@@ -166,7 +170,7 @@ pub(crate) fn newest_format(reply: &ProbeReply) -> u32 {
     reply.newest_format.max(reply.format)
 }
 
-/// Checks whether the controller that answered can become controller `id`.
+/// Checks whether the controller that responded can become controller `id`.
 fn check_newcomer(
     id: u64,
     address: &str,
@@ -243,7 +247,7 @@ mod tests {
         assert_eq!(add(&members(&[1], &[])), Ok(Some(MemberStep::Admit(2, member(2)))));
         let learns = members(&[1], &[2]);
         assert_eq!(learns.next_to_add(2, "host:2", &Ok(reply(2)), 7), Ok(Some(MemberStep::Promote(2))));
-        // A voter is a member, whether it answers or not.
+        // A voter is a member, whether it responds or not.
         assert_eq!(members(&[1, 2], &[]).next_to_add(2, "host:2", &Err("refused".into()), 7), Ok(None));
     }
 
@@ -271,19 +275,19 @@ mod tests {
     #[test]
     fn a_voter_leaves_as_a_learner_and_only_if_the_others_can_decide() {
         let three = members(&[1, 2, 3], &[]);
-        let answers = |there: &[u64]| {
+        let responses = |there: &[u64]| {
             (1..=3).map(|id| (id, there.contains(&id).then(|| reply(id)).ok_or("silent".into()))).collect()
         };
-        assert_eq!(three.next_to_remove(3, &answers(&[1, 2, 3])), Ok(Some(MemberStep::Demote(3))));
-        assert_eq!(three.next_to_remove(3, &answers(&[1, 2])), Ok(Some(MemberStep::Demote(3))), "a dead one");
+        assert_eq!(three.next_to_remove(3, &responses(&[1, 2, 3])), Ok(Some(MemberStep::Demote(3))));
+        assert_eq!(three.next_to_remove(3, &responses(&[1, 2])), Ok(Some(MemberStep::Demote(3))), "a dead one");
         refused(
-            three.next_to_remove(3, &answers(&[1, 3])),
+            three.next_to_remove(3, &responses(&[1, 3])),
             &["2 of the other 2", "only 1 can", "start controller 2 (host:2)"],
         );
-        let mut wiped = answers(&[1, 2, 3]);
+        let mut wiped = responses(&[1, 2, 3]);
         wiped.insert(2, Ok(ProbeReply { store: "other".into(), ..empty(2) }));
         refused(three.next_to_remove(3, &wiped), &["start controller 2"]);
-        refused(members(&[1], &[2]).next_to_remove(1, &answers(&[1, 2])), &["the only one with a vote"]);
+        refused(members(&[1], &[2]).next_to_remove(1, &responses(&[1, 2])), &["the only one with a vote"]);
 
         assert_eq!(members(&[1, 2], &[3]).next_to_remove(3, &BTreeMap::new()), Ok(Some(MemberStep::Dismiss(3))));
         assert_eq!(members(&[1, 2], &[]).next_to_remove(3, &BTreeMap::new()), Ok(None));

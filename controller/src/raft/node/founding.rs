@@ -1,4 +1,4 @@
-//! Creates the fleet, once: the initial member with the lowest id does it when all initial members have answered that
+//! Creates the fleet, once: the initial member with the lowest id does it when all initial members have responded that
 //! they are empty.
 //!
 //! If this member has lost its directory, it is empty too, but its peers are not, so it creates no second fleet. A majority of
@@ -21,7 +21,7 @@ use crate::raft::types::{Member, Metrics};
 
 /// The interval between attempts.
 const INTERVAL: Duration = Duration::from_millis(300);
-/// After this time, initial members that do not answer are late. By then, members that start together have created their fleet,
+/// After this time, initial members that do not respond are late. By then, members that start together have created their fleet,
 /// and an existing fleet has contacted this node: its elections take up to two seconds.
 const LATE_AFTER: Duration = Duration::from_secs(3);
 
@@ -30,11 +30,11 @@ const LATE_AFTER: Duration = Duration::from_secs(3);
 enum FoundingCheck {
     /// All are empty.
     Found(BTreeMap<u64, Member>),
-    /// These do not answer, and the others are empty.
+    /// These do not respond, and the others are empty.
     Silent(String),
     /// These have a log.
     Taken(String),
-    /// One answers with another id.
+    /// One responds with another id.
     Crossed(String),
 }
 
@@ -43,7 +43,7 @@ pub(crate) async fn found(node: &Inner) {
     let started = Instant::now();
     let mut knows_a_fleet = false;
     loop {
-        match node.service.who(&node.asker()).await {
+        match node.service.who(&node.probe_request()).await {
             Ok(own) if !own.empty => break,
             Ok(_) => {
                 let absence = attempt(node, started.elapsed() >= LATE_AFTER, &mut knows_a_fleet).await;
@@ -79,7 +79,7 @@ async fn attempt(node: &Inner, is_late: bool, knows_a_fleet: &mut bool) -> Optio
     let Some(&founder) = initial.keys().next() else {
         return Some(Absence::because(format!("{waits}; to create a new fleet instead, set initial-members")));
     };
-    let check = decide(initial, &node.ask(initial).await);
+    let check = decide(initial, &node.probe(initial).await);
     *knows_a_fleet |= matches!(check, FoundingCheck::Taken(_)) || node.heard.recent_mistake().is_some();
     let awaits = |why| Some(Absence { awaits_others: is_late, ..Absence::because(why) });
     let why = match check {
@@ -115,12 +115,12 @@ async fn attempt(node: &Inner, is_late: bool, knows_a_fleet: &mut bool) -> Optio
     Some(Absence::because(why))
 }
 
-fn decide(initial: &BTreeMap<u64, String>, answers: &BTreeMap<u64, Result<ProbeReply, String>>) -> FoundingCheck {
+fn decide(initial: &BTreeMap<u64, String>, responses: &BTreeMap<u64, Result<ProbeReply, String>>) -> FoundingCheck {
     let mut members = BTreeMap::new();
     let mut silent = Vec::new();
     let mut taken = Vec::new();
     for (id, address) in initial {
-        match answers.get(id) {
+        match responses.get(id) {
             Some(Ok(reply)) if reply.node != *id => {
                 return FoundingCheck::Crossed(format!(
                     "{address} responds as controller {}, but initial-members lists it as {id}: correct initial-members",

@@ -73,7 +73,7 @@ impl Inner {
             let metrics = self.metrics();
             if metrics.state != ServerState::Leader {
                 let members = metrics.membership_config.nodes().map(|(id, member)| (*id, member.address.clone()));
-                self.ask(&members.collect()).await;
+                self.probe(&members.collect()).await;
             }
             sleep(CONNECT_INTERVAL).await;
         }

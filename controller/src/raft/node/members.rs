@@ -15,10 +15,10 @@ use tracing::{info, warn};
 use super::RaftNode;
 use super::inner::Inner;
 use crate::leader::command_log::ProposeError;
-use crate::raft::log::proposer::{TIMEOUT, no_answer};
+use crate::raft::log::proposer::{TIMEOUT, no_response};
 use crate::raft::membership::lag::SAMPLE_INTERVAL;
 use crate::raft::membership::status::ControllerView;
-use crate::raft::membership::steps::{Answer, MemberStep, Members, Refused, newest_format};
+use crate::raft::membership::steps::{MemberStep, Members, ProbeResult, Refused, newest_format};
 use crate::raft::peers::network::REQUEST_TIMEOUT;
 use crate::raft::storage::data_dir::mistaken_for;
 use crate::raft::types::{Member, Metrics};
@@ -31,7 +31,7 @@ const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RaftNode {
-    /// All members with their answers within a second. Works without a leader.
+    /// All members with their responses within a second. Works without a leader.
     pub async fn controllers(&self) -> Vec<ControllerView> {
         let metrics = self.0.metrics();
         let membership = metrics.membership_config.membership();
@@ -42,10 +42,10 @@ impl RaftNode {
             members.clone_from(&self.0.settings.initial_members);
             voters = members.keys().copied().collect();
         }
-        let mut answers = self.0.ask(&members).await;
+        let mut responses = self.0.probe(&members).await;
         let view = |(id, address)| {
             let votes = voters.contains(&id);
-            match answers.remove(&id) {
+            match responses.remove(&id) {
                 Some(Ok(reply)) if reply.node == id => {
                     let format = newest_format(&reply);
                     let ProbeReply { store, role, term, applied, software, warning, .. } = reply;
@@ -82,14 +82,15 @@ impl RaftNode {
         }
         let receives_snapshot = self.address_of(id).as_deref() == Some(address) && self.0.snapshot_bytes(id) > 0;
         // This probe may have to open a connection.
-        let answer = self.0.ask_within(&BTreeMap::from([(id, address.to_owned())]), REQUEST_TIMEOUT).await.remove(&id);
-        let answer = answer.unwrap_or_else(|| Err("no request was sent".into()));
+        let response =
+            self.0.probe_within(&BTreeMap::from([(id, address.to_owned())]), REQUEST_TIMEOUT).await.remove(&id);
+        let response = response.unwrap_or_else(|| Err("no request was sent".into()));
         let members = self.0.members().await.map_err(stopped)?;
         // A learner does not respond while it installs a snapshot. The promotion waits until it has caught up.
-        if answer.is_err() && receives_snapshot && members.can_promote(id) {
+        if response.is_err() && receives_snapshot && members.can_promote(id) {
             return Ok(Some(MemberStep::Promote(id)));
         }
-        members.next_to_add(id, address, &answer, self.0.format())
+        members.next_to_add(id, address, &response, self.0.format())
     }
 
     /// The next step to remove controller `id`; `None` if it is not a member.
@@ -99,7 +100,7 @@ impl RaftNode {
     pub async fn next_to_remove(&self, id: u64) -> Result<Option<MemberStep>, Refused> {
         let members = self.0.members().await.map_err(stopped)?;
         let addresses = members.nodes.iter().map(|(id, member)| (*id, member.address.clone())).collect();
-        members.next_to_remove(id, &self.0.ask(&addresses).await)
+        members.next_to_remove(id, &self.0.probe(&addresses).await)
     }
 
     /// The address of a member.
@@ -178,25 +179,28 @@ impl RaftNode {
 
 impl Inner {
     /// Asks members for their status, all at the same time. Includes this node.
-    pub async fn ask(&self, members: &BTreeMap<u64, String>) -> BTreeMap<u64, Answer> {
-        self.ask_within(members, PROBE_TIMEOUT).await
+    pub async fn probe(&self, members: &BTreeMap<u64, String>) -> BTreeMap<u64, ProbeResult> {
+        self.probe_within(members, PROBE_TIMEOUT).await
     }
 
-    async fn ask_within(&self, members: &BTreeMap<u64, String>, limit: Duration) -> BTreeMap<u64, Answer> {
-        let mut asked = JoinSet::new();
-        let asker = self.asker();
+    async fn probe_within(&self, members: &BTreeMap<u64, String>, limit: Duration) -> BTreeMap<u64, ProbeResult> {
+        let mut probes = JoinSet::new();
+        let probe_request = self.probe_request();
         for (id, address) in members.clone() {
             let service = self.service.clone();
             let network = self.network.clone();
-            let asker = asker.clone();
+            let probe_request = probe_request.clone();
             let is_own = id == self.own.node && address == self.settings.advertise;
-            asked.spawn(async move {
-                let reply =
-                    if is_own { service.who(&asker).await } else { network.probe(&address, asker, limit).await };
+            probes.spawn(async move {
+                let reply = if is_own {
+                    service.who(&probe_request).await
+                } else {
+                    network.probe(&address, probe_request, limit).await
+                };
                 (id, reply.map_err(|status| reason(&status)))
             });
         }
-        asked.join_all().await.into_iter().collect()
+        probes.join_all().await.into_iter().collect()
     }
 
     /// Completes interrupted changes whenever this node leads. Until then decisions need a majority of both sets of
@@ -254,7 +258,7 @@ impl Inner {
         let error = match timeout(TIMEOUT, self.raft.change_membership(change, true)).await {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(error)) => error,
-            Err(_) => return Err(no_answer()),
+            Err(_) => return Err(no_response()),
         };
         match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(_)) | RaftError::Fatal(_) => {

@@ -134,7 +134,7 @@ impl RaftNode {
             .await
             .map_err(|error| failed(error.to_string()))?;
         network.watch_metrics(raft.metrics());
-        // When openraft answers, its metrics contain the stored members. Before that, the store of any sender would be
+        // When openraft responds, its metrics contain the stored members. Before that, the store of any sender would be
         // accepted.
         raft.with_raft_state(|_| ()).await.map_err(|error| failed(error.to_string()))?;
 

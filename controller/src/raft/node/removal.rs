@@ -1,8 +1,8 @@
 //! Detects whether this node was removed from its fleet. No leader replicates to a removed controller. If it was down
 //! during the removal, it would wait for a leader or request votes forever.
 //!
-//! Therefore a node without a leader asks the other members, and they answer by the rule in `membership::removal`. The node drops the
-//! answer when a leader contacts it, because a node that is just being added may have asked a member that did not know
+//! Therefore a node without a leader asks the other members, and they respond by the rule in `membership::removal`. The node drops the
+//! response when a leader contacts it, because a node that is just being added may have asked a member that did not know
 //! about it yet.
 
 use common::command;
@@ -28,7 +28,7 @@ pub(crate) async fn watch(node: &Inner) -> Infallible {
         let absence = match &known {
             _ if has_leader => None,
             Some(known) => Some(known.clone()),
-            None => told_by(node).await.map(|member| removal_notice(node, member)),
+            None => reported_by(node).await.map(|member| removal_notice(node, member)),
         };
         if absence != known {
             node.raft.runtime_config().elect(absence.is_none());
@@ -39,11 +39,11 @@ pub(crate) async fn watch(node: &Inner) -> Infallible {
 }
 
 /// The address of a member that says that this node was removed, if there is one.
-async fn told_by(node: &Inner) -> Option<String> {
+async fn reported_by(node: &Inner) -> Option<String> {
     let metrics = node.metrics();
     let others = metrics.membership_config.nodes().filter(|(id, _)| **id != node.own.node);
     let others: BTreeMap<u64, String> = others.map(|(id, member)| (*id, member.address.clone())).collect();
-    let mut replies = node.ask(&others).await.into_values().flatten();
+    let mut replies = node.probe(&others).await.into_values().flatten();
     replies.find(|reply| reply.removed).map(|reply| reply.address)
 }
 
@@ -60,7 +60,7 @@ fn removal_notice(node: &Inner, member: String) -> Absence {
 
 impl Inner {
     /// The request with which this node asks other members.
-    pub fn asker(&self) -> ProbeRequest {
+    pub fn probe_request(&self) -> ProbeRequest {
         let position =
             |at: LogId| LogPosition { term: at.leader_id.term, leader: at.leader_id.node_id, index: at.index };
         let membership = self.metrics().membership_config.log_id().map(position);

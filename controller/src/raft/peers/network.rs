@@ -38,7 +38,7 @@ pub(crate) const REQUEST_TIMEOUT: Duration = CONNECT_TIMEOUT.saturating_add(Dura
 pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Larger requests use the bulk connection. This much fits into TCP's initial window (RFC 6928).
 const CONTROL_BYTES_MAX: usize = 14_000;
-/// A connection without an answer for this time is replaced. TCP alone would keep using it for minutes after a network
+/// A connection without a response for this time is replaced. TCP alone would keep using it for minutes after a network
 /// failure.
 const KEEPALIVE: Duration = Duration::from_secs(2);
 /// A peer that fails for longer than this is logged.
@@ -106,11 +106,11 @@ impl Network {
         self.followers.subscribe()
     }
 
-    /// Asks the controller at an address for its status, and waits for at most `limit`.
-    pub async fn probe(&self, address: &str, asker: ProbeRequest, limit: Duration) -> Result<ProbeReply, Status> {
+    /// Requests the status of the controller at an address, and waits for at most `limit`.
+    pub async fn probe(&self, address: &str, request: ProbeRequest, limit: Duration) -> Result<ProbeReply, Status> {
         let mut client = self.client(address, Connection::Control)?;
         // A channel connects only while a request waits. If that takes too long for this probe, the next one profits.
-        let task = tokio::spawn(async move { timeout(REQUEST_TIMEOUT, client.probe(asker)).await });
+        let task = tokio::spawn(async move { timeout(REQUEST_TIMEOUT, client.probe(request)).await });
         match timeout(limit, task).await {
             Ok(Ok(Ok(reply))) => Ok(reply?.into_inner()),
             _ => Err(timed_out(limit)),
@@ -145,7 +145,7 @@ impl Network {
         Ok(client)
     }
 
-    /// Logs once when a peer stops answering, and once when it answers again.
+    /// Logs once when a peer stops responding, and once when it responds again.
     fn note(&self, id: u64, address: &str, sent_at: Instant, failure: Option<&str>) {
         let mut failing = self.failing.lock();
         let Some(error) = failure else {
@@ -260,9 +260,9 @@ impl Target {
             Code::Unavailable | Code::FailedPrecondition => RPCError::Unreachable(Unreachable::new(&status)),
             _ => RPCError::Network(NetworkError::new(&status)),
         })?;
-        let answer: Result<A, RaftError<u64, E>> =
+        let response: Result<A, RaftError<u64, E>> =
             postcard::from_bytes(&payload).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
     }
 
     async fn send(&self, rpc: Rpc, (format, payload): (u8, Vec<u8>)) -> Result<Vec<u8>, Status> {

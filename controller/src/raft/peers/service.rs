@@ -45,8 +45,8 @@ impl PeerService {
         Self { own, advertise, raft, heard, health, wire, newest_format }
     }
 
-    /// The status of this node, as an answer to `asker`.
-    pub(crate) async fn who(&self, asker: &ProbeRequest) -> Result<ProbeReply, Status> {
+    /// The status of this node, as the response to a probe.
+    pub(crate) async fn who(&self, request: &ProbeRequest) -> Result<ProbeReply, Status> {
         let stopped = |error: Fatal<u64>| Status::unavailable(error.to_string());
         let empty = !self.raft.is_initialized().await.map_err(stopped)?;
         let committed = self.raft.with_raft_state(|state| state.membership_state.committed().clone());
@@ -64,7 +64,7 @@ impl PeerService {
             format: FORMAT.into(),
             newest_format: self.newest_format.into(),
             address: self.advertise.clone(),
-            removed: removal::is_removed(asker, &committed),
+            removed: removal::is_removed(request, &committed),
             warning: self.health.warning().or_else(|| self.wire.warning()).unwrap_or_default(),
         })
     }
@@ -112,14 +112,14 @@ impl PeerService {
     }
 }
 
-/// Encodes openraft's answer. A node whose log has stopped answers like an unreachable one.
-fn answer<A: Serialize, E: Error + Serialize>(
-    answer: Result<A, RaftError<u64, E>>,
+/// Encodes openraft's response. A node whose log has stopped responds like an unreachable one.
+fn response<A: Serialize, E: Error + Serialize>(
+    response: Result<A, RaftError<u64, E>>,
 ) -> Result<Response<RaftReply>, Status> {
-    if let Err(RaftError::Fatal(fatal)) = &answer {
+    if let Err(RaftError::Fatal(fatal)) = &response {
         return Err(Status::unavailable(format!("the log has stopped: {fatal}")));
     }
-    let payload = postcard::to_stdvec(&answer).map_err(|error| Status::internal(error.to_string()))?;
+    let payload = postcard::to_stdvec(&response).map_err(|error| Status::internal(error.to_string()))?;
     Ok(Response::new(RaftReply { payload }))
 }
 
@@ -134,15 +134,15 @@ impl RaftApi for PeerService {
         if !matches!(result, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
             self.heard.leader(request.from_node);
         }
-        answer(result)
+        response(result)
     }
 
     async fn vote(&self, request: Request<RaftRequest>) -> Result<Response<RaftReply>, Status> {
-        answer(self.raft.vote(self.accept(request.get_ref())?).await)
+        response(self.raft.vote(self.accept(request.get_ref())?).await)
     }
 
     async fn install_snapshot(&self, request: Request<RaftRequest>) -> Result<Response<RaftReply>, Status> {
-        answer(self.raft.install_snapshot(self.accept(request.get_ref())?).await)
+        response(self.raft.install_snapshot(self.accept(request.get_ref())?).await)
     }
 
     async fn probe(&self, request: Request<ProbeRequest>) -> Result<Response<ProbeReply>, Status> {

@@ -44,8 +44,8 @@ impl State {
         let Envelope { request, actor, address, time_ms, command } = envelope;
         let audit = address.zip(request).map(|(address, request)| self.audit(&command, address, request));
         let request = request.map(|id| (id, fingerprint(&command)));
-        if let Some(answer) = request.and_then(|(id, asked)| self.requests.answer(id, asked)) {
-            return answer;
+        if let Some(result) = request.and_then(|(id, fingerprint)| self.requests.result(id, fingerprint)) {
+            return result;
         }
         let is_mere_batch = matches!(
             command,
@@ -70,10 +70,10 @@ impl State {
             return Ok(outcome);
         }
         self.revision = revision;
-        if let Some((id, asked)) = request
+        if let Some((id, fingerprint)) = request
             && !bug::is(Bug::NoRequestIds)
         {
-            self.requests.remember(id, asked, &outcome);
+            self.requests.remember(id, fingerprint, &outcome);
         }
         Ok(outcome)
     }
@@ -83,7 +83,7 @@ impl State {
             Command::BeginLeadership => {
                 self.controller_epoch = self.controller_epoch.next();
                 if bug::is(Bug::MovesOnElection) {
-                    self.sessions.keys().for_each(|session| drop(self.slots.vacate(*session)));
+                    self.sessions.keys().for_each(|session| drop(self.partitions.vacate(*session)));
                 }
                 Ok(Effect::Done)
             }

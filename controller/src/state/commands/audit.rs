@@ -140,11 +140,11 @@ impl State {
     }
 
     fn describe_move(&self, verb: &str, partition: &RoutePartition, to: Option<&str>) -> (NewEvent, Value, Value) {
-        let slot = self.slots.get(partition);
-        let owner = slot.and_then(|slot| slot.life.owner()).and_then(|(session, _)| self.sessions.get(&session));
+        let row = self.partitions.get(partition);
+        let owner = row.and_then(|row| row.assignment.owner()).and_then(|(session, _)| self.sessions.get(&session));
         let old = match verb {
             "move" => owner.map(|session| session.worker.as_str()),
-            _ => slot.and_then(|slot| slot.pin.as_ref()).map(|worker| worker.as_str()),
+            _ => row.and_then(|row| row.pin.as_ref()).map(|worker| worker.as_str()),
         };
         let worker = |worker: Option<&str>| worker.map(|worker| json!({ "worker": worker })).unwrap_or_default();
         let event = NewEvent::new(EventKind::Audit, format!("assignment {verb} {partition}")).on_partition(partition);

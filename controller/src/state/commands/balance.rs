@@ -99,7 +99,7 @@ impl State {
 
     /// Why the table refuses an optional release, if it does.
     pub(super) fn stays(&self, id: &RoutePartition, from: SessionId, cause: Cause) -> Option<&'static str> {
-        let pin = self.pinned_session(id, &self.slots[id]);
+        let pin = self.pinned_session(id, &self.partitions[id]);
         let pool = &self.sessions[&from].pool;
         match cause {
             _ if cause.is_choice() && self.balance.is_frozen() => Some("moves for balance are frozen"),

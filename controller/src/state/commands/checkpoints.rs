@@ -12,7 +12,7 @@ impl State {
     pub(super) fn note_checkpoint(&mut self, noted: NotedCheckpoint) -> Result<(), Rejection> {
         let NotedCheckpoint { partition, epoch, checkpoint, stored } = noted;
         self.check_checkpoint(&partition, epoch)?;
-        self.slots.set_checkpoint(&partition, checkpoint);
+        self.partitions.set_checkpoint(&partition, checkpoint);
         if let Some(offset_syncs) = checkpoint.offset_syncs
             && self.keeps_target_state()
         {
@@ -25,15 +25,15 @@ impl State {
         }
         let offset = stored.map(|stored| NotedOffset { partition, epoch, stored });
         if let Some(offset) = offset.filter(|offset| self.check_noted(offset).is_ok()) {
-            self.slots.note_offset(&offset.partition, offset.stored);
+            self.partitions.note_offset(&offset.partition, offset.stored);
         }
         Ok(())
     }
 
     fn check_checkpoint(&self, id: &RoutePartition, epoch: Epoch) -> Result<(), Rejection> {
         self.check_failover_format()?;
-        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
-        if !slot.is_checkpoint_epoch(epoch) || self.is_cut_over(id) {
+        let row = self.partitions.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        if !row.is_checkpoint_epoch(epoch) || self.is_cut_over(id) {
             return Err(Rejection::StaleCheckpoint(id.clone()));
         }
         Ok(())
@@ -49,7 +49,7 @@ impl State {
 
     /// What the target lacked of a topic at its checkpoints.
     pub fn checkpoint_lag(&self, route: &RouteName, topic: &TopicName) -> Lag {
-        let checkpoints = self.slots_of(route, topic).map(|(_, slot)| slot.checkpoint.as_deref());
+        let checkpoints = self.partitions_of(route, topic).map(|(_, row)| row.checkpoint.as_deref());
         checkpoints.map(|checkpoint| checkpoint.map_or(Lag::UNKNOWN, Checkpoint::lag)).sum()
     }
 
@@ -75,9 +75,9 @@ impl State {
             self.topics.clear_first_copies(route, name);
         } else if old.source_topic_id.contradicts(new.source_topic_id) && self.keeps_target_state() {
             // No worker will report the partitions that the new topic lacks.
-            let dropped = self.slots_of(route, name).filter(|(id, _)| id.partition.0 >= new.partitions);
+            let dropped = self.partitions_of(route, name).filter(|(id, _)| id.partition.0 >= new.partitions);
             let ends = dropped
-                .filter_map(|(id, slot)| Some((id.partition, slot.checkpoint.as_ref()?.offset_syncs?.newest.target)))
+                .filter_map(|(id, row)| Some((id.partition, row.checkpoint.as_ref()?.offset_syncs?.newest.target)))
                 .collect();
             self.topics.follow_deleted_topic(route, name, ends);
         }
@@ -88,9 +88,9 @@ impl State {
         if !self.keeps_failover_state() {
             return;
         }
-        let ids: Vec<RoutePartition> = self.slots_of(route, topic).map(|(id, _)| id.clone()).collect();
+        let ids: Vec<RoutePartition> = self.partitions_of(route, topic).map(|(id, _)| id.clone()).collect();
         for id in &ids {
-            self.slots.clear_checkpoint(id);
+            self.partitions.clear_checkpoint(id);
         }
     }
 }

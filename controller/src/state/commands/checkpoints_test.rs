@@ -59,9 +59,9 @@ fn a_checkpoint_outlasts_a_backup_and_a_restore() {
     let mut restored = State::from_bytes(&state.to_bytes()).unwrap();
     assert_eq!(restored, state);
     restored.restore(1, "test");
-    let slot = &restored.slots()[&id(0)];
-    assert_eq!(slot.checkpoint.as_deref(), Some(&checkpoint(250)));
-    assert_eq!(slot.noted_offset.get(), Some(NextOffset(249)));
+    let row = &restored.partitions()[&id(0)];
+    assert_eq!(row.checkpoint.as_deref(), Some(&checkpoint(250)));
+    assert_eq!(row.noted_offset.get(), Some(NextOffset(249)));
     assert!(restored.keeps_failover_state());
 }
 
@@ -72,5 +72,5 @@ fn a_recreated_topic_has_no_checkpoint_of_the_deleted_one() {
     let recreated = ready(&state, route(0), topic(0), 2, 2, 0);
     done(&mut state, recreated);
     assert_eq!(refused(&mut state, note(260)), Rejection::StaleCheckpoint(id(0)));
-    assert_eq!(state.slots()[&id(0)].checkpoint, None);
+    assert_eq!(state.partitions()[&id(0)].checkpoint, None);
 }

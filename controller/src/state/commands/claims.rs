@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Only the leader uses the claim's epoch; no session is ever granted it. So each new leader can repeat the claim. A
-//! slot that is to be deleted stays until its claim has ended, because the table has no other record of the pending
+//! row that is to be deleted stays until its claim has ended, because the table has no other record of the pending
 //! claim.
 //!
 //! The leader does not claim a partition that must be copied but has no available worker. Its last owner may continue
@@ -17,37 +17,37 @@
 use common::ids::RoutePartition;
 
 use crate::state::queries::desired_state::DesiredState;
-use crate::state::rows::{PartitionRow, State, wrong_life};
+use crate::state::rows::{PartitionRow, State, wrong_state};
 use crate::state::types::command::{ClaimBegin, ClaimEnd, ClaimOutcome};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::Rejection;
 
 impl State {
-    /// Whether the leader must begin a claim of a slot: its last owner may still write it, and it must not be copied.
-    pub fn is_to_be_claimed(&self, id: &RoutePartition, slot: &PartitionRow) -> bool {
-        slot.owes_claim() && slot.leader_claim.is_none() && self.desired_state(id) != DesiredState::Run
+    /// Whether the leader must begin a claim of a partition: its last owner may still write it, and it must not be copied.
+    pub fn is_to_be_claimed(&self, id: &RoutePartition, row: &PartitionRow) -> bool {
+        row.owes_claim() && row.leader_claim.is_none() && self.desired_state(id) != DesiredState::Run
     }
 
     /// Reserves the next epoch for the leader's claim.
     pub(super) fn begin_claim(&mut self, begin: &ClaimBegin) -> Result<(), Rejection> {
         let ClaimBegin { partition: id, planned_on } = begin;
-        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
-        if slot.epoch != *planned_on {
+        let row = self.partitions.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        if row.epoch != *planned_on {
             let partition = id.clone();
             let planned_on = *planned_on;
-            return Err(Rejection::StaleEpoch { partition, planned_on, found: slot.epoch });
+            return Err(Rejection::StaleEpoch { partition, planned_on, found: row.epoch });
         }
-        if !self.is_to_be_claimed(id, slot) {
-            return Err(wrong_life(id, slot.life));
+        if !self.is_to_be_claimed(id, row) {
+            return Err(wrong_state(id, row.assignment));
         }
-        self.slots.begin_claim(id);
+        self.partitions.begin_claim(id);
         Ok(())
     }
 
-    /// Ends a claim; a slot that waited only for it goes.
+    /// Ends a claim; a row that waited only for it goes.
     pub(super) fn end_claim(&mut self, stamp: &Stamp, end: &ClaimEnd) -> Result<(), Rejection> {
         let ClaimEnd { partition: id, epoch, outcome } = end;
-        self.slots.end_claim(id, *epoch)?;
+        self.partitions.end_claim(id, *epoch)?;
         let text = match outcome {
             ClaimOutcome::Stands(offset) => Some(format!(
                 "{id} was not released cleanly and must not be copied: claimed under epoch {epoch} at offset \

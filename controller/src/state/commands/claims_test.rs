@@ -1,7 +1,7 @@
 use common::ids::Epoch;
 use common::offsets::NextOffset;
 
-use crate::state::state_test::{done, fleet, id, life, ready, refused, resume, route, session, step, topic};
+use crate::state::state_test::{assignment, done, fleet, id, ready, refused, resume, route, session, step, topic};
 use crate::state::*;
 
 /// A fleet whose first session was lost with the first partition. Its second session has the second partition.
@@ -16,7 +16,7 @@ fn lost() -> State {
 }
 
 fn begin(state: &State) -> Command {
-    Command::BeginClaims(vec![ClaimBegin { partition: id(0), planned_on: state.slots[&id(0)].epoch }])
+    Command::BeginClaims(vec![ClaimBegin { partition: id(0), planned_on: state.partitions[&id(0)].epoch }])
 }
 
 fn end(epoch: u64, outcome: ClaimOutcome) -> Command {
@@ -37,38 +37,38 @@ fn a_lost_partition_is_claimed_under_an_epoch_of_its_own() {
     done(&mut state, pause());
     let claim = begin(&state);
     done(&mut state, claim.clone());
-    assert_eq!(state.slots[&id(0)].epoch, Epoch(6));
+    assert_eq!(state.partitions[&id(0)].epoch, Epoch(6));
     assert!(matches!(refused(&mut state, claim), Rejection::StaleEpoch { .. }));
     let again = begin(&state);
-    assert!(matches!(refused(&mut state, again), Rejection::WrongLife { .. }), "a partition is claimed once");
+    assert!(matches!(refused(&mut state, again), Rejection::WrongState { .. }), "a partition is claimed once");
     let stale = end(5, ClaimOutcome::NothingStored);
-    assert!(matches!(refused(&mut state, stale), Rejection::WrongLife { .. }));
+    assert!(matches!(refused(&mut state, stale), Rejection::WrongState { .. }));
     done(&mut state, end(6, ClaimOutcome::Stands(NextOffset(40))));
-    assert!(!state.slots[&id(0)].owes_claim());
+    assert!(!state.partitions[&id(0)].owes_claim());
     let mut told = state.events().into_iter().filter(|event| event.event.kind == EventKind::Fence);
     assert!(told.next_back().is_some_and(|event| event.event.text.contains("under epoch 6 at offset 40")));
     done(&mut state, resume(None, false));
     let assign = step(&state, 0, Step::Assign { to: session(1) });
     done(&mut state, assign);
-    let slot = &state.slots[&id(0)];
-    assert_eq!((slot.life.owner(), slot.leader_claim), (Some((session(1), Epoch(7))), None));
+    let row = &state.partitions[&id(0)];
+    assert_eq!((row.assignment.owner(), row.leader_claim), (Some((session(1), Epoch(7))), None));
 }
 
 #[test]
 fn wanted_released_and_owned_partitions_are_not_claimed() {
     let mut state = lost();
     let claim = begin(&state);
-    assert!(matches!(refused(&mut state, claim), Rejection::WrongLife { .. }), "it only lacks a worker");
+    assert!(matches!(refused(&mut state, claim), Rejection::WrongState { .. }), "it only lacks a worker");
     let assign = step(&state, 0, Step::Assign { to: session(1) });
     done(&mut state, assign);
     done(&mut state, pause());
     let claim = begin(&state);
-    assert!(matches!(refused(&mut state, claim), Rejection::WrongLife { .. }), "its owner will release it");
+    assert!(matches!(refused(&mut state, claim), Rejection::WrongState { .. }), "its owner will release it");
     let release = step(&state, 0, Step::Release { from: session(1) });
     done(&mut state, release);
     done(&mut state, Command::Released(vec![command::Release { partition: id(0), epoch: Epoch(6), clean: true }]));
     let claim = begin(&state);
-    assert!(matches!(refused(&mut state, claim), Rejection::WrongLife { .. }), "it was released");
+    assert!(matches!(refused(&mut state, claim), Rejection::WrongState { .. }), "it was released");
 }
 
 #[test]
@@ -76,11 +76,11 @@ fn a_removed_lost_topic_is_deleted_after_its_claim() {
     for outcome in [ClaimOutcome::Stands(NextOffset(3)), ClaimOutcome::NothingStored, ClaimOutcome::GivenUp] {
         let mut state = lost();
         done(&mut state, remove());
-        assert_eq!(life(&state, 0), "unassigned", "it stays for its claim");
+        assert_eq!(assignment(&state, 0), "unassigned", "it stays for its claim");
         let claim = begin(&state);
         done(&mut state, claim);
         done(&mut state, end(6, outcome));
-        assert!(!state.slots.contains_key(&id(0)) && state.slots.contains_key(&id(1)), "{outcome:?}");
+        assert!(!state.partitions.contains_key(&id(0)) && state.partitions.contains_key(&id(1)), "{outcome:?}");
         assert_eq!(state.routes()[&route(0)].epoch_floor, Epoch(6), "{outcome:?}");
     }
 }
@@ -96,7 +96,7 @@ fn a_topic_added_again_before_its_claim_is_granted_normally() {
     done(&mut state, found);
     let assign = step(&state, 0, Step::Assign { to: session(1) });
     done(&mut state, assign);
-    assert_eq!(state.slots[&id(0)].life.owner(), Some((session(1), Epoch(7))));
+    assert_eq!(state.partitions[&id(0)].assignment.owner(), Some((session(1), Epoch(7))));
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn both_work() -> State {
 }
 
 fn given(state: &State, partition: u32) -> Given {
-    Given { partition: id(partition), planned_on: state.slots[&id(partition)].epoch }
+    Given { partition: id(partition), planned_on: state.partitions[&id(partition)].epoch }
 }
 
 /// Exchanges the two partitions.
@@ -33,15 +33,15 @@ fn an_exchange_releases_both_partitions_with_destination_and_cause() {
     let exchange = exchange(&state);
     done(&mut state, Command::Exchange(vec![exchange]));
     for (partition, to) in [(0, 1), (1, 0)] {
-        let slot = &state.slots[&id(partition)];
-        let sent = slot.destination.as_ref().unwrap();
-        assert_eq!((slot.life.name(), sent.session, sent.cause), ("releasing", session(to), Cause::Load));
+        let row = &state.partitions[&id(partition)];
+        let sent = row.destination.as_ref().unwrap();
+        assert_eq!((row.assignment.name(), sent.session, sent.cause), ("releasing", session(to), Cause::Load));
         assert_eq!(sent.why, "load: w0 at 48.0 MiB/s, w1 at 5.0 MiB/s");
-        let (epoch, planned_on) = (slot.epoch, slot.epoch);
+        let (epoch, planned_on) = (row.epoch, row.epoch);
         done(&mut state, Command::Released(vec![command::Release { partition: id(partition), epoch, clean: true }]));
         let step = Step::Assign { to: session(to) };
         done(&mut state, Command::Moves(vec![Move { partition: id(partition), planned_on, step, cause: Cause::Load }]));
-        assert_eq!(state.slots[&id(partition)].destination, None);
+        assert_eq!(state.partitions[&id(partition)].destination, None);
     }
     let texts: Vec<_> = state.events().into_iter().rev().take(2).map(|event| event.event.text.clone()).collect();
     assert!(texts.iter().all(|text| text.ends_with("load: w0 at 48.0 MiB/s, w1 at 5.0 MiB/s")), "{texts:?}");
@@ -53,7 +53,7 @@ fn an_exchange_releases_both_partitions_or_none() {
     let mut stale = exchange(&state);
     stale.gets.as_mut().unwrap().planned_on = Epoch(1);
     assert!(matches!(refused(&mut state, Command::Exchange(vec![stale])), Rejection::StaleEpoch { .. }));
-    assert!(state.slots.values().all(|slot| slot.life.name() == "assigned" && slot.destination.is_none()));
+    assert!(state.partitions.values().all(|row| row.assignment.name() == "assigned" && row.destination.is_none()));
 }
 
 #[test]

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use common::ids::{Epoch, PoolName};
 
-use crate::state::state_test::{done, fleet, id, life, refused, register, session, step, try_do};
+use crate::state::state_test::{assignment, done, fleet, id, refused, register, session, step, try_do};
 use crate::state::*;
 
 fn hold() -> Command {
@@ -28,7 +28,7 @@ fn during_a_hold_no_session_can_expire() {
     done(&mut state, end_hold());
     assert_eq!(try_do(&mut state, end_hold()).unwrap().effect, Effect::Exists);
     done(&mut state, expire(0));
-    assert_eq!(life(&state, 0), "unassigned");
+    assert_eq!(assignment(&state, 0), "unassigned");
     let texts: Vec<_> = state.events().into_iter().filter(|event| event.event.kind == EventKind::Pause).collect();
     let texts: Vec<_> = texts.into_iter().map(|event| event.event.text.as_str()).collect();
     let held = "2 of 2 workers of pool default were lost at once: they keep their partitions for 30s, or until they \
@@ -45,11 +45,11 @@ fn during_a_hold_workers_can_restart_and_leave_and_operators_can_act() {
     done(&mut state, register(7, 0, Some(session(0))));
     let assign = step(&state, 0, Step::Assign { to: session(7) });
     done(&mut state, assign);
-    assert_eq!(state.slots[&id(0)].life.owner(), Some((session(7), Epoch(6))));
+    assert_eq!(state.partitions[&id(0)].assignment.owner(), Some((session(7), Epoch(6))));
     done(&mut state, Command::DrainSession { session: session(1) });
     done(&mut state, expire(1));
     let release = step(&state, 0, Step::Release { from: session(7) });
     done(&mut state, release.clone());
-    assert_eq!(life(&state, 0), "releasing");
-    assert!(matches!(refused(&mut state, release), Rejection::WrongLife { .. }));
+    assert_eq!(assignment(&state, 0), "releasing");
+    assert!(matches!(refused(&mut state, release), Rejection::WrongState { .. }));
 }

@@ -1,9 +1,9 @@
 //! Moves of partitions between sessions: the planner's, an operator's, and those that follow from the end of a session.
-//! The life cycle of a slot is in `rows`.
+//! The states of a partition are in `partitions`.
 
 use common::ids::{Epoch, RoutePartition, SessionId, WorkerId};
 
-use crate::state::rows::{AssignmentState, Destination, PartitionRow, State, wrong_life};
+use crate::state::rows::{AssignmentState, Destination, PartitionRow, State, wrong_state};
 use crate::state::types::command::{Cause, Move, Release, Step};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
@@ -22,7 +22,7 @@ impl State {
                 self.take_back(stamp, id, &why);
             }
             Step::Assign { to } => {
-                let epoch = self.slots.assign(id, to);
+                let epoch = self.partitions.assign(id, to);
                 let text = format!("{id} is assigned to {}: {why}", self.owner_name(to, epoch));
                 self.events.record(stamp, NewEvent::new(EventKind::Move, text).on_partition(id));
             }
@@ -32,7 +32,7 @@ impl State {
 
     /// The cause of a move. For display only.
     fn why(&self, step: &Move) -> String {
-        let PartitionRow { pin, destination, .. } = &self.slots[&step.partition];
+        let PartitionRow { pin, destination, .. } = &self.partitions[&step.partition];
         match (step.cause, pin, destination) {
             (Cause::Pinned, Some(worker), _) => format!("{} to worker {worker}", step.cause),
             (Cause::Load, _, Some(destination)) => destination.why.clone(),
@@ -40,16 +40,16 @@ impl State {
         }
     }
 
-    /// Checks the slot and its epoch, and for an assignment also the session and the desired state.
+    /// Checks the partition and its epoch, and for an assignment also the session and the desired state.
     pub(super) fn check_move(&self, step: &Move) -> Result<(), Rejection> {
         let id = &step.partition;
-        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
-        if slot.epoch != step.planned_on {
+        let row = self.partitions.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        if row.epoch != step.planned_on {
             let partition = id.clone();
             let planned_on = step.planned_on;
-            return Err(Rejection::StaleEpoch { partition, planned_on, found: slot.epoch });
+            return Err(Rejection::StaleEpoch { partition, planned_on, found: row.epoch });
         }
-        match (slot.life, step.step) {
+        match (row.assignment, step.step) {
             (AssignmentState::Assigned { session, .. }, Step::Release { from }) if session == from => {
                 if let Some(why) = self.stays(id, from, step.cause) {
                     return Err(Rejection::Stays { partition: id.clone(), why: why.to_owned() });
@@ -57,7 +57,7 @@ impl State {
                 Ok(())
             }
             (AssignmentState::Unassigned(_), Step::Assign { to }) => self.check_takes(to, id),
-            (life, _) => Err(wrong_life(id, life)),
+            (assignment, _) => Err(wrong_state(id, assignment)),
         }
     }
 
@@ -75,7 +75,7 @@ impl State {
     /// Completes a release.
     pub(super) fn apply_release(&mut self, stamp: &Stamp, release: &Release) -> Result<(), Rejection> {
         let Release { partition: id, epoch, clean } = release;
-        let session = self.slots.end_release(release)?;
+        let session = self.partitions.end_release(release)?;
         if !clean {
             let owner = self.owner_name(session, *epoch);
             let text = format!(
@@ -96,7 +96,7 @@ impl State {
         granted: Epoch,
         stored: Epoch,
     ) -> Result<Effect, Rejection> {
-        self.slots.raise_epoch(id, granted, stored, stamp.revision)?;
+        self.partitions.raise_epoch(id, granted, stored, stamp.revision)?;
         let text = format!(
             "{id} was granted under epoch {granted}, but a greater pair (epoch {stored}) is stored; the next grant \
              uses a greater epoch"
@@ -112,7 +112,7 @@ impl State {
         id: &RoutePartition,
         worker: &WorkerId,
     ) -> Result<Effect, Rejection> {
-        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        let row = self.partitions.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
         if !self.workers.contains_key(worker) {
             return Err(Rejection::UnknownWorker(worker.clone()));
         }
@@ -122,13 +122,13 @@ impl State {
         }
         self.check_pool(worker, id)?;
         self.check_wanted(id)?;
-        if let Some(pin) = self.pinned_session(id, slot).filter(|pin| *pin != to && !self.is_draining(*pin)) {
+        if let Some(pin) = self.pinned_session(id, row).filter(|pin| *pin != to && !self.is_draining(*pin)) {
             let worker = self.sessions[&pin].worker.clone();
             return Err(Rejection::Pinned { partition: id.clone(), worker });
         }
-        let is_there = matches!(slot.life, AssignmentState::Assigned { session, .. } if session == to);
-        let asked = slot.destination.as_ref().filter(|sent| sent.cause == Cause::Operator);
-        if is_there || asked.is_some_and(|sent| sent.session == to) {
+        let is_there = matches!(row.assignment, AssignmentState::Assigned { session, .. } if session == to);
+        let requested = row.destination.as_ref().filter(|sent| sent.cause == Cause::Operator);
+        if is_there || requested.is_some_and(|sent| sent.session == to) {
             return Ok(Effect::Exists);
         }
         self.send(stamp, id, to, Cause::Operator, format!("an operator moved it to worker {worker}"));
@@ -139,12 +139,12 @@ impl State {
     /// session.
     pub(super) fn send(&mut self, stamp: &Stamp, id: &RoutePartition, to: SessionId, cause: Cause, why: String) {
         self.take_back(stamp, id, &why);
-        self.slots.set_destination(id, Some(Destination { session: to, cause, why }));
+        self.partitions.set_destination(id, Some(Destination { session: to, cause, why }));
     }
 
     /// Starts a release if the partition is assigned.
     pub(super) fn take_back(&mut self, stamp: &Stamp, id: &RoutePartition, why: &str) {
-        let Some((session, epoch)) = self.slots.release(id, stamp.revision) else { return };
+        let Some((session, epoch)) = self.partitions.release(id, stamp.revision) else { return };
         let text = format!("{id} is released by {}: {why}", self.owner_name(session, epoch));
         self.events.record(stamp, NewEvent::new(EventKind::Move, text).on_partition(id));
     }
@@ -156,7 +156,7 @@ impl State {
 
     /// Takes all partitions from a session that has ended. Returns their number.
     pub(super) fn vacate(&mut self, lost: SessionId) -> usize {
-        let vacated = self.slots.vacate(lost);
+        let vacated = self.partitions.vacate(lost);
         for id in &vacated {
             self.drop_if_unwanted(id);
         }

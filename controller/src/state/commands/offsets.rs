@@ -4,7 +4,7 @@
 //! partition can be paused for longer. The copy is used only in that case. It never overrides a stored offset.
 //!
 //! ```text
-//! Progress --(a minute or more)--> NoteOffsets --> Slot::noted_offset --Grant--> a claim that finds no stored offset
+//! Progress --(a minute or more)--> NoteOffsets --> noted_offset --Grant--> a claim that finds no stored offset
 //! ```
 
 use std::collections::BTreeMap;
@@ -12,14 +12,14 @@ use std::collections::BTreeMap;
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName};
 use common::offsets::StartPosition;
 
-use crate::state::rows::{AssignmentState, State, wrong_life};
+use crate::state::rows::{AssignmentState, State, wrong_state};
 use crate::state::types::command::{NotedOffset, PartitionFacts};
 use crate::state::types::outcome::{Effect, Rejection};
 
 impl State {
     pub(super) fn note_offset(&mut self, noted: &NotedOffset) -> Result<(), Rejection> {
         self.check_noted(noted)?;
-        self.slots.note_offset(&noted.partition, noted.stored);
+        self.partitions.note_offset(&noted.partition, noted.stored);
         Ok(())
     }
 
@@ -28,10 +28,10 @@ impl State {
     /// topic with the same name.
     pub fn check_noted(&self, noted: &NotedOffset) -> Result<(), Rejection> {
         let NotedOffset { partition: id, epoch, .. } = noted;
-        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
-        match slot.life {
+        let row = self.partitions.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        match row.assignment {
             AssignmentState::Assigned { epoch: granted, .. } if granted == *epoch => {}
-            life => return Err(wrong_life(id, life)),
+            assignment => return Err(wrong_state(id, assignment)),
         }
         let facts = self.topic(&id.route, &id.topic)?.facts;
         match facts.is_some_and(|facts| facts.source_topic_id != TopicId::NONE) {
@@ -43,13 +43,13 @@ impl State {
     /// A recovery keeps its starts, because they are where the stranded records begin.
     pub(super) fn forget_starts(&mut self, route: &RouteName, topic: &TopicName) -> Result<Effect, Rejection> {
         self.topic(route, topic)?;
-        let late = self.slots_of(route, topic).filter(|(_, row)| row.start != StartPosition::Earliest);
+        let late = self.partitions_of(route, topic).filter(|(_, row)| row.start != StartPosition::Earliest);
         let late = Vec::from_iter(late.map(|(id, _)| id.clone()));
         if late.is_empty() || self.routes[route].recovers.is_some() {
             return Ok(Effect::Exists);
         }
         for id in &late {
-            self.slots.forget_start(id);
+            self.partitions.forget_start(id);
         }
         Ok(Effect::Done)
     }
@@ -62,10 +62,10 @@ impl State {
         topic: &TopicName,
         new_partitions: &BTreeMap<Partition, PartitionFacts>,
     ) {
-        let ids: Vec<RoutePartition> = self.slots_of(route, topic).map(|(id, _)| id.clone()).collect();
+        let ids: Vec<RoutePartition> = self.partitions_of(route, topic).map(|(id, _)| id.clone()).collect();
         for id in ids {
             let start = new_partitions.get(&id.partition).map_or(StartPosition::Earliest, |facts| facts.start);
-            self.slots.start_again(&id, start);
+            self.partitions.start_again(&id, start);
         }
     }
 }

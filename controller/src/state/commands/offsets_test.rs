@@ -12,7 +12,7 @@ fn note(epoch: u64, stored: i64) -> Command {
 }
 
 fn noted(state: &State) -> Option<i64> {
-    state.slots[&id(0)].noted_offset.get().map(|noted| noted.0)
+    state.partitions[&id(0)].noted_offset.get().map(|noted| noted.0)
 }
 
 /// A fleet whose first session has the first partition under epoch 5.
@@ -37,10 +37,10 @@ fn found(state: &State, ids: u128, new: &[StartPosition]) -> Command {
 fn an_offset_is_noted_for_a_granted_partition_and_survives_the_grant() {
     let mut state = granted();
     done(&mut state, note(5, 40));
-    assert!(matches!(refused(&mut state, note(4, 99)), Rejection::WrongLife { .. }), "from a previous owner");
+    assert!(matches!(refused(&mut state, note(4, 99)), Rejection::WrongState { .. }), "from a previous owner");
     let release = step(&state, 0, Step::Release { from: session(0) });
     done(&mut state, release);
-    assert!(matches!(refused(&mut state, note(5, 41)), Rejection::WrongLife { .. }), "it is being released");
+    assert!(matches!(refused(&mut state, note(5, 41)), Rejection::WrongState { .. }), "it is being released");
     done(&mut state, Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]));
     assert_eq!(noted(&state), Some(40));
     let assign = step(&state, 0, Step::Assign { to: session(1) });
@@ -64,13 +64,13 @@ fn noted_offsets_are_deleted_when_a_source_topic_is_re_created() {
     let mut state = granted();
     done(&mut state, note(5, 40));
     state
-        .slots
-        .load(id(0), PartitionRow { start: StartPosition::Offset(NextOffset(7)), ..state.slots[&id(0)].clone() });
+        .partitions
+        .load(id(0), PartitionRow { start: StartPosition::Offset(NextOffset(7)), ..state.partitions[&id(0)].clone() });
     // If the inspection used the current table, its report contains no new partitions.
     let again = found(&state, 2, &[]);
     done(&mut state, again);
-    assert_eq!((noted(&state), state.slots[&id(0)].start), (None, StartPosition::Earliest));
-    assert!(matches!(refused(&mut state, note(5, 41)), Rejection::WrongLife { .. }), "from the previous topic");
+    assert_eq!((noted(&state), state.partitions[&id(0)].start), (None, StartPosition::Earliest));
+    assert!(matches!(refused(&mut state, note(5, 41)), Rejection::WrongState { .. }), "from the previous topic");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn noted_offsets_are_deleted_when_a_topic_is_removed_and_added_again() {
     done(&mut state, Command::AddTopic { route: route(0), topic: topic(0), target: topic(0), start: None });
     let again = found(&state, 2, &[StartPosition::Latest; 2]);
     done(&mut state, again);
-    assert_eq!((noted(&state), state.slots[&id(0)].start), (None, StartPosition::Latest));
+    assert_eq!((noted(&state), state.partitions[&id(0)].start), (None, StartPosition::Latest));
 }
 
 #[test]
@@ -104,15 +104,15 @@ fn a_late_start_outlasts_its_target_topic_unless_all_is_copied_again() {
     let mut state = fleet();
     done(&mut state, Command::EnableFormat { format: TARGETS });
     let start = StartPosition::Offset(NextOffset(7));
-    let row = PartitionRow { start, ..state.slots[&id(0)].clone() };
-    state.slots.load(id(0), row);
+    let row = PartitionRow { start, ..state.partitions[&id(0)].clone() };
+    state.partitions.load(id(0), row);
     done(&mut state, resume(None, true));
     let mut replaced = found(&state, 1, &[]);
     let Command::ReportTopics(reports) = &mut replaced else { unreachable!() };
     let Finding::Ready { facts, .. } = &mut reports[0].finding else { unreachable!() };
     facts.target_topic_id = TopicId(uuid::Uuid::from_u128(999));
     done(&mut state, replaced);
-    assert_eq!(state.slots[&id(0)].start, start);
+    assert_eq!(state.partitions[&id(0)].start, start);
     done(&mut state, Command::ForgetStarts { route: route(0), topic: topic(0) });
-    assert_eq!(state.slots[&id(0)].start, StartPosition::Earliest);
+    assert_eq!(state.partitions[&id(0)].start, StartPosition::Earliest);
 }

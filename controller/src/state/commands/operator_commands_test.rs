@@ -7,14 +7,15 @@ use common::reason::Reason;
 
 use crate::state::rows::ABSENT_WORKERS_MAX;
 use crate::state::state_test::{
-    done, fleet, id, life, ready, refused, register, resume, route, session, settings, step, topic, try_do, waiting,
+    assignment, done, fleet, id, ready, refused, register, resume, route, session, settings, step, topic, try_do,
+    waiting,
 };
 use crate::state::types::command::Release;
 use crate::state::*;
 
 /// The session to which a partition was sent.
 fn sent(state: &State, partition: u32) -> Option<SessionId> {
-    state.slots[&id(partition)].destination.as_ref().map(|sent| sent.session)
+    state.partitions[&id(partition)].destination.as_ref().map(|sent| sent.session)
 }
 
 #[test]
@@ -28,7 +29,7 @@ fn an_operators_move_releases_the_partition_first() {
     assert_eq!(effect(&mut state, move_to("w9")), Err(Rejection::UnknownWorker(WorkerId::new("w9").unwrap())));
     assert_eq!(effect(&mut state, move_to("w1")), Ok(Effect::Done));
     assert_eq!(effect(&mut state, move_to("w1")), Ok(Effect::Exists), "it is on its way");
-    assert_eq!((life(&state, 0), sent(&state, 0)), ("releasing", Some(session(1))));
+    assert_eq!((assignment(&state, 0), sent(&state, 0)), ("releasing", Some(session(1))));
     done(&mut state, Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]));
     assert_eq!(sent(&state, 0), Some(session(1)));
     let assign = step(&state, 0, Step::Assign { to: session(1) });
@@ -73,13 +74,13 @@ fn a_pin_survives_restarts_and_overrides_a_move() {
     assert!(pinned.to_string().ends_with("`replisome assignment unpin --route r0 --topic t0 --partition 0`"));
     assert_eq!(effect(&mut state, move_to("w1")), Err(pinned));
     done(&mut state, register(7, 0, Some(session(0))));
-    assert_eq!(state.pinned_session(&id(0), &state.slots[&id(0)]), Some(session(7)));
+    assert_eq!(state.pinned_session(&id(0), &state.partitions[&id(0)]), Some(session(7)));
     done(&mut state, Command::ExpireSession { session: session(7), reason: "test".into(), moves: vec![] });
-    assert_eq!(state.pinned_session(&id(0), &state.slots[&id(0)]), None);
+    assert_eq!(state.pinned_session(&id(0), &state.partitions[&id(0)]), None);
     done(&mut state, move_to("w1"));
     assert_eq!(sent(&state, 0), Some(session(1)), "a pin to an absent worker has no effect");
     done(&mut state, unpin());
-    assert_eq!(state.slots[&id(0)].pin, None);
+    assert_eq!(state.partitions[&id(0)].pin, None);
 }
 
 #[test]
@@ -150,7 +151,7 @@ fn only_a_drained_worker_leaves_and_others_are_lost() {
     done(&mut state, assign);
     done(&mut state, Command::DrainSession { session: session(1) });
     assert!(
-        matches!(state.slots[&id(0)].life, AssignmentState::Releasing { .. }),
+        matches!(state.partitions[&id(0)].assignment, AssignmentState::Releasing { .. }),
         "its partitions are released at once"
     );
     done(&mut state, end(1));
@@ -196,7 +197,7 @@ fn an_absent_worker_is_removed_with_its_drain_and_pins() {
     done(&mut state, Command::ExpireSession { session: session(0), reason: "test".into(), moves: vec![] });
     done(&mut state, remove());
     assert!(!state.workers().contains_key(&worker));
-    assert_eq!(state.slots[&id(1)].pin, None);
+    assert_eq!(state.partitions[&id(1)].pin, None);
     assert_eq!(try_do(&mut state, remove()), Err(Rejection::UnknownWorker(worker)));
     let again = try_do(&mut state, register(0, 0, None));
     assert_eq!(
@@ -217,25 +218,25 @@ fn only_the_next_grant_accepts_any_stored_offset() {
     }
     done(&mut state, resume(Some(Partition(0)), true));
     assert_eq!(
-        (life(&state, 0), life(&state, 1)),
+        (assignment(&state, 0), assignment(&state, 1)),
         ("releasing", "assigned"),
         "the running partition is released first"
     );
-    assert!(!state.slots[&id(0)].accepts(Epoch(5)));
+    assert!(!state.partitions[&id(0)].accepts(Epoch(5)));
     done(&mut state, Command::Released(vec![Release { partition: id(0), epoch: Epoch(5), clean: true }]));
     let assign = step(&state, 0, Step::Assign { to: session(0) });
     done(&mut state, assign);
-    assert!(state.slots[&id(0)].accepts(Epoch(6)) && !state.slots[&id(1)].accepts(Epoch(5)));
+    assert!(state.partitions[&id(0)].accepts(Epoch(6)) && !state.partitions[&id(1)].accepts(Epoch(5)));
     // If that grant is withdrawn, the next one accepts the offset, and the one after it does not.
     done(&mut state, Command::RaiseEpoch { partition: id(0), granted: Epoch(6), stored: Epoch(8) });
     done(&mut state, Command::Released(vec![Release { partition: id(0), epoch: Epoch(6), clean: true }]));
     let assign = step(&state, 0, Step::Assign { to: session(0) });
     done(&mut state, assign);
-    assert!(state.slots[&id(0)].accepts(Epoch(9)));
+    assert!(state.partitions[&id(0)].accepts(Epoch(9)));
     done(&mut state, Command::ExpireSession { session: session(0), reason: "test".into(), moves: vec![] });
     let assign = step(&state, 0, Step::Assign { to: session(1) });
     done(&mut state, assign);
-    assert!(!state.slots[&id(0)].accepts(Epoch(10)));
+    assert!(!state.partitions[&id(0)].accepts(Epoch(10)));
 }
 
 #[test]
@@ -256,8 +257,8 @@ fn only_an_inspection_after_the_command_accepts_a_re_created_topic() {
     for partition in [0, 1, 2] {
         let assign = step(&state, partition, Step::Assign { to: session(0) });
         done(&mut state, assign);
-        let slot = &state.slots[&id(partition)];
-        assert!(slot.accepts(slot.epoch), "{partition}: the grant in between was for the previous topic");
+        let row = &state.partitions[&id(partition)];
+        assert!(row.accepts(row.epoch), "{partition}: the grant in between was for the previous topic");
     }
 }
 

@@ -1,5 +1,5 @@
 //! Pins: an operator assigns a partition to one worker permanently. A pin survives restarts of the worker and stays
-//! until it is removed or its slot is deleted.
+//! until it is removed or its row is deleted.
 //!
 //! The planner applies pins. While the worker accepts partitions, the partition moves to it, and balancing never moves
 //! it away. If the worker returns in another pool, the pin has no effect until it is back in the partition's pool.
@@ -21,13 +21,13 @@ impl State {
         if !self.workers.contains_key(&worker) {
             return Err(Rejection::UnknownWorker(worker));
         }
-        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
-        if slot.pin.as_ref() == Some(&worker) {
+        let row = self.partitions.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        if row.pin.as_ref() == Some(&worker) {
             return Ok(Effect::Exists);
         }
         self.check_pool(&worker, id)?;
         let text = format!("{id} is pinned to worker {worker}");
-        self.slots.pin(id, worker);
+        self.partitions.pin(id, worker);
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_partition(id));
         self.forget_workers();
         Ok(Effect::Done)
@@ -35,7 +35,7 @@ impl State {
 
     /// Removes a pin. The partition stays on its worker.
     pub(super) fn unpin_partition(&mut self, stamp: &Stamp, id: &RoutePartition) -> Result<Effect, Rejection> {
-        let Some(worker) = self.slots.unpin(id)? else { return Ok(Effect::Exists) };
+        let Some(worker) = self.partitions.unpin(id)? else { return Ok(Effect::Exists) };
         let text = format!("{id} is no longer pinned to worker {worker}");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_partition(id));
         self.forget_workers();

@@ -1,7 +1,7 @@
 use common::ids::{Epoch, Revision};
 
 use crate::state::queries::invariants;
-use crate::state::state_test::{done, fleet, id, life, register, route, session, step};
+use crate::state::state_test::{assignment, done, fleet, id, register, route, session, step};
 use crate::state::*;
 
 #[test]
@@ -20,7 +20,10 @@ fn a_restored_table_is_newer_than_the_lost_one_and_has_no_sessions() {
     );
     assert!(state.sessions().is_empty());
     assert!(state.workers().values().all(|worker| worker.presence == Presence::Lost));
-    assert_eq!((life(&state, 0), state.slots[&id(0)].epoch), ("unassigned", before.slots[&id(0)].epoch));
+    assert_eq!(
+        (assignment(&state, 0), state.partitions[&id(0)].epoch),
+        ("unassigned", before.partitions[&id(0)].epoch)
+    );
     assert_eq!(state.fleet(), before.fleet());
     let text = format!("the fleet was restored from a backup of revision {}", before.revision());
     let told = state.events().into_iter().find(|event| event.event.text == text).expect("it is told");
@@ -30,7 +33,7 @@ fn a_restored_table_is_newer_than_the_lost_one_and_has_no_sessions() {
     done(&mut state, register(5, 0, None));
     let assign = step(&state, 0, Step::Assign { to: session(5) });
     done(&mut state, assign);
-    assert!(state.slots[&id(0)].epoch > Epoch(before.slots[&id(0)].epoch.0));
+    assert!(state.partitions[&id(0)].epoch > Epoch(before.partitions[&id(0)].epoch.0));
 }
 
 #[test]

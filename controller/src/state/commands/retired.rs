@@ -1,7 +1,7 @@
 //! Consumer groups of removed routes that must still be deleted on the source.
 //!
 //! ```text
-//! RemoveRoute --last slot deleted--> retired --the leader has deleted the group--> OffsetsDeleted: forgotten
+//! RemoveRoute --last row deleted--> retired --the leader has deleted the group--> OffsetsDeleted: forgotten
 //!                                       |
 //!                                       +--RemoveRoute {keep_offsets}--> forgotten, the group stays
 //! ```

@@ -107,8 +107,8 @@ impl State {
     pub(super) fn note_copied_back(&mut self, route: &RouteName, back: &RouteName, name: &TopicName) {
         let copy = self.topics[&(route.clone(), name.clone())].target.clone();
         let offsets = self
-            .slots_of(route, name)
-            .filter_map(|(id, slot)| Some((id.partition, slot.checkpoint.as_ref()?.next_offset.0)))
+            .partitions_of(route, name)
+            .filter_map(|(id, row)| Some((id.partition, row.checkpoint.as_ref()?.next_offset.0)))
             .collect();
         self.topics.set_copied_back_until(back, &copy, offsets);
     }
@@ -232,7 +232,7 @@ impl State {
         let topic = &self.topics[&(route.clone(), name.clone())];
         let origin = topic.facts.expect("the start has checked it").target_topic_id;
         let mut producers = Vec::new();
-        for (id, _) in self.slots_of(route, name) {
+        for (id, _) in self.partitions_of(route, name) {
             let late = self.late_copies(id, topic).into_iter().flat_map(|late| &late.producers);
             producers.extend(late.map(|producer| (id.partition, *producer)));
         }
@@ -243,8 +243,8 @@ impl State {
     /// Where both routes continue in each partition, by the cutovers of the switch.
     fn two_way_starts(&self, route: &RouteName, name: &TopicName) -> Vec<TwoWayStart> {
         let mut starts = Vec::new();
-        for (id, slot) in self.slots_of(route, name) {
-            let checkpoint = slot.checkpoint.as_deref();
+        for (id, row) in self.partitions_of(route, name) {
+            let checkpoint = row.checkpoint.as_deref();
             let start_offset = self.routes[route].switches.iter().find_map(|switch| switch.start_offset(id));
             starts.resize(id.partition.0 as usize, TwoWayStart::default());
             starts.push(TwoWayStart {
@@ -274,8 +274,8 @@ impl State {
         let copy = topic.target.clone();
         let origin = topic.facts.expect("the start has checked it").source_topic_id;
         let producers = self
-            .slots_of(route, name)
-            .filter_map(|(id, slot)| Some((id.partition, slot.checkpoint.as_ref()?.offset_syncs?.producer)))
+            .partitions_of(route, name)
+            .filter_map(|(id, row)| Some((id.partition, row.checkpoint.as_ref()?.offset_syncs?.producer)))
             .filter(|(_, producer)| !OriginTag::of(origin).is_on(*producer))
             .collect();
         self.ensure_topic(back, &copy, name.clone());

@@ -58,7 +58,7 @@ fn copy_as(state: &mut State, on: u8, producer: i64) {
     let partition = partition(on, 0);
     let mut checkpoint = checkpoint(250);
     checkpoint.offset_syncs.as_mut().unwrap().producer = producer;
-    let epoch = state.slots()[&partition].checkpoint_epoch();
+    let epoch = state.partitions()[&partition].checkpoint_epoch();
     done(state, Command::NoteCheckpoints(vec![NotedCheckpoint { partition, epoch, checkpoint, stored: None }]));
 }
 
@@ -164,7 +164,7 @@ fn filter(state: &State, on: u8) -> BatchFilter {
 /// All from which a grant of topic 0 is made.
 fn rows(state: &State, on: u8) -> (Topic, PartitionRow, BatchFilter) {
     let row = Topic { copied_back_until: [].into(), ..state.topics()[&(route(on), topic(0))].clone() };
-    (row, state.slots()[&partition(on, 0)].clone(), filter(state, on))
+    (row, state.partitions()[&partition(on, 0)].clone(), filter(state, on))
 }
 
 #[track_caller]
@@ -211,7 +211,10 @@ fn a_repeated_start_changes_no_row() {
     let before = state.clone();
     for start in [TestSwitch::whole(FORWARD, &[0, 1]), TestSwitch::of(FORWARD, &[0])] {
         start.rolling().run(&mut state);
-        assert_eq!((state.routes(), state.topics(), state.slots()), (before.routes(), before.topics(), before.slots()));
+        assert_eq!(
+            (state.routes(), state.topics(), state.partitions()),
+            (before.routes(), before.topics(), before.partitions())
+        );
     }
 }
 
@@ -281,7 +284,7 @@ fn a_switch_of_the_reverse_route_undoes_it_and_it_can_start_again() {
         assert_copies(&state, &[0, 1, 2], &[0]);
         assert_reverse_route_leaves_out(&mut state, 2);
         assert_eq!(filter(&state, REVERSE), filter(&before, REVERSE));
-        assert_eq!(state.slots()[&partition(REVERSE, 0)].checkpoint, None);
+        assert_eq!(state.partitions()[&partition(REVERSE, 0)].checkpoint, None);
         assert_eq!(
             [0, 1].map(|number| state.routes()[&route(REVERSE)].handed_over(&topic(number)).is_some()),
             [false, true]
@@ -353,7 +356,7 @@ fn an_ordinary_switch_back_follows_the_end() {
     }
     assert_copies(&state, &[0, 1, 2], &[]);
     assert_eq!(filter(&state, FORWARD), filter(&rolling(), FORWARD));
-    assert_eq!(state.slots()[&partition(FORWARD, 0)].checkpoint, None);
+    assert_eq!(state.partitions()[&partition(FORWARD, 0)].checkpoint, None);
 }
 
 #[test]

@@ -97,10 +97,10 @@ impl State {
 
     /// Takes a route's partitions from the workers of its previous pool.
     fn leave_pool(&mut self, stamp: &Stamp, name: &RouteName) {
-        let ids: Vec<RoutePartition> = self.slots_of_route(name).map(|(id, _)| id.clone()).collect();
+        let ids: Vec<RoutePartition> = self.partitions_of_route(name).map(|(id, _)| id.clone()).collect();
         for id in ids {
             self.take_back(stamp, &id, "its route is in another pool now");
-            self.slots.set_destination(&id, None);
+            self.partitions.set_destination(&id, None);
         }
     }
 
@@ -164,7 +164,7 @@ impl State {
             return Ok(Effect::Exists);
         }
         self.routes.set_surveyed(name);
-        self.slots.pack();
+        self.partitions.pack();
         Ok(Effect::Done)
     }
 

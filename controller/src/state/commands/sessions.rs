@@ -49,9 +49,9 @@ impl State {
         self.workers.register(id, &session);
         self.sessions.add(id, session);
         for (partition, destination) in place {
-            // The slots of unwanted partitions were deleted with the end of their owner's session.
-            if self.slots.contains_key(&partition) {
-                self.slots.set_destination(&partition, Some(destination));
+            // The rows of unwanted partitions were deleted with the end of their owner's session.
+            if self.partitions.contains_key(&partition) {
+                self.partitions.set_destination(&partition, Some(destination));
             }
         }
         let owed = owed.unwrap_or_else(|| self.even_share(id));
@@ -62,7 +62,7 @@ impl State {
     /// The partitions that a session owns or is about to get, with `next` as their new destination. Excludes partitions
     /// that the session is releasing.
     fn place_of(&self, session: SessionId, next: SessionId) -> Vec<(RoutePartition, Destination)> {
-        let entry = |(id, slot): (&RoutePartition, &PartitionRow)| match (slot.life, &slot.destination) {
+        let entry = |(id, row): (&RoutePartition, &PartitionRow)| match (row.assignment, &row.destination) {
             (AssignmentState::Assigned { session: owner, .. }, _) if owner == session => {
                 let cause = Cause::Returned;
                 let why = Cause::Returned.to_string();
@@ -73,7 +73,7 @@ impl State {
             }
             _ => None,
         };
-        self.slots.iter().filter_map(entry).collect()
+        self.partitions.iter().filter_map(entry).collect()
     }
 
     /// Makes a session release all its partitions.
@@ -85,7 +85,7 @@ impl State {
         let text = format!("session {id} of worker {} drains", session.worker);
         self.sessions.drain(id);
         self.events.record(stamp, NewEvent::new(EventKind::Session, text));
-        let release = |(partition, slot): (&RoutePartition, &PartitionRow)| match slot.life {
+        let release = |(partition, row): (&RoutePartition, &PartitionRow)| match row.assignment {
             AssignmentState::Assigned { session, epoch: planned_on } if session == id => {
                 let partition = partition.clone();
                 let step = Step::Release { from: id };
@@ -93,7 +93,7 @@ impl State {
             }
             _ => None,
         };
-        let releases = self.slots.iter().filter_map(release).collect();
+        let releases = self.partitions.iter().filter_map(release).collect();
         Ok(batch(releases, |step| self.apply_move(stamp, &step)))
     }
 

@@ -45,13 +45,13 @@ impl State {
                 topics.insert(name.clone(), handed);
                 continue;
             }
-            for (id, slot) in self.slots_of(route, name) {
+            for (id, row) in self.partitions_of(route, name) {
                 let opposite =
                     RoutePartition { route: reverse.clone(), topic: topic.target.clone(), partition: id.partition };
                 handed.cursors.resize_with(id.partition.0 as usize, Cursor::unknown);
                 let cutover = self.routes[route].switches.iter().find_map(|switch| switch.start_offset(id));
                 let rolling_until = self.rolling_role(route, name).map(|_| cutover.map_or(i64::MAX, |end| end.0));
-                let mut cursor = first_cursor(slot, self.slots.get(&opposite), cutover.is_some(), rolling_until);
+                let mut cursor = first_cursor(row, self.partitions.get(&opposite), cutover.is_some(), rolling_until);
                 if self.first_rolling(route, topic).is_some()
                     && let Some(filter) = self.batch_filter(id, topic)
                 {
@@ -271,17 +271,18 @@ fn recovery_options(route: &RouteOptions, changes_cluster: bool) -> RouteOptions
 /// The cursor of a partition at its switch. `opposite` is its row in the reverse route. `is_searched` tells whether the
 /// switch has confirmed the checkpoint at the target.
 fn first_cursor(
-    slot: &PartitionRow,
+    row: &PartitionRow,
     opposite: Option<&PartitionRow>,
     is_searched: bool,
     rolling_until: Option<i64>,
 ) -> Cursor {
-    let checkpoint = slot.checkpoint.as_deref();
+    let checkpoint = row.checkpoint.as_deref();
     let offset_syncs = checkpoint.and_then(|checkpoint| checkpoint.offset_syncs);
     let beyond = checkpoint.map_or(0, |checkpoint| checkpoint.records_beyond);
-    let start = if let StartPosition::Offset(start) = slot.start { Some(start) } else { None };
-    let acked_offset = checkpoint.map(|checkpoint| checkpoint.next_offset).or(slot.noted_offset.get()).or(start);
-    let is_clean = matches!(slot.life, AssignmentState::Unassigned(UnassignedReason::New | UnassignedReason::Released));
+    let start = if let StartPosition::Offset(start) = row.start { Some(start) } else { None };
+    let acked_offset = checkpoint.map(|checkpoint| checkpoint.next_offset).or(row.noted_offset.get()).or(start);
+    let is_clean =
+        matches!(row.assignment, AssignmentState::Unassigned(UnassignedReason::New | UnassignedReason::Released));
     let known = LastKnown {
         acked_offset: acked_offset.map(|offset| offset.0),
         source_end: checkpoint.and_then(|checkpoint| checkpoint.source_end.get()).map(|end| end.0),
@@ -299,7 +300,7 @@ fn first_cursor(
         }),
         _ => None,
     };
-    let reverse = opposite.and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs);
+    let reverse = opposite.and_then(|row| row.checkpoint.as_ref()?.offset_syncs);
     Cursor {
         unconfirmed: Some(Box::new(known)),
         reverse_producers: Vec::from_iter(reverse.map(|offset_syncs| offset_syncs.producer)),

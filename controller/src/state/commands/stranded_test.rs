@@ -109,7 +109,7 @@ fn a_recovery_has_only_its_stranded_records_left() {
     let report = ready(&state, recovery.clone(), topic(0), 1, 2, 0);
     done(&mut state, report);
     assert_eq!(beyond(&state), Some(0));
-    let listed = state.slots_of(&key.0, &key.1).map(|(id, slot)| state.is_listed(id, slot));
+    let listed = state.partitions_of(&key.0, &key.1).map(|(id, row)| state.is_listed(id, row));
     assert_eq!(Vec::from_iter(listed), [true, false]);
     let cursor = state.recovered_cursor(&RoutePartition { route: recovery, ..id(0) }).unwrap();
     assert_eq!([0, 5, 12, 15, 400].map(|offset| cursor.records_from(offset)), [10, 10, 3, 0, 0]);
@@ -125,8 +125,8 @@ fn either_end_of_a_rolling_switch_tells_the_opposite_copies_from_stranded_record
         let cursor = &mut topics.get_mut(&topic(0)).unwrap().cursors[0];
         let row = state.topics()[&(route(running), topic(0))].clone();
         let tag = OriginTag::of(row.facts.unwrap().source_topic_id);
-        let slot = &state.slots()[&RoutePartition { route: route(running), ..id(0) }];
-        let current = slot.checkpoint.as_ref().unwrap().offset_syncs.unwrap().producer;
+        let partition_row = &state.partitions()[&RoutePartition { route: route(running), ..id(0) }];
+        let current = partition_row.checkpoint.as_ref().unwrap().offset_syncs.unwrap().producer;
         assert_eq!(
             [current, tag.apply(9), 7].map(|producer| cursor.is_reverse_producer(producer)),
             [true, true, false]

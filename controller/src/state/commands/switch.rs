@@ -163,7 +163,7 @@ impl State {
             }
             return;
         };
-        // One of the topics may have been created again since. The next inspection decides as for a new way back.
+        // One of the topics may have been created again since. The next inspection decides as for a new reverse route.
         let is_same = theirs.facts.map(|facts| (facts.target_topic_id, facts.source_topic_id)) == ids;
         self.topics.set_switched(back, &copy, false);
         self.clear_checkpoints(back, &copy);

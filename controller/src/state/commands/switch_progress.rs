@@ -237,9 +237,9 @@ impl State {
                 continue;
             }
             if let Some(checkpoint) = checkpoint
-                && self.slots.contains_key(&partition)
+                && self.partitions.contains_key(&partition)
             {
-                self.slots.set_checkpoint(&partition, checkpoint);
+                self.partitions.set_checkpoint(&partition, checkpoint);
             }
             pause.start_offsets.insert(partition, start_offset);
         }

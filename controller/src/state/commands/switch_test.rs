@@ -39,7 +39,7 @@ fn flags(state: &State) -> [(bool, bool); 2] {
 }
 
 #[test]
-fn a_paused_topic_moves_to_the_way_back_and_returns_while_the_others_stay() {
+fn a_paused_topic_moves_to_the_reverse_route_and_returns_while_the_others_stay() {
     let mut state = fleet();
     let report = ready(&state, route(0), topic(1), 2, 1, 0);
     done(&mut state, report);

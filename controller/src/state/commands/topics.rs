@@ -106,7 +106,7 @@ impl State {
         self.topic(route, name)?;
         if let Some(partition) = partition {
             let id = RoutePartition { route: route.clone(), topic: name.clone(), partition };
-            if !self.slots.contains_key(&id) {
+            if !self.partitions.contains_key(&id) {
                 return Err(Rejection::UnknownPartition(id));
             }
         }
@@ -175,7 +175,7 @@ impl State {
                 if before.facts.is_some_and(|before| before.source_topic_id != facts.source_topic_id) {
                     self.forget_synced(&route, &name);
                 }
-                self.add_slots(&route, &name, facts.partitions, &new_partitions);
+                self.add_partitions(&route, &name, facts.partitions, &new_partitions);
                 self.drop_unwanted(&route, &name);
                 let is_other = before.facts.is_none_or(|before| before.ids() != facts.ids());
                 if is_other {
@@ -205,7 +205,7 @@ impl State {
         }
         for partition in (0..facts.partitions).map(Partition) {
             let id = RoutePartition { route: route.clone(), topic: name.clone(), partition };
-            if !new_partitions.contains_key(&partition) && !self.slots.contains_key(&id) {
+            if !new_partitions.contains_key(&partition) && !self.partitions.contains_key(&id) {
                 return Err(Rejection::IncompleteReport { route: route.clone(), topic: name.clone(), partition });
             }
         }
@@ -214,7 +214,7 @@ impl State {
 
     /// Releases all partitions of a topic whose identity has changed.
     fn release_all(&mut self, stamp: &Stamp, route: &RouteName, topic: &TopicName, why: &str) {
-        let ids: Vec<RoutePartition> = self.slots_of(route, topic).map(|(id, _)| id.clone()).collect();
+        let ids: Vec<RoutePartition> = self.partitions_of(route, topic).map(|(id, _)| id.clone()).collect();
         for id in ids {
             self.take_back(stamp, &id, why);
         }
@@ -249,15 +249,15 @@ impl State {
         partitions: Option<&BTreeSet<Partition>>,
     ) -> Vec<RoutePartition> {
         let is_meant = |id: &&RoutePartition| partitions.is_none_or(|meant| meant.contains(&id.partition));
-        let ids = self.slots_of(route, topic).map(|(id, _)| id).filter(is_meant);
+        let ids = self.partitions_of(route, topic).map(|(id, _)| id).filter(is_meant);
         let ids: Vec<RoutePartition> = ids.cloned().collect();
         for id in &ids {
-            self.slots.accept_next(id);
+            self.partitions.accept_next(id);
         }
         ids
     }
 
-    fn add_slots(
+    fn add_partitions(
         &mut self,
         route: &RouteName,
         topic: &TopicName,
@@ -268,51 +268,51 @@ impl State {
         let mut added = 0;
         for (&partition, facts) in new_partitions.iter().filter(|(partition, _)| partition.0 < partitions) {
             let id = RoutePartition { route: route.clone(), topic: topic.clone(), partition };
-            added += usize::from(self.slots.add(id, floor, facts));
+            added += usize::from(self.partitions.add(id, floor, facts));
         }
         self.routes.count_added(route, added);
     }
 
-    /// Deletes unassigned slots that no longer belong to the topic, because it is being removed or has fewer
-    /// partitions. Keeps slots with a pending claim. Then deletes the topic and its route if nothing is left. The
-    /// epochs of deleted slots raise the route's floor.
+    /// Deletes unassigned rows that no longer belong to the topic, because it is being removed or has fewer
+    /// partitions. Keeps rows with a pending claim. Then deletes the topic and its route if nothing is left. The
+    /// epochs of deleted rows raise the route's floor.
     pub(super) fn drop_unwanted(&mut self, route: &RouteName, name: &TopicName) {
-        let all: Vec<RoutePartition> = self.slots_of(route, name).map(|(id, _)| id.clone()).collect();
-        let pinned = all.iter().filter(|id| self.drop_slot(id).is_some_and(|slot| slot.pin.is_some())).count();
+        let all: Vec<RoutePartition> = self.partitions_of(route, name).map(|(id, _)| id.clone()).collect();
+        let pinned = all.iter().filter(|id| self.drop_partition(id).is_some_and(|row| row.pin.is_some())).count();
         if pinned > 0 {
             self.forget_workers();
         }
         self.drop_topic_if_empty(route, name);
     }
 
-    /// Like `drop_unwanted`, but only for one slot, which makes batches of releases and claims faster.
+    /// Like `drop_unwanted`, but only for one row, which makes batches of releases and claims faster.
     pub(super) fn drop_if_unwanted(&mut self, id: &RoutePartition) {
-        let Some(slot) = self.drop_slot(id) else { return };
-        if slot.pin.is_some() {
+        let Some(row) = self.drop_partition(id) else { return };
+        if row.pin.is_some() {
             self.forget_workers();
         }
         self.drop_topic_if_empty(&id.route, &id.topic);
     }
 
-    fn drop_slot(&mut self, id: &RoutePartition) -> Option<PartitionRow> {
+    fn drop_partition(&mut self, id: &RoutePartition) -> Option<PartitionRow> {
         let topic = self.topics.get(&(id.route.clone(), id.topic.clone()))?;
         let keeps = if topic.leaving { 0 } else { topic.facts.map_or(0, |facts| facts.partitions) };
-        let slot = self.slots.get(id)?;
+        let row = self.partitions.get(id)?;
         let route = self.routes.get(&id.route)?;
         // A lost owner also stops when its stored offset is deleted, so no claim is needed.
         let offsets_go = route.leaving && !route.keep_offsets;
-        let is_vacant = matches!(slot.life, AssignmentState::Unassigned(_));
-        if id.partition.0 < keeps || !is_vacant || (slot.owes_claim() && !offsets_go) {
+        let is_vacant = matches!(row.assignment, AssignmentState::Unassigned(_));
+        if id.partition.0 < keeps || !is_vacant || (row.owes_claim() && !offsets_go) {
             return None;
         }
-        self.routes.count_deleted(&id.route, slot.epoch);
-        self.slots.remove(id)
+        self.routes.count_deleted(&id.route, row.epoch);
+        self.partitions.remove(id)
     }
 
     fn drop_topic_if_empty(&mut self, route: &RouteName, name: &TopicName) {
         let key = (route.clone(), name.clone());
         let is_leaving = self.topics.get(&key).is_some_and(|topic| topic.leaving);
-        if is_leaving && self.slots_of(route, name).next().is_none() {
+        if is_leaving && self.partitions_of(route, name).next().is_none() {
             self.note_former_writer(route, name);
             self.leave_import(route, name);
             self.leave_out_foreign_copy(route, name);

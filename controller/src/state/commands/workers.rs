@@ -31,9 +31,9 @@ impl State {
             return Err(Rejection::WorkerPresent(id.clone()));
         }
         let pinned: Vec<RoutePartition> = self
-            .slots
+            .partitions
             .iter()
-            .filter(|(_, slot)| slot.pin.as_ref() == Some(id))
+            .filter(|(_, row)| row.pin.as_ref() == Some(id))
             .map(|(pinned, _)| pinned.clone())
             .collect();
         for partition in &pinned {
@@ -45,7 +45,7 @@ impl State {
     }
 
     /// Deletes the oldest forgettable workers beyond the limit. Checks the cheaper upper bound first, because pins
-    /// require a search through all slots.
+    /// require a search through all partitions.
     pub(super) fn forget_workers(&mut self) {
         if self.absent_workers().count() <= ABSENT_WORKERS_MAX {
             return;

@@ -36,8 +36,8 @@ impl State {
         if !settings.is_some_and(|settings| settings.tags_copies || settings.way_back_of.is_some()) {
             return BTreeMap::new();
         }
-        let slots = self.slots_with_topics_of(route);
-        slots.filter_map(|(id, _, topic)| Some((id.source(), self.batch_filter(id, topic)?))).collect()
+        let partitions = self.partitions_with_topics_of(route);
+        partitions.filter_map(|(id, _, topic)| Some((id.source(), self.batch_filter(id, topic)?))).collect()
     }
 
     /// What a switched route may have written after the switch into this partition of its reverse route.

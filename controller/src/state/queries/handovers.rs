@@ -79,10 +79,10 @@ impl State {
     }
 
     /// Whether operators see a partition. No worker gets one that has nothing to recover, but its release can stall.
-    pub fn is_listed(&self, id: &RoutePartition, slot: &PartitionRow) -> bool {
+    pub fn is_listed(&self, id: &RoutePartition, row: &PartitionRow) -> bool {
         self.routes.get(&id.route).is_none_or(|route| route.recovers.is_none())
             || self.recovered_cursor(id).is_some()
-            || matches!(slot.life, AssignmentState::Releasing { .. })
+            || matches!(row.assignment, AssignmentState::Releasing { .. })
     }
 
     /// The records that a recovery must copy from those partitions of a topic that the table does not contain yet.

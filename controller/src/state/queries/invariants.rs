@@ -57,7 +57,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
     owners(state)?;
     sessions_and_workers(state)?;
     routes_and_clusters(state)?;
-    slots_and_topics(state)?;
+    partitions_and_topics(state)?;
     rolling_switches(state)?;
     let requests = state.requests.len();
     let events = state.events.longest();
@@ -75,14 +75,14 @@ pub fn check(state: &State) -> Result<(), Violation> {
 /// Checks the invariants of a transition between two tables.
 pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
     ensure(after.controller_epoch >= before.controller_epoch, C1, || "the controller epoch fell".into())?;
-    for (id, old) in &before.slots {
-        let Some(new) = after.slots.get(id) else {
+    for (id, old) in &before.partitions {
+        let Some(new) = after.partitions.get(id) else {
             // A deleted route has no floor: its next incarnation starts from the stored epochs.
             let floor = after.routes.get(&id.route).map(|route| route.epoch_floor);
             ensure(floor.is_none_or(|floor| floor >= old.epoch), C1, || {
                 format!("{id} was deleted without raising the floor")
             })?;
-            let is_lost = match old.life.owner() {
+            let is_lost = match old.assignment.owner() {
                 Some((session, _)) => !after.sessions().contains_key(&session),
                 None => old.owes_claim() && old.leader_claim.is_none(),
             };
@@ -91,14 +91,14 @@ pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
         };
         notes_fit([before, after], id, [old, new])?;
         ensure(new.epoch >= old.epoch, C1, || format!("{id} fell from {} to {}", old.epoch, new.epoch))?;
-        let AssignmentState::Assigned { session, epoch } = new.life else { continue };
-        if old.life == new.life {
+        let AssignmentState::Assigned { session, epoch } = new.assignment else { continue };
+        if old.assignment == new.assignment {
             continue;
         }
         ensure(epoch > old.epoch, C1, || format!("{id} is granted under {epoch}, which was used before"))?;
         // The log entry that ends a session may assign its partitions to other sessions.
-        let owner = old.life.owner().map(|(owner, _)| owner).filter(|owner| after.sessions().contains_key(owner));
-        ensure(owner.is_none(), C2, || format!("{id} went from {:?} straight to session {session}", old.life))?;
+        let owner = old.assignment.owner().map(|(owner, _)| owner).filter(|owner| after.sessions().contains_key(owner));
+        ensure(owner.is_none(), C2, || format!("{id} went from {:?} straight to session {session}", old.assignment))?;
     }
     for (id, session) in before.sessions().iter().filter(|(id, _)| !after.sessions().contains_key(id)) {
         let is_held = [before, after].iter().all(|state| state.holds.contains_key(&session.pool));
@@ -112,7 +112,9 @@ pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
     ends_disturb_nobody(before, after)?;
     takes_own_place(before, after)?;
     if after.controller_epoch > before.controller_epoch {
-        ensure(before.slots == after.slots, C6, || "the controller epoch grew together with other changes".into())?;
+        ensure(before.partitions == after.partitions, C6, || {
+            "the controller epoch grew together with other changes".into()
+        })?;
     }
     Ok(())
 }
@@ -122,7 +124,8 @@ fn notes_fit(states: [&State; 2], id: &RoutePartition, [old, new]: [&PartitionRo
     let is_same = source_before == source_after;
     let was = old.noted_offset.get();
     let is = new.noted_offset.get();
-    let is_granted_still = matches!(new.life, AssignmentState::Assigned { .. }) && old.life == new.life;
+    let is_granted_still =
+        matches!(new.assignment, AssignmentState::Assigned { .. }) && old.assignment == new.assignment;
     let may_change = if is.is_some() { is_granted_still } else { !is_same };
     ensure(was == is || may_change, S11, || format!("{id} went from {was:?} to {is:?}"))?;
     let is_another = source_after.is_some() && !is_same;
@@ -140,10 +143,10 @@ fn ends_disturb_nobody(before: &State, after: &State) -> Result<(), Violation> {
     if before.sessions().keys().all(|id| after.sessions().contains_key(id)) {
         return Ok(());
     }
-    for (id, old) in &before.slots {
-        let AssignmentState::Assigned { session, .. } = old.life else { continue };
-        let new = after.slots.get(id).map(|slot| slot.life);
-        let stays = !after.sessions().contains_key(&session) || new == Some(old.life);
+    for (id, old) in &before.partitions {
+        let AssignmentState::Assigned { session, .. } = old.assignment else { continue };
+        let new = after.partitions.get(id).map(|row| row.assignment);
+        let stays = !after.sessions().contains_key(&session) || new == Some(old.assignment);
         ensure(stays, C5, || format!("{id} of session {session} is {new:?}"))?;
     }
     Ok(())
@@ -153,10 +156,9 @@ fn takes_own_place(before: &State, after: &State) -> Result<(), Violation> {
     for (ended, session) in before.sessions().iter().filter(|(id, _)| !after.sessions().contains_key(id)) {
         let next = after.session_of(&session.worker).filter(|next| after.sessions()[next].pool == session.pool);
         let Some(next) = next.filter(|_| !before.is_draining(*ended)) else { continue };
-        let own =
-            |slot: &PartitionRow| matches!(slot.life, AssignmentState::Assigned { session, .. } if session == *ended);
-        for (id, _) in before.slots.iter().filter(|(_, slot)| own(slot)) {
-            let sent = after.slots.get(id).map(|slot| slot.destination.as_ref().map(|sent| sent.session));
+        let own = |row: &PartitionRow| matches!(row.assignment, AssignmentState::Assigned { session, .. } if session == *ended);
+        for (id, _) in before.partitions.iter().filter(|(_, row)| own(row)) {
+            let sent = after.partitions.get(id).map(|row| row.destination.as_ref().map(|sent| sent.session));
             ensure(sent.is_none_or(|to| to == Some(next)), S10, || {
                 format!("{id} of session {ended} goes to {sent:?}")
             })?;
@@ -174,22 +176,22 @@ fn offsets_go(state: &State, id: &RoutePartition) -> bool {
 }
 
 fn owners(state: &State) -> Result<(), Violation> {
-    for (id, slot) in &state.slots {
-        let is_open = slot.life.was_left_open();
-        ensure(slot.leader_claim.is_none() || is_open, S6, || format!("{id} is {}: {slot:?}", slot.life.name()))?;
-        if let Some(sent) = &slot.destination {
+    for (id, row) in &state.partitions {
+        let is_open = row.assignment.was_left_open();
+        ensure(row.leader_claim.is_none() || is_open, S6, || format!("{id} is {}: {row:?}", row.assignment.name()))?;
+        if let Some(sent) = &row.destination {
             let session = sent.session;
             ensure(state.sessions().contains_key(&session), C3, || format!("{id} is to go to session {session}"))?;
             ensure(state.is_in_pool_of(session, id), S9, || format!("{id} is to go to session {session}"))?;
         }
-        let Some((session, epoch)) = slot.life.owner() else { continue };
+        let Some((session, epoch)) = row.assignment.owner() else { continue };
         ensure(state.sessions().contains_key(&session), C3, || format!("{id} belongs to session {session}"))?;
-        let is_releasing = matches!(slot.life, AssignmentState::Releasing { .. });
+        let is_releasing = matches!(row.assignment, AssignmentState::Releasing { .. });
         ensure(is_releasing || state.is_in_pool_of(session, id), S9, || format!("{id} belongs to session {session}"))?;
-        ensure(epoch <= slot.epoch, C2, || format!("{id} is held under {epoch}, the slot has {}", slot.epoch))?;
-        let is_assigned = matches!(slot.life, AssignmentState::Assigned { .. });
-        let is_asked = slot.destination.is_some() || slot.accept == Some(Accept::Next);
-        ensure(!(is_assigned && is_asked), S7, || format!("{id} is assigned: {slot:?}"))?;
+        ensure(epoch <= row.epoch, C2, || format!("{id} is held under {epoch}, the slot has {}", row.epoch))?;
+        let is_assigned = matches!(row.assignment, AssignmentState::Assigned { .. });
+        let has_request = row.destination.is_some() || row.accept == Some(Accept::Next);
+        ensure(!(is_assigned && has_request), S7, || format!("{id} is assigned: {row:?}"))?;
     }
     Ok(())
 }
@@ -252,12 +254,14 @@ fn rolling_switches(state: &State) -> Result<(), Violation> {
     Ok(())
 }
 
-fn slots_and_topics(state: &State) -> Result<(), Violation> {
+fn partitions_and_topics(state: &State) -> Result<(), Violation> {
     for (name, route) in &state.routes {
-        let found = state.slots_of_route(name).count();
-        ensure(route.slots == found, C4, || format!("route {name} counts {} slots and has {found}", route.slots))?;
+        let found = state.partitions_of_route(name).count();
+        ensure(route.partitions == found, C4, || {
+            format!("route {name} counts {} slots and has {found}", route.partitions)
+        })?;
     }
-    let mut slots = state.slots.iter().peekable();
+    let mut partitions = state.partitions.iter().peekable();
     for (key, topic) in &state.topics {
         let (route, name) = key;
         ensure(state.routes.contains_key(route), C4, || format!("topic {name} is on the unknown route {route}"))?;
@@ -266,16 +270,16 @@ fn slots_and_topics(state: &State) -> Result<(), Violation> {
         ensure(topic.facts.is_none() || writer == Some(name), S2, || format!("{writer:?} and {name} write {key:?}"))?;
         let mut present = 0;
         let mut own = 0;
-        while let Some((id, slot)) = slots.next_if(|(id, _)| id.route == *route && id.topic == *name) {
+        while let Some((id, row)) = partitions.next_if(|(id, _)| id.route == *route && id.topic == *name) {
             own += 1;
             present += u32::from(id.partition.0 < wanted);
-            let kept = id.partition.0 < wanted || slot.life.owner().is_some() || slot.owes_claim();
+            let kept = id.partition.0 < wanted || row.assignment.owner().is_some() || row.owes_claim();
             ensure(kept, C4, || format!("{id} has neither a topic nor an owner, nor is it to be claimed"))?;
         }
         ensure(present == wanted, C4, || format!("topic {name} of route {route} has {present} slots, not {wanted}"))?;
         ensure(!topic.leaving || own > 0, C4, || format!("topic {name} of route {route} left and is still there"))?;
     }
-    ensure(slots.peek().is_none(), C4, || format!("{:?} has no topic", slots.peek()))
+    ensure(partitions.peek().is_none(), C4, || format!("{:?} has no topic", partitions.peek()))
 }
 
 fn ensure(

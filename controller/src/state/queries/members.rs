@@ -24,13 +24,13 @@ impl State {
         self.sessions.get(&session).is_none_or(|session| session.draining || self.workers[&session.worker].drained)
     }
 
-    /// The session of the worker to which a slot is pinned, if that worker has a session in the slot's pool.
-    pub fn pinned_session(&self, id: &RoutePartition, slot: &PartitionRow) -> Option<SessionId> {
-        self.session_of(slot.pin.as_ref()?).filter(|session| self.is_in_pool_of(*session, id))
+    /// The session of the worker to which a partition is pinned, if that worker has a session in the partition's pool.
+    pub fn pinned_session(&self, id: &RoutePartition, row: &PartitionRow) -> Option<SessionId> {
+        self.session_of(row.pin.as_ref()?).filter(|session| self.is_in_pool_of(*session, id))
     }
 
     pub(in crate::state) fn pinned_workers(&self) -> BTreeSet<&WorkerId> {
-        self.slots.values().filter_map(|slot| slot.pin.as_ref()).collect()
+        self.partitions.values().filter_map(|row| row.pin.as_ref()).collect()
     }
 
     /// Workers without a session that are not drained.

@@ -22,7 +22,7 @@ impl State {
     }
 
     pub fn partitions_in(&self, pool: &PoolName) -> usize {
-        self.routes_in(pool).map(|(_, route)| route.slots).sum()
+        self.routes_in(pool).map(|(_, route)| route.partitions).sum()
     }
 
     /// The sessions of a pool that accept partitions.

@@ -5,7 +5,7 @@ use common::ids::{Epoch, PoolName, RouteName, RoutePartition, SessionId, WorkerI
 
 use crate::planner::{PlanInput, plan};
 use crate::state::state_test::{
-    done, fleet, id, life, ready, refused, register, register_in, route, session, settings, step, topic, try_do,
+    assignment, done, fleet, id, ready, refused, register, register_in, route, session, settings, step, topic, try_do,
 };
 use crate::state::types::command::Release;
 use crate::state::*;
@@ -44,7 +44,7 @@ fn carry_out(state: &mut State) {
 }
 
 fn owners(state: &State, route: &RouteName) -> BTreeSet<SessionId> {
-    state.slots_of_route(route).filter_map(|(_, slot)| slot.life.owner()).map(|(session, _)| session).collect()
+    state.partitions_of_route(route).filter_map(|(_, row)| row.assignment.owner()).map(|(session, _)| session).collect()
 }
 
 #[test]
@@ -104,15 +104,15 @@ fn a_worker_that_changes_its_pool_gets_a_share_of_the_new_one() {
         BTreeSet::from([session(1)]),
         "a pin to a worker of another pool has no effect"
     );
-    let given = state.slots_of_route(&route(1)).find(|(_, slot)| slot.life.name() == "releasing");
-    let (id_given, epoch) = given.map(|(id, slot)| (id.clone(), slot.epoch)).expect("it gets its share");
+    let given = state.partitions_of_route(&route(1)).find(|(_, row)| row.assignment.name() == "releasing");
+    let (id_given, epoch) = given.map(|(id, row)| (id.clone(), row.epoch)).expect("it gets its share");
     done(&mut state, Command::Released(vec![Release { partition: id_given, epoch, clean: true }]));
     carry_out(&mut state);
     assert_eq!(owners(&state, &route(1)), BTreeSet::from([session(2), session(9)]));
 
     // The pin does not prevent an exchange for load either.
     done(&mut state, register(11, 3, None));
-    let gives = Given { partition: id(0), planned_on: state.slots[&id(0)].epoch };
+    let gives = Given { partition: id(0), planned_on: state.partitions[&id(0)].epoch };
     let exchange = Exchange { from: session(1), to: session(11), gives, gets: None, rates: (2, 1) };
     let mut settled = state.clone();
     done(&mut settled, Command::Settle { sessions: vec![session(11)], run: None });
@@ -135,9 +135,9 @@ fn a_share_owed_in_one_pool_moves_nothing_in_another() {
     assert_eq!((state.budget(&PoolName::default()), state.budget(&near())), (0, 0), "three partitions came after w2");
     done(&mut state, register_near(3, 3, None));
     assert_eq!((state.budget(&PoolName::default()), state.budget(&near())), (0, 2));
-    let planned_on = state.slots[&id(0)].epoch;
+    let planned_on = state.partitions[&id(0)].epoch;
     let release = Step::Release { from: session(0) };
     let moves = vec![Move { partition: id(0), planned_on, step: release, cause: Cause::Balance }];
     assert!(matches!(refused(&mut state, Command::Moves(moves)), Rejection::Stays { .. }));
-    assert_eq!((life(&state, 0), state.slots[&near_id(0)].epoch), ("assigned", Epoch(0)));
+    assert_eq!((assignment(&state, 0), state.partitions[&near_id(0)].epoch), ("assigned", Epoch(0)));
 }

@@ -1,4 +1,4 @@
-//! Range queries on the table: the topics and slots of a route, the slots of a topic. All maps are ordered by route
+//! Range queries on the table: the topics and partitions of a route, the partitions of a topic. All maps are ordered by route
 //! first and topic second, so these are contiguous ranges.
 
 use common::ids::{Partition, RouteName, RoutePartition, TopicName};
@@ -12,45 +12,45 @@ impl State {
         self.topics.range((route.clone(), first_topic())..).take_while(of_route).map(|((_, name), topic)| (name, topic))
     }
 
-    /// Every slot with its topic, in the table's order.
-    pub fn slots_with_topics(&self) -> impl Iterator<Item = (&RoutePartition, &PartitionRow, &Topic)> {
-        self.routes.keys().flat_map(|route| self.slots_with_topics_of(route))
+    /// Every partition with its topic, in the table's order.
+    pub fn partitions_with_topics(&self) -> impl Iterator<Item = (&RoutePartition, &PartitionRow, &Topic)> {
+        self.routes.keys().flat_map(|route| self.partitions_with_topics_of(route))
     }
 
-    /// The slots of one route with their topics, in the table's order.
-    pub fn slots_with_topics_of(
+    /// The partitions of one route with their topics, in the table's order.
+    pub fn partitions_with_topics_of(
         &self,
         route: &RouteName,
     ) -> impl Iterator<Item = (&RoutePartition, &PartitionRow, &Topic)> {
         let mut topics = self.topics_of(route);
         let mut current = topics.next();
-        self.slots_of_route(route).map(move |(id, slot)| {
+        self.partitions_of_route(route).map(move |(id, row)| {
             loop {
-                // Slots and topics have the same order.
+                // Partitions and topics have the same order.
                 let (name, topic) = current.expect("C4: a slot's topic is known");
                 if *name == id.topic {
-                    return (id, slot, topic);
+                    return (id, row, topic);
                 }
                 current = topics.next();
             }
         })
     }
 
-    /// The slots of one route, in the table's order.
-    pub fn slots_of_route(&self, route: &RouteName) -> impl Iterator<Item = (&RoutePartition, &PartitionRow)> {
+    /// The partitions of one route, in the table's order.
+    pub fn partitions_of_route(&self, route: &RouteName) -> impl Iterator<Item = (&RoutePartition, &PartitionRow)> {
         let first = RoutePartition { route: route.clone(), topic: first_topic(), partition: Partition(0) };
         let of_route = move |entry: &(&RoutePartition, &PartitionRow)| entry.0.route == *route;
-        self.slots.range(first..).take_while(of_route)
+        self.partitions.range(first..).take_while(of_route)
     }
 
-    /// The slots of one topic, by partition.
-    pub fn slots_of(
+    /// The partitions of one topic, in ascending order.
+    pub fn partitions_of(
         &self,
         route: &RouteName,
         topic: &TopicName,
     ) -> impl Iterator<Item = (&RoutePartition, &PartitionRow)> {
         let at = |partition| RoutePartition { route: route.clone(), topic: topic.clone(), partition };
-        self.slots.range(at(Partition(0))..=at(Partition(u32::MAX)))
+        self.partitions.range(at(Partition(0))..=at(Partition(u32::MAX)))
     }
 }
 

@@ -49,7 +49,8 @@ impl State {
         }
         let filter = self.topics.get(&(id.route.clone(), id.topic.clone())).and_then(|row| self.batch_filter(id, row));
         two_way.source.add_copy_producers(filter.into_iter().flat_map(|filter| filter.producers));
-        let offset_syncs = self.slots.get(id).and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs);
+        let offset_syncs =
+            self.partitions.get(id).and_then(|partition_row| partition_row.checkpoint.as_ref()?.offset_syncs);
         two_way.target.add_copy_producers(offset_syncs.map(|offset_syncs| offset_syncs.producer));
         Some(())
     }

@@ -1,4 +1,4 @@
-//! The rows of the table. Routes, topics, slots, sessions and workers are written only by the file of their type.
+//! The rows of the table. Routes, topics, partitions, sessions and workers are written only by the file of their type.
 //!
 //! ```text
 //! command --> State checks it against all rows --> a method here per change --> State records the events
@@ -37,7 +37,7 @@ pub use retired::Retired;
 pub use rolling::{Rolling, UntaggedCopies};
 pub use routes::Route;
 pub use sessions::{ENDED_SESSIONS_MAX, Session};
-pub use slots::{Accept, AssignmentState, Destination, LeaderClaim, PartitionRow, UnassignedReason, wrong_life};
+pub use slots::{Accept, AssignmentState, Destination, LeaderClaim, PartitionRow, UnassignedReason, wrong_state};
 pub use switches::{Switch, SwitchPause};
 pub use table::State;
 pub use tokens::Token;

@@ -16,7 +16,7 @@ pub type Fingerprint = u64;
 
 /// The result of a request that was applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Answer {
+pub struct RequestResult {
     pub fingerprint: Fingerprint,
     pub revision: Revision,
     /// Whether nothing was changed.
@@ -26,16 +26,16 @@ pub struct Answer {
 /// The stored results. A refused request is not stored, because it changed nothing and may be repeated.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Requests {
-    pub(in crate::state) answers: BTreeMap<RequestId, Answer>,
+    pub(in crate::state) results: BTreeMap<RequestId, RequestResult>,
     pub(in crate::state) oldest_first: VecDeque<RequestId>,
 }
 
 impl Requests {
     /// The result of a repeated request; `None` if the request is new.
-    pub fn answer(&self, request: RequestId, asked: Fingerprint) -> Option<Result<Outcome, Rejection>> {
-        let Answer { fingerprint, revision, existed } = *self.answers.get(&request)?;
+    pub fn result(&self, request: RequestId, of_request: Fingerprint) -> Option<Result<Outcome, Rejection>> {
+        let RequestResult { fingerprint, revision, existed } = *self.results.get(&request)?;
         let effect = if existed { Effect::Exists } else { Effect::Done };
-        Some(if fingerprint == asked {
+        Some(if fingerprint == of_request {
             Ok(Outcome { revision, effect })
         } else {
             Err(Rejection::RequestReused(request))
@@ -44,23 +44,24 @@ impl Requests {
 
     /// The revision in which a request was applied.
     pub fn change_of(&self, request: RequestId) -> Option<Revision> {
-        self.answers.get(&request).map(|answer| answer.revision)
+        self.results.get(&request).map(|result| result.revision)
     }
 
     /// Stores a result and deletes the oldest ones beyond the limit.
     pub fn remember(&mut self, request: RequestId, fingerprint: Fingerprint, outcome: &Outcome) {
-        let answer = Answer { fingerprint, revision: outcome.revision, existed: outcome.effect == Effect::Exists };
-        if self.answers.insert(request, answer).is_none() {
+        let result =
+            RequestResult { fingerprint, revision: outcome.revision, existed: outcome.effect == Effect::Exists };
+        if self.results.insert(request, result).is_none() {
             self.oldest_first.push_back(request);
         }
         while self.oldest_first.len() > REQUESTS_MAX {
             if let Some(oldest) = self.oldest_first.pop_front() {
-                self.answers.remove(&oldest);
+                self.results.remove(&oldest);
             }
         }
     }
 
     pub fn len(&self) -> usize {
-        self.answers.len()
+        self.results.len()
     }
 }

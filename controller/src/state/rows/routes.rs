@@ -19,7 +19,7 @@ pub struct Route {
     pub settings: RouteSettings,
     /// The revision that added, updated or restored the route. Workers restart the partitions of another incarnation.
     pub incarnation: Revision,
-    /// The first incarnation whose stored offsets belong to this route: the revision that added it.
+    /// The first incarnation whose committed offsets belong to this route: the revision that added it.
     pub offsets_since: Revision,
     pub paused: bool,
     /// Whether a route in the opposite direction has taken over. This one stays paused and changes nothing at its target: its source
@@ -34,9 +34,9 @@ pub struct Route {
     pub sources: BTreeMap<TopicName, TopicName>,
     /// The topic settings and ACLs that it has given the target. Shared with the inspection that reads them.
     pub synced: Arc<Synced>,
-    /// The number of slots.
-    pub slots: usize,
-    /// The greatest epoch of all deleted slots. New slots start above it.
+    /// The number of its partition rows.
+    pub partitions: usize,
+    /// The greatest epoch of all deleted rows. New rows start above it.
     pub epoch_floor: Epoch,
     /// Whether the route is being removed. It is deleted when its partitions are released.
     pub leaving: bool,
@@ -94,7 +94,7 @@ impl Rows<RouteName, Route> {
             removed_topics: BTreeSet::new(),
             sources: BTreeMap::new(),
             synced: Arc::default(),
-            slots: 0,
+            partitions: 0,
             epoch_floor: Epoch::default(),
             leaving: false,
             keep_offsets: false,
@@ -255,14 +255,14 @@ impl Rows<RouteName, Route> {
         Arc::make_mut(&mut self.row(route).synced)
     }
 
-    pub fn count_added(&mut self, route: &RouteName, slots: usize) {
-        self.row(route).slots += slots;
+    pub fn count_added(&mut self, route: &RouteName, partitions: usize) {
+        self.row(route).partitions += partitions;
     }
 
-    /// Counts a deleted slot. Its epoch raises the floor.
+    /// Counts a deleted row. Its epoch raises the floor.
     pub fn count_deleted(&mut self, route: &RouteName, epoch: Epoch) {
         let route = self.row(route);
         route.epoch_floor = route.epoch_floor.max(epoch);
-        route.slots -= 1;
+        route.partitions -= 1;
     }
 }

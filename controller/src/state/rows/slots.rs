@@ -25,7 +25,7 @@ use crate::state::types::outcome::Rejection;
 pub struct PartitionRow {
     /// The greatest epoch that was granted or found stored. The next grant uses the next epoch. Never decreases.
     pub epoch: Epoch,
-    pub life: AssignmentState,
+    pub assignment: AssignmentState,
     /// Where copying starts if no offset was ever stored.
     pub start: StartPosition,
     /// The last stored offset that the leader noted. Copying starts here if Kafka has expired the offset.
@@ -62,19 +62,19 @@ pub enum Accept {
     Under(Epoch),
 }
 
-/// The progress of the leader's claim of a slot.
+/// The progress of the leader's claim of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LeaderClaim {
-    /// The leader uses the slot's epoch for the claim.
+    /// The leader uses the partition's epoch for the claim.
     Begun,
     /// The claim is stored, or there was nothing to claim.
     Ended,
 }
 
-/// The life cycle of a slot.
+/// The states of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AssignmentState {
-    /// The slot has no owner.
+    /// The partition has no owner.
     Unassigned(UnassignedReason),
     Assigned {
         session: SessionId,
@@ -89,7 +89,7 @@ pub enum AssignmentState {
     },
 }
 
-/// Why a slot has no owner.
+/// Why a partition has no owner.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum UnassignedReason {
     /// It never had an owner.
@@ -104,14 +104,14 @@ pub enum UnassignedReason {
 impl PartitionRow {
     /// Whether its last owner may still copy it, and no claim has ended that.
     pub fn owes_claim(&self) -> bool {
-        self.life.was_left_open() && self.leader_claim != Some(LeaderClaim::Ended)
+        self.assignment.was_left_open() && self.leader_claim != Some(LeaderClaim::Ended)
     }
 
-    /// A slot that never had an owner.
+    /// A partition that never had an owner.
     fn new(epoch: Epoch, start: StartPosition) -> Self {
         Self {
             epoch,
-            life: AssignmentState::Unassigned(UnassignedReason::New),
+            assignment: AssignmentState::Unassigned(UnassignedReason::New),
             start,
             noted_offset: OptionalOffset::NONE,
             destination: None,
@@ -149,7 +149,7 @@ impl AssignmentState {
         }
     }
 
-    /// Whether the slot has no owner, but the last one may still write records or store offsets.
+    /// Whether the partition has no owner, but the last one may still write records or store offsets.
     pub fn was_left_open(&self) -> bool {
         matches!(self, Self::Unassigned(UnassignedReason::Unclean | UnassignedReason::Lost))
     }
@@ -179,14 +179,14 @@ impl Rows<RoutePartition, PartitionRow> {
         self.0.get_mut(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))
     }
 
-    /// Adds a slot unless it is known, and raises its epoch to the stored one. Returns whether the slot is new.
+    /// Adds a row unless it is known, and raises its epoch to the stored one. Returns whether the row is new.
     pub fn add(&mut self, id: RoutePartition, floor: Epoch, facts: &PartitionFacts) -> bool {
         let mut is_new = false;
-        let slot = self.0.entry(id).or_insert_with(|| {
+        let row = self.0.entry(id).or_insert_with(|| {
             is_new = true;
             PartitionRow::new(floor, facts.start)
         });
-        slot.epoch = slot.epoch.max(facts.stored_epoch);
+        row.epoch = row.epoch.max(facts.stored_epoch);
         is_new
     }
 
@@ -196,33 +196,33 @@ impl Rows<RoutePartition, PartitionRow> {
 
     /// Grants an unassigned partition to a session. Returns the epoch of the grant.
     pub fn assign(&mut self, id: &RoutePartition, session: SessionId) -> Epoch {
-        let slot = self.row(id);
-        let epoch = slot.epoch.next();
-        slot.epoch = epoch;
-        slot.life = AssignmentState::Assigned { session, epoch };
-        slot.destination = None;
-        slot.leader_claim = None;
-        slot.accept = slot.accept.filter(|accept| *accept == Accept::Next).map(|_| Accept::Under(epoch));
+        let row = self.row(id);
+        let epoch = row.epoch.next();
+        row.epoch = epoch;
+        row.assignment = AssignmentState::Assigned { session, epoch };
+        row.destination = None;
+        row.leader_claim = None;
+        row.accept = row.accept.filter(|accept| *accept == Accept::Next).map(|_| Accept::Under(epoch));
         epoch
     }
 
     /// Starts a release if the partition is assigned. Returns its owner.
     pub fn release(&mut self, id: &RoutePartition, since: Revision) -> Option<(SessionId, Epoch)> {
-        let slot = self.row(id);
-        let AssignmentState::Assigned { session, epoch } = slot.life else { return None };
-        slot.life = AssignmentState::Releasing { session, epoch, since };
+        let row = self.row(id);
+        let AssignmentState::Assigned { session, epoch } = row.assignment else { return None };
+        row.assignment = AssignmentState::Releasing { session, epoch, since };
         Some((session, epoch))
     }
 
     /// Completes a release. Returns the last owner.
     pub fn end_release(&mut self, release: &Release) -> Result<SessionId, Rejection> {
         let Release { partition: id, epoch, clean } = release;
-        let slot = self.known(id)?;
-        let session = match slot.life {
+        let row = self.known(id)?;
+        let session = match row.assignment {
             AssignmentState::Releasing { session, epoch: held, .. } if held == *epoch => session,
-            life => return Err(wrong_life(id, life)),
+            assignment => return Err(wrong_state(id, assignment)),
         };
-        slot.life =
+        row.assignment =
             AssignmentState::Unassigned(if *clean { UnassignedReason::Released } else { UnassignedReason::Unclean });
         Ok(session)
     }
@@ -235,28 +235,28 @@ impl Rows<RoutePartition, PartitionRow> {
         stored: Epoch,
         since: Revision,
     ) -> Result<(), Rejection> {
-        let slot = self.known(id)?;
-        match slot.life {
+        let row = self.known(id)?;
+        match row.assignment {
             AssignmentState::Assigned { session, epoch } if epoch == granted && stored >= granted => {
-                slot.epoch = slot.epoch.max(stored);
-                slot.life = AssignmentState::Releasing { session, epoch, since };
+                row.epoch = row.epoch.max(stored);
+                row.assignment = AssignmentState::Releasing { session, epoch, since };
                 // The grant was never used, so the operator's acceptance applies to the next one.
-                if slot.accept == Some(Accept::Under(granted)) {
-                    slot.accept = Some(Accept::Next);
+                if row.accept == Some(Accept::Under(granted)) {
+                    row.accept = Some(Accept::Next);
                 }
                 Ok(())
             }
-            life => Err(wrong_life(id, life)),
+            assignment => Err(wrong_state(id, assignment)),
         }
     }
 
     /// Takes all partitions from a session that has ended, and returns them.
     pub fn vacate(&mut self, lost: SessionId) -> Vec<RoutePartition> {
         let mut vacated = Vec::new();
-        for (id, slot) in &mut self.0 {
-            slot.destination.take_if(|sent| sent.session == lost);
-            if slot.life.owner().is_some_and(|(session, _)| session == lost) {
-                slot.life = AssignmentState::Unassigned(UnassignedReason::Lost);
+        for (id, row) in &mut self.0 {
+            row.destination.take_if(|sent| sent.session == lost);
+            if row.assignment.owner().is_some_and(|(session, _)| session == lost) {
+                row.assignment = AssignmentState::Unassigned(UnassignedReason::Lost);
                 vacated.push(id.clone());
             }
         }
@@ -270,9 +270,9 @@ impl Rows<RoutePartition, PartitionRow> {
 
     /// Pins a partition to a worker. This replaces a pending destination.
     pub fn pin(&mut self, id: &RoutePartition, worker: WorkerId) {
-        let slot = self.row(id);
-        slot.pin = Some(worker);
-        slot.destination = None;
+        let row = self.row(id);
+        row.pin = Some(worker);
+        row.destination = None;
     }
 
     /// Removes a pin. Returns its worker.
@@ -287,17 +287,17 @@ impl Rows<RoutePartition, PartitionRow> {
 
     /// Reserves the next epoch for the leader's claim.
     pub fn begin_claim(&mut self, id: &RoutePartition) {
-        let slot = self.row(id);
-        slot.epoch = slot.epoch.next();
-        slot.leader_claim = Some(LeaderClaim::Begun);
+        let row = self.row(id);
+        row.epoch = row.epoch.next();
+        row.leader_claim = Some(LeaderClaim::Begun);
     }
 
     pub fn end_claim(&mut self, id: &RoutePartition, epoch: Epoch) -> Result<(), Rejection> {
-        let slot = self.known(id)?;
-        if slot.epoch != epoch || slot.leader_claim != Some(LeaderClaim::Begun) {
-            return Err(wrong_life(id, slot.life));
+        let row = self.known(id)?;
+        if row.epoch != epoch || row.leader_claim != Some(LeaderClaim::Begun) {
+            return Err(wrong_state(id, row.assignment));
         }
-        slot.leader_claim = Some(LeaderClaim::Ended);
+        row.leader_claim = Some(LeaderClaim::Ended);
         Ok(())
     }
 
@@ -312,9 +312,9 @@ impl Rows<RoutePartition, PartitionRow> {
 
     /// Deletes the checkpoint, and refuses those of all owners so far.
     pub fn clear_checkpoint(&mut self, id: &RoutePartition) {
-        let slot = self.row(id);
-        slot.checkpoint = None;
-        slot.checkpoint_epoch_min = slot.epoch.next();
+        let row = self.row(id);
+        row.checkpoint = None;
+        row.checkpoint_epoch_min = row.epoch.next();
     }
 
     pub fn forget_start(&mut self, id: &RoutePartition) {
@@ -323,17 +323,17 @@ impl Rows<RoutePartition, PartitionRow> {
 
     /// Deletes the noted offset of a partition that now belongs to another source topic, and sets where that starts.
     pub fn start_again(&mut self, id: &RoutePartition, start: StartPosition) {
-        let slot = self.row(id);
-        slot.start = start;
-        slot.noted_offset = OptionalOffset::NONE;
+        let row = self.row(id);
+        row.start = start;
+        row.noted_offset = OptionalOffset::NONE;
     }
 }
 
 /// The rejection of a change that does not fit the life cycle.
-pub fn wrong_life(id: &RoutePartition, life: AssignmentState) -> Rejection {
-    let found = match life.owner() {
-        Some((session, epoch)) => format!("{} (session {session}, epoch {epoch})", life.name()),
-        None => life.name().to_owned(),
+pub fn wrong_state(id: &RoutePartition, assignment: AssignmentState) -> Rejection {
+    let found = match assignment.owner() {
+        Some((session, epoch)) => format!("{} (session {session}, epoch {epoch})", assignment.name()),
+        None => assignment.name().to_owned(),
     };
-    Rejection::WrongLife { partition: id.clone(), found }
+    Rejection::WrongState { partition: id.clone(), found }
 }

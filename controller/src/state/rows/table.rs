@@ -33,7 +33,7 @@ pub struct State {
     pub(in crate::state) clusters: BTreeMap<ClusterName, ClusterConfig>,
     pub(in crate::state) routes: Rows<RouteName, Route>,
     pub(in crate::state) topics: Rows<(RouteName, TopicName), Topic>,
-    pub(in crate::state) slots: Rows<RoutePartition, PartitionRow>,
+    pub(in crate::state) partitions: Rows<RoutePartition, PartitionRow>,
     pub(in crate::state) retired: BTreeMap<RouteName, Retired>,
     pub(in crate::state) left_imports: Vec<LeftImport>,
     pub(in crate::state) sessions: Rows<SessionId, Session>,
@@ -59,7 +59,7 @@ impl State {
             clusters: BTreeMap::new(),
             routes: Rows::default(),
             topics: Rows::default(),
-            slots: Rows::default(),
+            partitions: Rows::default(),
             retired: BTreeMap::new(),
             left_imports: Vec::new(),
             sessions: Rows::default(),
@@ -155,8 +155,8 @@ impl State {
         &self.topics
     }
 
-    pub fn slots(&self) -> &BTreeMap<RoutePartition, PartitionRow> {
-        &self.slots
+    pub fn partitions(&self) -> &BTreeMap<RoutePartition, PartitionRow> {
+        &self.partitions
     }
 
     pub fn sessions(&self) -> &BTreeMap<SessionId, Session> {

@@ -79,8 +79,8 @@ pub struct Topic {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Accepting {
     /// The revision of the command. Only an inspection that knew this revision can complete it.
-    pub asked: Revision,
-    /// The partitions whose stored offsets are accepted; `None` for all.
+    pub requested: Revision,
+    /// The partitions whose committed offsets are accepted; `None` for all.
     pub partitions: Option<BTreeSet<Partition>>,
 }
 
@@ -170,7 +170,7 @@ impl Rows<(RouteName, TopicName), Topic> {
         if !topic.leaving {
             return false;
         }
-        // Some of its slots may be deleted already, so it starts again with the next report.
+        // Some of its rows may be deleted already, so it starts again with the next report.
         topic.leaving = false;
         topic.facts = None;
         topic.accepting = None;
@@ -361,7 +361,7 @@ impl Rows<(RouteName, TopicName), Topic> {
             waited: topic.waiting.take().is_some(),
             beyond: std::mem::replace(&mut topic.beyond, beyond),
             facts: topic.facts.replace(facts),
-            accepted: topic.accepting.take_if(|accepting| accepting.asked <= seen),
+            accepted: topic.accepting.take_if(|accepting| accepting.requested <= seen),
         }
     }
 
@@ -370,7 +370,7 @@ impl Rows<(RouteName, TopicName), Topic> {
         &mut self,
         route: &RouteName,
         name: &TopicName,
-        asked: Revision,
+        requested: Revision,
         partitions: Option<BTreeSet<Partition>>,
     ) {
         let accepting = &mut self.topic(route, name).accepting;
@@ -378,6 +378,6 @@ impl Rows<(RouteName, TopicName), Topic> {
             None => partitions,
             Some(earlier) => earlier.partitions.zip(partitions).map(|(earlier, new)| &earlier | &new),
         };
-        *accepting = Some(Accepting { asked, partitions });
+        *accepting = Some(Accepting { requested, partitions });
     }
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::frozen::{Frozen, Item, Newer, Rows, Thawed, frozen, size};
 use super::in_text::InText;
-use crate::state::rows::requests::{Answer, Requests};
+use crate::state::rows::requests::{RequestResult, Requests};
 use crate::state::rows::{Events, State};
 use crate::state::types::command::{Command as LiveCommand, Envelope as LiveEnvelope};
 use crate::state::types::format::Unreadable;
@@ -131,7 +131,8 @@ frozen! {
         surveyed: bool,
         removed_topics: BTreeSet<TopicName>,
         sources: BTreeMap<TopicName, TopicName>,
-        slots: usize,
+        #[serde(rename = "slots")]
+        partitions: usize,
         epoch_floor: Epoch,
         leaving: bool,
         keep_offsets: bool,
@@ -154,13 +155,14 @@ frozen! {
         untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until, later
     };
 
-    struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };
+    struct Accepting { #[serde(rename = "asked")] requested: Revision, partitions: Option<BTreeSet<Partition>> };
 
     struct TopicFacts { source_topic_id: TopicId, target_topic_id: TopicId, partitions: u32 };
 
     struct PartitionRow {
         epoch: Epoch,
-        life: AssignmentState,
+        #[serde(rename = "life")]
+        assignment: AssignmentState,
         start: StartPosition,
         noted_offset: OptionalOffset,
         destination: Option<Box<Destination>>,
@@ -316,7 +318,7 @@ frozen! {
     struct NotedOffset { partition: RoutePartition, epoch: Epoch, stored: NextOffset };
 }
 
-/// `Fencing` was never stored: a slot left this state within the same log entry.
+/// `Fencing` was never stored: a partition left this state within the same log entry.
 #[derive(Serialize, Deserialize)]
 enum AssignmentState {
     Unassigned(UnassignedReason),
@@ -426,7 +428,8 @@ impl Item for LiveEnvelope {
 /// The results of operators' requests.
 #[derive(Serialize, Deserialize)]
 struct StoredRequests {
-    answers: BTreeMap<RequestId, (u64, Outcome)>,
+    #[serde(rename = "answers")]
+    results: BTreeMap<RequestId, (u64, Outcome)>,
     oldest_first: VecDeque<RequestId>,
 }
 
@@ -445,20 +448,20 @@ enum Effect {
 
 impl From<&Requests> for StoredRequests {
     fn from(requests: &Requests) -> Self {
-        let answer = |(id, answer): (&RequestId, &Answer)| {
-            let effect = if answer.existed { Effect::Exists } else { Effect::Done };
-            (*id, (answer.fingerprint, Outcome { revision: answer.revision, effect }))
+        let result = |(id, result): (&RequestId, &RequestResult)| {
+            let effect = if result.existed { Effect::Exists } else { Effect::Done };
+            (*id, (result.fingerprint, Outcome { revision: result.revision, effect }))
         };
-        Self { answers: requests.answers.iter().map(answer).collect(), oldest_first: requests.oldest_first.clone() }
+        Self { results: requests.results.iter().map(result).collect(), oldest_first: requests.oldest_first.clone() }
     }
 }
 
 impl From<StoredRequests> for Requests {
-    fn from(StoredRequests { answers, oldest_first }: StoredRequests) -> Self {
-        let answer = |(id, (fingerprint, Outcome { revision, effect }))| {
-            (id, Answer { fingerprint, revision, existed: matches!(effect, Effect::Exists) })
+    fn from(StoredRequests { results, oldest_first }: StoredRequests) -> Self {
+        let result = |(id, (fingerprint, Outcome { revision, effect }))| {
+            (id, RequestResult { fingerprint, revision, existed: matches!(effect, Effect::Exists) })
         };
-        Self { answers: answers.into_iter().map(answer).collect(), oldest_first }
+        Self { results: results.into_iter().map(result).collect(), oldest_first }
     }
 }
 
@@ -489,7 +492,8 @@ struct WrittenTable<'a> {
     clusters: Rows<'a, ClusterName, ClusterConfig>,
     routes: Rows<'a, RouteName, Route>,
     topics: Rows<'a, (RouteName, TopicName), Topic>,
-    slots: Rows<'a, RoutePartition, PartitionRow>,
+    #[serde(rename = "slots")]
+    partitions: Rows<'a, RoutePartition, PartitionRow>,
     retired: Rows<'a, RouteName, Retired>,
     sessions: Rows<'a, SessionId, Session>,
     ended_sessions: &'a VecDeque<SessionId>,
@@ -510,7 +514,8 @@ struct ReadTable {
     clusters: Thawed<ClusterName, ClusterConfig>,
     routes: Thawed<RouteName, Route>,
     topics: Thawed<(RouteName, TopicName), Topic>,
-    slots: Thawed<RoutePartition, PartitionRow>,
+    #[serde(rename = "slots")]
+    partitions: Thawed<RoutePartition, PartitionRow>,
     retired: Thawed<RouteName, Retired>,
     sessions: Thawed<SessionId, Session>,
     ended_sessions: VecDeque<SessionId>,
@@ -540,7 +545,7 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Result<Vec<u8>, Newer> {
         clusters: Rows(&state.clusters),
         routes: Rows(&state.routes),
         topics: Rows(&state.topics),
-        slots: Rows(&state.slots),
+        partitions: Rows(&state.partitions),
         retired: Rows(&state.retired),
         sessions: Rows(&state.sessions),
         ended_sessions: &state.ended_sessions,
@@ -564,7 +569,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
         clusters: table.clusters.into_map(),
         routes: table.routes.into_map().into(),
         topics: table.topics.into_map().into(),
-        slots: table.slots.into_map().into(),
+        partitions: table.partitions.into_map().into(),
         retired: table.retired.into_map(),
         sessions: table.sessions.into_map().into(),
         ended_sessions: table.ended_sessions,

@@ -171,11 +171,11 @@ pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 macro_rules! frozen {
     () => {};
     (
-        struct $name:ident { $($field:ident: $type:ty),+ $(,)? } $(new { $($new:ident),+ })?;
+        struct $name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty),+ $(,)? } $(new { $($new:ident),+ })?;
         $($rest:tt)*
     ) => {
         #[derive(Serialize, Deserialize)]
-        pub(super) struct $name { $($field: $type),+ }
+        pub(super) struct $name { $($(#[$attribute])* $field: $type),+ }
 
         impl Frozen for $name {
             type Live = live::$name;

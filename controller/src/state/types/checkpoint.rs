@@ -16,11 +16,11 @@ pub struct Checkpoint {
     pub source_end: OptionalOffset,
     /// `None` with the engine `records`.
     pub offset_syncs: Option<ShortOffsetSyncs>,
-    /// How many copies a search of the target has found behind the newest mark. 0 without a search.
+    /// How many copies a search of the target has found after the newest offset sync. 0 without a search.
     pub records_beyond: u64,
 }
 
-/// A `OffsetSyncs` without its intermediate marks, which would double the size of a checkpoint.
+/// `OffsetSyncs` without the intermediate ones, which would double the size of a checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShortOffsetSyncs {
     pub producer: i64,
@@ -59,7 +59,7 @@ pub struct NotedSource {
 }
 
 impl Checkpoint {
-    /// A source offset before which all records are at the target. Each copy behind the mark had an offset of its own.
+    /// A source offset before which all records are at the target. Each copy after the newest sync had an offset of its own.
     pub fn copied_until(&self) -> NextOffset {
         let counted = self
             .offset_syncs

@@ -364,7 +364,7 @@ impl Command {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Move {
     pub partition: RoutePartition,
-    /// The slot's epoch when the step was planned. If it has changed, the table refuses the step.
+    /// The partition's epoch when the step was planned. If it has changed, the table refuses the step.
     pub planned_on: Epoch,
     pub step: Step,
     pub cause: Cause,
@@ -419,7 +419,7 @@ pub struct Exchange {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Given {
     pub partition: RoutePartition,
-    /// The slot's epoch when the exchange was planned.
+    /// The partition's epoch when the exchange was planned.
     pub planned_on: Epoch,
 }
 
@@ -482,7 +482,7 @@ pub struct PartitionFacts {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClaimBegin {
     pub partition: RoutePartition,
-    /// The slot's epoch when the leader decided to claim it.
+    /// The partition's epoch when the leader decided to claim it.
     pub planned_on: Epoch,
 }
 

@@ -88,7 +88,7 @@ pub struct LastKnown {
     pub acked_offset: Option<i64>,
     pub source_end: Option<i64>,
     pub offset_syncs: Option<ShortOffsetSyncs>,
-    /// How many records of the trail's producer the switch has found at the target.
+    /// How many records of the producer in `offset_syncs` the switch has found at the target.
     pub sequence: Option<u64>,
     /// Whether the last owner had released it cleanly, so that its committed offset is exact.
     pub is_clean: bool,

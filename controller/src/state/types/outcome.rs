@@ -168,20 +168,20 @@ pub enum Rejection {
         partition.route, partition.topic, partition.partition
     )]
     Pinned { partition: RoutePartition, worker: WorkerId },
-    /// The slot has changed since the step was planned.
+    /// The partition has changed since the step was planned.
     #[error("{partition} has epoch {found}, but the move was planned for epoch {planned_on}")]
     StaleEpoch {
         partition: RoutePartition,
         /// The epoch that the move was planned for.
         planned_on: Epoch,
-        /// The slot's current epoch.
+        /// The partition's current epoch.
         found: Epoch,
     },
-    /// The slot is not in the state that the command requires.
+    /// The partition is not in the state that the command requires.
     #[error("{partition} is {found}")]
-    WrongLife {
+    WrongState {
         partition: RoutePartition,
-        /// The slot's current state.
+        /// The partition's current state.
         found: String,
     },
     /// An optional move is refused.

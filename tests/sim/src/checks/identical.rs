@@ -11,7 +11,7 @@ pub fn check(site: &Site, table: &State) {
     let (copies, target) = (lock(&site.brokers.copies), &site.brokers.target);
     for (place, copied) in copies.all() {
         let (topic, partition) = (place.topic.as_str(), place.partition.0);
-        let offset = table.slots().keys().find(|id| id.source() == *place).and_then(|id| stored(site, table, id));
+        let offset = table.partitions().keys().find(|id| id.source() == *place).and_then(|id| stored(site, table, id));
         let offset_syncs =
             offset.and_then(|it| CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata).offset_syncs);
         let reported = offset_syncs.and_then(|offset_syncs| offset_syncs.diverged);

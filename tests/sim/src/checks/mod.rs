@@ -47,7 +47,7 @@ impl Checks {
             for direction in Direction::ALL {
                 site.brokers.copies_of(direction).set_registered(table.sessions().keys().copied().collect());
             }
-            let noted = table.slots().iter().filter(|(_, slot)| slot.noted_offset.get().is_some());
+            let noted = table.partitions().iter().filter(|(_, slot)| slot.noted_offset.get().is_some());
             lock(&site.brokers.copies).set_noted(&noted.map(|(id, _)| id.source()).collect());
             site.orders.set_table(table.clone());
         }

@@ -21,10 +21,10 @@ pub struct Moves {
 impl Moves {
     /// Checks a table.
     pub fn look(&mut self, site: &Site, table: &State) {
-        for (id, slot) in table.slots() {
-            let AssignmentState::Assigned { session, .. } = slot.life else {
+        for (id, slot) in table.partitions() {
+            let AssignmentState::Assigned { session, .. } = slot.assignment else {
                 if self.is_frozen {
-                    self.moved(site, id, &format!("is {}", slot.life.name()));
+                    self.moved(site, id, &format!("is {}", slot.assignment.name()));
                 }
                 continue;
             };

@@ -25,7 +25,7 @@ impl Offsets {
     /// Checks all partitions of a table.
     pub fn look(&mut self, site: &Site, table: &State) {
         let now = site.world.now();
-        for (id, slot) in table.slots() {
+        for (id, slot) in table.partitions() {
             let well_since = is_low(site, table, id).then(|| owner_well_since(site, id, slot)).flatten();
             let Some(well_since) = well_since else {
                 self.low_since.remove(id);
@@ -42,7 +42,7 @@ impl Offsets {
 
 /// Whether the stored offset of any partition belongs to a lower owner.
 pub fn are_low(site: &Site, table: &State) -> bool {
-    table.slots().keys().any(|id| is_low(site, table, id))
+    table.partitions().keys().any(|id| is_low(site, table, id))
 }
 
 /// Whether the stored offset is missing, or belongs to a lower owner than an earlier one.
@@ -54,7 +54,7 @@ fn is_low(site: &Site, table: &State, id: &RoutePartition) -> bool {
 
 /// Since when the owner of a partition has been able to repair its offset; `None` if there is no such owner.
 fn owner_well_since(site: &Site, id: &RoutePartition, slot: &PartitionRow) -> Option<Duration> {
-    let AssignmentState::Assigned { session, epoch } = slot.life else { return None };
+    let AssignmentState::Assigned { session, epoch } = slot.assignment else { return None };
     let copies = site.brokers.copies_of(Direction::of_route(&id.route));
     let owner = copies.owner(&id.source(), session, epoch)?;
     (site.worker(&owner.host) == Some(owner.clone())).then(|| copies.well_since(&owner.host))
@@ -80,14 +80,14 @@ fn unfinished_in(direction: Direction, site: &Site, table: &State) -> Vec<String
     let mut unfinished = Vec::new();
     let mut slots: BTreeMap<TopicPartition, &RoutePartition> = BTreeMap::new();
     let mut switched = BTreeSet::new();
-    for (id, slot) in table.slots().iter().filter(|(id, _)| Direction::of_route(&id.route) == direction) {
-        if is_switched(table, &id.route, &id.topic) && slot.life.owner().is_none() {
+    for (id, slot) in table.partitions().iter().filter(|(id, _)| Direction::of_route(&id.route) == direction) {
+        if is_switched(table, &id.route, &id.topic) && slot.assignment.owner().is_none() {
             switched.insert(id.source());
             continue;
         }
         slots.insert(id.source(), id);
-        if !matches!(slot.life, AssignmentState::Assigned { .. }) {
-            unfinished.push(format!("{id} is {}", slot.life.name()));
+        if !matches!(slot.assignment, AssignmentState::Assigned { .. }) {
+            unfinished.push(format!("{id} is {}", slot.assignment.name()));
         }
     }
     for (place, copied) in copies.all().filter(|(place, _)| !switched.contains(*place)) {

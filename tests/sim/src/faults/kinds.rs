@@ -311,8 +311,10 @@ fn forget_offsets(site: &Site) -> Option<()> {
     let leading = site.running().into_values().find_map(|it| it.current_leader.leading())?;
     let (state, source) = (leading.handle.state(), &site.brokers.source);
     let mut is_any = false;
-    for (id, slot) in
-        state.slots().iter().filter(|(_, slot)| slot.life == AssignmentState::Unassigned(UnassignedReason::Released))
+    for (id, slot) in state
+        .partitions()
+        .iter()
+        .filter(|(_, slot)| slot.assignment == AssignmentState::Unassigned(UnassignedReason::Released))
     {
         let (group, topic) = (&state.routes()[&id.route].settings.group, id.topic.as_str());
         let is_stored = |partition| source.group_offset(group, topic, partition).is_some();

@@ -32,8 +32,8 @@ impl Outage {
         };
         let copies = lock(&site.brokers.copies);
         let state = leading.handle.state();
-        let copied = state.slots().iter().filter_map(|(id, slot)| {
-            let AssignmentState::Assigned { session, epoch } = slot.life else { return None };
+        let copied = state.partitions().iter().filter_map(|(id, slot)| {
+            let AssignmentState::Assigned { session, epoch } = slot.assignment else { return None };
             let (phase, _) = leading.handle.reported((session, epoch), id);
             let place = id.source();
             let process = copies.owner(&place, session, epoch)?;

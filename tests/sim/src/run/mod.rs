@@ -86,7 +86,7 @@ impl Run {
     fn phases(&mut self) -> Result<(), Wrong> {
         self.until(FOUND_MAX, ("C10", "a fleet can be created"), |run| {
             let is_done = run.site.is_operator_done();
-            is_done && run.checks.controllers.newest().is_some_and(|table| !table.slots().is_empty())
+            is_done && run.checks.controllers.newest().is_some_and(|table| !table.partitions().is_empty())
         })?;
         match self.site.world.scenario() {
             Scenario::Faults => self.phases_with_faults(),

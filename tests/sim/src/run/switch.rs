@@ -141,7 +141,7 @@ impl<'a> Switch<'a> {
 
     fn await_checkpoints(&mut self) -> Result<(), Wrong> {
         self.until(("C10", "each partition gets a checkpoint"), |switch| {
-            switch.table().slots().values().all(|slot| slot.checkpoint.is_some())
+            switch.table().partitions().values().all(|slot| slot.checkpoint.is_some())
         })?;
         self.sleep_ms(0, 2_000)
     }

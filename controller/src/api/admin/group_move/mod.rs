@@ -22,7 +22,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::group_homes::{Homes, NEEDS_FORMAT, home_of};
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership, lookup, parse};
-use crate::leader::Asked;
+use crate::leader::RequestContext;
 use crate::leader::groups::{Move, Verdict};
 use crate::state::{Command, Rejection, Risk};
 use outcome::{Outcome, RouteVerdicts};
@@ -42,15 +42,15 @@ struct Mover<'a> {
 }
 
 pub async fn move_groups(api: &Api, request: v1::MoveGroupsRequest) -> Result<v1::MoveGroupsReply, ApiError> {
-    let asked = parse::asked(request.context.clone())?;
+    let context = parse::context(request.context.clone())?;
     let mover = Mover::new(api, &request).await?;
     let routes = mover.with_homes(|homes| mover.check(homes))??;
     let outcomes = if mover.is_other_cluster_lost(&routes).await? {
         let mut outcomes = mover.without_other_cluster().await?;
-        mover.change_homes(&asked, &mut outcomes).await?;
+        mover.change_homes(&context, &mut outcomes).await?;
         outcomes
     } else {
-        mover.run(&asked, &routes, Duration::from_millis(request.wait_ms).clamp(WAIT_MIN, WAIT_MAX)).await?
+        mover.run(&context, &routes, Duration::from_millis(request.wait_ms).clamp(WAIT_MIN, WAIT_MAX)).await?
     };
     Ok(v1::MoveGroupsReply { groups: outcomes.into_iter().map(Into::into).collect() })
 }
@@ -115,7 +115,12 @@ impl<'a> Mover<'a> {
         Ok(routes)
     }
 
-    async fn run(&self, asked: &Asked, routes: &BTreeSet<RouteName>, wait: Duration) -> Result<Vec<Outcome>, ApiError> {
+    async fn run(
+        &self,
+        context: &RequestContext,
+        routes: &BTreeSet<RouteName>,
+        wait: Duration,
+    ) -> Result<Vec<Outcome>, ApiError> {
         let order = tokio::select! {
             biased;
             () = self.leading.over.cancelled() => return Err(ApiError::NotLeading(self.api.why_not_leading())),
@@ -129,14 +134,14 @@ impl<'a> Mover<'a> {
         let mut outcomes = self.with_homes(|homes| {
             Vec::from_iter(self.groups.iter().map(|group| Outcome::of(homes, &self.request, group, &verdicts)))
         })?;
-        self.change_homes(asked, &mut outcomes).await?;
+        self.change_homes(context, &mut outcomes).await?;
         drop(order);
         self.sync_again(&mut outcomes).await;
         Ok(outcomes)
     }
 
     /// Changes none if a group is refused or unknown.
-    async fn change_homes(&self, asked: &Asked, outcomes: &mut [Outcome]) -> Result<(), ApiError> {
+    async fn change_homes(&self, context: &RequestContext, outcomes: &mut [Outcome]) -> Result<(), ApiError> {
         let has_failed = outcomes.iter().any(|one| matches!(one.state, MoveState::Refused | MoveState::Unknown));
         if has_failed || self.request.is_dry_run {
             return Ok(());
@@ -152,7 +157,7 @@ impl<'a> Mover<'a> {
         let commands =
             by_routes.into_iter().map(|(routes, groups)| Command::MoveGroups { routes, groups, to: to.clone() });
         let commands = Vec::from_iter(commands);
-        self.api.change_all(asked, commands).await
+        self.api.change_all(context, commands).await
     }
 
     /// Lets the lists show the new homes. If the offsets were taken from there, that also repairs the old ones.
@@ -186,7 +191,7 @@ impl<'a> Mover<'a> {
         }
         let other = self.with_homes(|homes| homes.other_cluster(&self.request.to).clone())?;
         let other = lookup::cluster(&self.leading.handle.state(), &other)?;
-        let response = self.api.probes.ask(other, TIMEOUT, |admin| admin.cluster_id()).await;
+        let response = self.api.probes.send(other, TIMEOUT, |admin| admin.cluster_id()).await;
         Ok(response.is_err_and(|error| error.is_outage()))
     }
 
@@ -194,7 +199,7 @@ impl<'a> Mover<'a> {
         let to = &self.request.to;
         let cluster = lookup::cluster(&self.leading.handle.state(), to)?;
         let names = Vec::from_iter(self.groups.iter().cloned());
-        let offsets = self.api.probes.ask(cluster, TIMEOUT, move |admin| admin.offsets_of_groups(&names)).await;
+        let offsets = self.api.probes.send(cluster, TIMEOUT, move |admin| admin.offsets_of_groups(&names)).await;
         let offsets = offsets.unwrap_or_else(|error| vec![Err(error); self.groups.len()]);
         self.with_homes(|homes| {
             let outcomes = self.groups.iter().zip(offsets).map(|(group, offsets)| match offsets {

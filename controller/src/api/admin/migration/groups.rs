@@ -67,7 +67,7 @@ async fn add_clients(api: &Api, view: &mut View) -> Result<(), String> {
     let described = &mut view.migration.groups[..running.min(DESCRIBED_GROUPS_MAX)];
     let names = Vec::from_iter(described.iter().map(|group| group.name.clone()));
     let timeout = if view.stage == MigrationStage::Standby { BRIEFLY } else { DESCRIBE_TIMEOUT };
-    let response = api.probes.ask(view.source.clone(), timeout, move |admin| admin.members_of_groups(&names)).await;
+    let response = api.probes.send(view.source.clone(), timeout, move |admin| admin.members_of_groups(&names)).await;
     let results = response.map_err(|error| format!("cluster {}: {error}", view.source.name))?;
     let mut outcome = Ok(());
     if running > DESCRIBED_GROUPS_MAX {

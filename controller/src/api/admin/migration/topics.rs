@@ -77,7 +77,7 @@ impl Topics<'_> {
         let mut partitions = Vec::new();
         let mut is_read = topic.beyond.is_none();
         let sum = self.observed.sum_of(self.state, (route, name), topic, |row| {
-            let writes = self.handle.writes(row.id, row.slot);
+            let writes = self.handle.writes(row.id, row.partition_row);
             let is_close =
                 writes.and_then(|writes| writes.read_until_ms).is_some_and(|at_ms| now_ms - at_ms <= BEHIND_MS_MAX);
             is_read &=

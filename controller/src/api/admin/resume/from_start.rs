@@ -80,7 +80,7 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
         route_start::store(source, &settings.group, &topics.keys().cloned().collect(), OffsetQuery::Earliest)?;
         Ok(Ok(not_empty))
     };
-    match api.probes.ask_both(clusters, TIMEOUT, request).await {
+    match api.probes.send_to_both(clusters, TIMEOUT, request).await {
         Ok(Ok(not_empty)) => Ok((!not_empty.is_empty()).then(|| {
             format!(
                 "these target topics keep the records that they have, so some can arrive twice: {}",
@@ -113,8 +113,8 @@ fn may_be_written(
     topic: &TopicName,
     phase: impl Fn((SessionId, Epoch), &RoutePartition) -> Option<Phase>,
 ) -> bool {
-    state.slots_of(route, topic).any(|(id, slot)| {
-        slot.life.owner().is_some_and(|owner| !matches!(phase(owner, id), Some(Phase::Claiming | Phase::Held(_))))
+    state.partitions_of(route, topic).any(|(id, row)| {
+        row.assignment.owner().is_some_and(|owner| !matches!(phase(owner, id), Some(Phase::Claiming | Phase::Held(_))))
     })
 }
 

@@ -54,7 +54,7 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
     let route: RouteName = parse::name(&request.route)?;
     let decision = Decision::of(&request)?;
     let selector = Selector::of(&request, decision)?;
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     let has_cause = matches!(selector, Selector::Cause(_));
     let is_one_command = !has_cause && matches!(decision, Decision::None | Decision::Continue);
     if !is_one_command && let Some(reply) = api.repeated(&context).await? {
@@ -158,9 +158,10 @@ impl Selector {
             if !is_candidate {
                 continue;
             }
-            let reason = |id, slot| observed.row(&state, topic, id, slot).standstill().cloned();
-            let slots = state.slots_of(route, name);
-            let mut held = BTreeMap::from_iter(slots.filter_map(|(id, slot)| Some((id.source(), reason(id, slot)?))));
+            let reason = |id, row| observed.row(&state, topic, id, row).standstill().cloned();
+            let partitions = state.partitions_of(route, name);
+            let mut held =
+                BTreeMap::from_iter(partitions.filter_map(|(id, row)| Some((id.source(), reason(id, row)?))));
             match *self {
                 Self::Topic(_, only) => held.retain(|held, _| only.is_none_or(|only| only == held.partition)),
                 Self::Cause(cause) => {

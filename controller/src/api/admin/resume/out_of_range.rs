@@ -52,7 +52,7 @@ async fn commit(
         admin.set_group_offsets(&settings.group, &offsets)?;
         Ok(Ok(held.into_keys().collect()))
     };
-    match api.probes.ask(source, TIMEOUT, request).await {
+    match api.probes.send(source, TIMEOUT, request).await {
         Ok(result) => result.map_err(|remedy| ApiError::Invalid(format!("{flag}: {remedy}"))),
         Err(error) => Err(ApiError::Conflict(format!("{flag}: {error}"))),
     }

@@ -76,7 +76,7 @@ pub async fn find(
     let _cancel_on_drop = cancellation.on_drop();
     let request = move |admin: &dyn ClusterAdmin| Ok((query.run(&*access, admin, &mut open, &cancellation)?, open));
     let failed = |error: &Error| format!("reading the last copies from cluster {}: {error}", target.name);
-    match api.probes.ask(target.clone(), TIMEOUT + SEARCH_TIMEOUT, request).await {
+    match api.probes.send(target.clone(), TIMEOUT + SEARCH_TIMEOUT, request).await {
         Ok((found, open)) => {
             *searches = open;
             Ok(found)
@@ -102,7 +102,7 @@ pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<O
     }
     let group = handover.settings.group.clone();
     let response =
-        api.probes.ask(handover.source.clone(), TIMEOUT, move |admin| admin.set_group_offsets(&group, &offsets));
+        api.probes.send(handover.source.clone(), TIMEOUT, move |admin| admin.set_group_offsets(&group, &offsets));
     let Err(error) = response.await else { return Ok(None) };
     let text = format!("committing the start offsets on cluster {}: {error}", handover.source.name);
     if error.is_retryable() { Ok(Some(text)) } else { Err(ApiError::Conflict(text)) }
@@ -110,7 +110,8 @@ pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<O
 
 /// Names the topics in which the reverse route starts at the end, because copies cannot be recognised there.
 pub fn note_on_ends(state: &State, switch: &Switch) -> Option<String> {
-    let has_offset_syncs = |id| state.slots().get(id).and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs).is_some();
+    let has_offset_syncs =
+        |id| state.partitions().get(id).and_then(|row| row.checkpoint.as_ref()?.offset_syncs).is_some();
     let start_offsets = switch.pause.as_ref()?.start_offsets.iter();
     let at_ends = start_offsets.filter(|&(id, offset)| *offset > NextOffset::ZERO && !has_offset_syncs(id));
     let one_way = at_ends.filter(|(id, _)| state.rolling_role(&id.route, &id.topic).is_none());
@@ -155,8 +156,8 @@ impl Query {
         for (name, topic) in state.switchable_topics(route).filter(|(name, _)| switch.plan.covers(name)) {
             let is_complete = !switch.plan.now && state.rolling_role(route, name).is_some();
             let mut checkpoints = BTreeMap::new();
-            for (id, slot) in state.slots_of(route, name) {
-                let Some(mut reached) = handle.reached(id, slot) else { continue };
+            for (id, partition_row) in state.partitions_of(route, name) {
+                let Some(mut reached) = handle.reached(id, partition_row) else { continue };
                 if row.settings.engine != Engine::Batches {
                     // Offset syncs from before a change of the engine do not cover the later copies.
                     reached.offset_syncs = None;

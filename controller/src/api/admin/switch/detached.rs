@@ -9,7 +9,7 @@ use super::step::{self, StepRequest};
 use crate::api::base::Api;
 use crate::api::base::switches::SwitchRuns;
 use crate::api::checks::switches::is_advanced_by_leader;
-use crate::leader::Asked;
+use crate::leader::RequestContext;
 use crate::state::{RequestId, State};
 
 const STEP_INTERVAL: Duration = Duration::from_millis(500);
@@ -32,8 +32,11 @@ fn requests(state: &State, runs: &SwitchRuns) -> Vec<StepRequest> {
             if !switch.plan.detached && !runs.of(state, switch.id).is_interrupted() {
                 continue;
             }
-            let context =
-                Asked { request: RequestId(ulid::Ulid::generate()), actor: switch.started_by.clone(), address: None };
+            let context = RequestContext {
+                request: RequestId(ulid::Ulid::generate()),
+                actor: switch.started_by.clone(),
+                address: None,
+            };
             requests.push(StepRequest {
                 context,
                 route: name.clone(),

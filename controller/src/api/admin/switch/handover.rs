@@ -66,7 +66,7 @@ impl Handover {
 
 /// The deprecated `SwitchRoute`: its caller has checked that everything is copied.
 pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     // The start offsets must not be committed again when the reverse route runs.
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
@@ -194,7 +194,8 @@ fn check_not_rolling(state: &State, route: &RouteName, topics: &BTreeSet<TopicNa
 }
 
 fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), ApiError> {
-    let has_owner = |topic: &&TopicName| state.slots_of(route, topic).any(|(_, slot)| slot.life.owner().is_some());
+    let has_owner =
+        |topic: &&TopicName| state.partitions_of(route, topic).any(|(_, row)| row.assignment.owner().is_some());
     handover.topics.keys().find(has_owner).map_or(Ok(()), |topic| Err(still_copied(route, topic)))
 }
 

@@ -41,7 +41,7 @@ pub use handover::unchecked;
 pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::StartSwitchReply, ApiError> {
     let route: RouteName = parse::name(&request.name)?;
     let mut plan = parse_plan(&request)?;
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     let api = &api.confirmed_once().await?.with_shared_admins();
     let leading = api.confirmed().await?;
     if request.back.is_empty()
@@ -101,7 +101,7 @@ async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> R
 
 pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
     let request = StepRequest {
-        context: parse::asked(request.context)?,
+        context: parse::context(request.context)?,
         route: parse::name(&request.name)?,
         topics: parse::names(&request.topics)?,
         keep_draining: request.keep_draining,
@@ -112,7 +112,7 @@ pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1:
 }
 
 pub async fn cancel(api: &Api, request: v1::CancelSwitchRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     let route: RouteName = parse::name(&request.name)?;
     let topics: BTreeSet<TopicName> = parse::names(&request.topics)?;
     let leading = api.confirmed().await?;

@@ -125,8 +125,8 @@ impl Execution<'_> {
 
 /// The next owner's claim fences the last one.
 fn unclean_release(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Option<Obstacle> {
-    let mut slots = topics.iter().flat_map(|topic| state.slots_of(route, topic));
-    let (id, _) = slots.find(|(_, slot)| slot.life.was_left_open() || slot.life.owner().is_some())?;
+    let mut partitions = topics.iter().flat_map(|topic| state.partitions_of(route, topic));
+    let (id, _) = partitions.find(|(_, row)| row.assignment.was_left_open() || row.assignment.owner().is_some())?;
     Some(Obstacle::WaitingFor(format!(
         "{id} was not released cleanly, so a worker must copy it before the next attempt"
     )))
@@ -142,7 +142,7 @@ async fn read_commits(
     let settings = lookup::route(&handle.state(), route)?.settings.clone();
     let source = lookup::cluster(&handle.state(), &settings.source)?;
     let mut commits = BTreeMap::from_iter(topics.iter().map(|topic| (topic.clone(), BTreeMap::new())));
-    let response = api.probes.ask(source, TIMEOUT, move |admin| {
+    let response = api.probes.send(source, TIMEOUT, move |admin| {
         for (partition, offset) in admin.group_offsets(&settings.group)? {
             if let Some(of_topic) = commits.get_mut(&partition.topic) {
                 let commit = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);

@@ -18,7 +18,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::switches::{OpenSearches, SwitchWork};
 use crate::api::base::{Api, Leadership, lookup};
 use crate::api::checks::{own_topics, route_check, schemas, source_writes};
-use crate::leader::{Asked, LeaderHandle};
+use crate::leader::{LeaderHandle, RequestContext};
 use crate::state::{Command, Cutover, Rejection, Risk, State, Switch, SwitchChange};
 use crate::switch::request::RouteRows;
 use crate::switch::{Listing, Observation, Refresh, Stage, Step, reverse};
@@ -28,7 +28,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct StepRequest {
     /// For the command that completes the switch.
-    pub context: Asked,
+    pub context: RequestContext,
     pub route: RouteName,
     /// Empty for the whole route.
     pub topics: BTreeSet<TopicName>,
@@ -266,12 +266,12 @@ impl Outcome {
                 continue;
             }
             loss = loss + handle.lag_beyond(route, name, topic);
-            for (id, slot) in state.slots_of(route, name) {
-                let checkpoint = slot.checkpoint.as_deref();
+            for (id, row) in state.partitions_of(route, name) {
+                let checkpoint = row.checkpoint.as_deref();
                 let lag =
                     checkpoint.map(|last| handle.without_opposite_copies(state, id, last.copied_until(), last.lag()));
                 loss = loss + lag.unwrap_or(Lag::UNKNOWN);
-                let next_offset = checkpoint.map(|checkpoint| checkpoint.copied_until()).or(slot.noted_offset.get());
+                let next_offset = checkpoint.map(|checkpoint| checkpoint.copied_until()).or(row.noted_offset.get());
                 positions.push(v1::SourcePosition {
                     topic: name.to_string(),
                     partition: id.partition.0,
@@ -330,7 +330,7 @@ async fn refresh(handle: &LeaderHandle, route: &RouteName, result: Refresh) {
 }
 
 async fn read_listing(api: &Api, name: &RouteName) -> Result<Listing, ApiError> {
-    // The partitions first: if no worker has them, the lag of their topics is what the source has told the leader.
+    // The partitions first: if no worker has them, the lag of their topics is what the leader has read from the source.
     let partitions =
         assignments::list(api, v1::ListAssignmentsRequest { route: name.to_string(), ..Default::default() }).await?;
     let (RouteRows { route, topics }, groups) = tokio::try_join!(

@@ -57,7 +57,7 @@ pub async fn notes(api: &Api, route: &RouteName, command: &Command) -> Result<Ve
     let sampler = Sampler::new(&preview.config, api.probes.access());
     let source = preview.view.source.clone();
     let trial = async move {
-        let topics = api.probes.ask(source, TIMEOUT, move |admin| preview.topics(admin)).await?;
+        let topics = api.probes.send(source, TIMEOUT, move |admin| preview.topics(admin)).await?;
         Ok::<_, Error>(try_filter(api, sampler, topics.into_keys().collect()).await)
     };
     let Ok(Ok(trial)) = timeout(DURATION_MAX, trial).await else {
@@ -93,7 +93,7 @@ pub async fn try_filter(api: &Api, sampler: Option<Sampler>, topics: BTreeSet<To
 }
 
 async fn sample(api: &Api, sampler: Sampler, topics: BTreeSet<TopicName>) -> Result<Samples, Error> {
-    let response = api.probes.ask_both(sampler.clusters(), TIMEOUT, move |source, _| {
+    let response = api.probes.send_to_both(sampler.clusters(), TIMEOUT, move |source, _| {
         let mut ranges = Vec::new();
         for (topic, count) in source.topics()?.into_iter().filter(|(topic, _)| topics.contains(topic)) {
             ranges.extend((0..count).map(|index| (TopicPartition::new(topic.clone(), Partition(index)), 0..i64::MAX)));
@@ -137,7 +137,7 @@ async fn encoded_keys(api: &Api, route: &RouteConfig, topics: BTreeSet<TopicName
     registry::shown_url(&route.source.properties)?;
     let source = route.source.clone();
     let options = route.options.clone();
-    let response = api.probes.ask_registry(&route.source.name, move |access| {
+    let response = api.probes.send_to_registry(&route.source.name, move |access| {
         topics_with_key_subjects(access.registry(&source)?, &options, topics)
     });
     let code = Code::FilterEncodedKeys;

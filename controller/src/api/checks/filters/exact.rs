@@ -39,7 +39,7 @@ pub async fn confirm_counts(api: &Api, route: &mut v1::Route) -> Result<(), ApiE
         return Ok(());
     }
     let source = sampler.route.source.clone();
-    let reading = api.probes.ask(source, DURATION_MAX, move |admin| sampler.read(Side::Source, admin, ranges));
+    let reading = api.probes.send(source, DURATION_MAX, move |admin| sampler.read(Side::Source, admin, ranges));
     if let Ok(Ok(samples)) = timeout(DURATION_MAX, reading).await
         && samples.values().map(|sample| sample.counts.total()).sum::<u64>() == offsets
     {
@@ -53,8 +53,8 @@ pub async fn confirm_counts(api: &Api, route: &mut v1::Route) -> Result<(), ApiE
 fn passed_by(leading: &Leadership, route: &RouteName) -> Passed {
     let state = leading.handle.state();
     let mut passed = Passed::default();
-    for (id, slot, _) in state.slots_with_topics_of(route) {
-        let Some(syncs) = leading.handle.reached(id, slot).and_then(|reached| reached.offset_syncs) else { continue };
+    for (id, row, _) in state.partitions_with_topics_of(route) {
+        let Some(syncs) = leading.handle.reached(id, row).and_then(|reached| reached.offset_syncs) else { continue };
         let counts = FilterCounts::of_syncs(&syncs);
         passed.counts += counts;
         if counts.dropped > 0 {

@@ -163,9 +163,9 @@ fn failed_topics(leading: &Leadership, route: &RouteName) -> BTreeSet<TopicName>
 fn copied_topics(leading: &Leadership, route: &RouteName) -> Suspects {
     let state = leading.handle.state();
     let mut suspects = Suspects::new();
-    for (id, slot, topic) in state.slots_with_topics_of(route) {
+    for (id, row, topic) in state.partitions_with_topics_of(route) {
         let is_copied = !topic.leaving && !topic.switched && !topic.is_source_missing();
-        if is_copied && let Some(syncs) = leading.handle.reached(id, slot).and_then(|reached| reached.offset_syncs) {
+        if is_copied && let Some(syncs) = leading.handle.reached(id, row).and_then(|reached| reached.offset_syncs) {
             let new = || Suspect { target: topic.target.clone(), partitions: Vec::new() };
             suspects.entry(id.topic.clone()).or_insert_with(new).partitions.push((id.partition, syncs));
         }
@@ -178,8 +178,9 @@ async fn sample(api: &Api, sampler: Sampler, suspects: &Suspects) -> Samples {
         return Samples::new();
     }
     let owned = suspects.clone();
-    let response =
-        api.probes.ask_both(sampler.clusters(), TIMEOUT, move |source, target| read(&sampler, source, target, &owned));
+    let response = api
+        .probes
+        .send_to_both(sampler.clusters(), TIMEOUT, move |source, target| read(&sampler, source, target, &owned));
     match response.await {
         Ok(samples) => samples,
         Err(error) => suspects.keys().map(|topic| (topic.clone(), Sample::failed(error.clone()))).collect(),

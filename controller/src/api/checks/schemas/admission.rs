@@ -64,7 +64,7 @@ pub async fn admit(api: &Api, command: &Command, received_at: Instant) -> Result
         // The route is switched, or the table will reject the command.
         return Ok(Vec::new());
     };
-    let topics = api.probes.ask(source, BRIEFLY, move |admin| preview.topics(admin)).await;
+    let topics = api.probes.send(source, BRIEFLY, move |admin| preview.topics(admin)).await;
     let all_topics = BTreeSet::new();
     let pairs = topics.as_ref().map(pairs_of).unwrap_or_default();
     let import_check: ImportCheck = if is_switch { |_, _| Ok(()) } else { try_import };
@@ -199,7 +199,7 @@ async fn compare(
     let scope = Scope::read_only(topics);
     let max_wait = DURATION_MAX.saturating_sub(received_at.elapsed()).max(TIMEOUT);
     let deadline = Instant::now() + max_wait - PASS_MARGIN;
-    let response = api.probes.ask_registries(setup, max_wait, move |registries| {
+    let response = api.probes.send_to_registries(setup, max_wait, move |registries| {
         if mode == Schemas::Copy {
             check_import(registries)?;
         }
@@ -221,7 +221,7 @@ async fn compare(
     let keyed = report.topics_with_other_key_ids();
     if !keyed.is_empty() {
         let found =
-            api.probes.ask(setup.source.clone(), BRIEFLY, move |admin| KeyedTopic::describe(admin, &keyed)).await;
+            api.probes.send(setup.source.clone(), BRIEFLY, move |admin| KeyedTopic::describe(admin, &keyed)).await;
         keys::add_to(&mut conditions, Some(&found), &setup.options, &all_topics);
     }
     (report, conditions)
@@ -236,7 +236,7 @@ async fn leave_out_guid_keys(api: &Api, source: &ClusterConfig, report: &mut Rep
     let access = api.probes.access();
     let config = source.clone();
     let reading =
-        api.probes.ask(source.clone(), TIMEOUT, move |admin| read_guid_keys(&*access, &config, admin, &topics));
+        api.probes.send(source.clone(), TIMEOUT, move |admin| read_guid_keys(&*access, &config, admin, &topics));
     let has_guids = reading.await.unwrap_or_default();
     report.forget_key_ids(|topic| has_guids.get(topic) == Some(&true));
 }
@@ -258,9 +258,12 @@ pub fn check_cluster_update(state: &State, cluster: &ClusterConfig) -> Result<()
 /// Why this controller cannot use the registry of a cluster.
 pub async fn note_on_registry(api: &Api, cluster: &ClusterConfig) -> Option<String> {
     registry::shown_url(&cluster.properties)?;
-    let asked = cluster.clone();
-    let error =
-        api.probes.ask_registry(&cluster.name, move |access| access.registry(&asked)?.check_access()).await.err()?;
+    let config = cluster.clone();
+    let error = api
+        .probes
+        .send_to_registry(&cluster.name, move |access| access.registry(&config)?.check_access())
+        .await
+        .err()?;
     Some(format!("routes with --schemas cannot use this cluster yet: {error}"))
 }
 

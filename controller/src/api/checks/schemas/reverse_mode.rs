@@ -28,7 +28,7 @@ pub struct ReverseMode {
 }
 
 impl ReverseMode {
-    /// Asks both registries, unless the pass has failed, which has its own condition.
+    /// Queries both registries, unless the pass has failed, which has its own condition.
     pub async fn inspect(
         api: &Api,
         handle: &LeaderHandle,
@@ -43,7 +43,7 @@ impl ReverseMode {
         }
         let found = api
             .probes
-            .ask_registries(setup, TIMEOUT, move |registries| Failback::inspect(registries, &topics, &report));
+            .send_to_registries(setup, TIMEOUT, move |registries| Failback::inspect(registries, &topics, &report));
         Self::of(handle, route, setup, opposite_copies, found.await)
     }
 

@@ -11,7 +11,7 @@ use proto::store as m;
 
 use super::message::{Stored, choices, damaged, enumerations, messages, required};
 use super::{read, read_known};
-use crate::state::rows::requests::Answer;
+use crate::state::rows::requests::RequestResult;
 use crate::state::rows::{
     Accept, Accepting, AssignmentState, Balance, Destination, HomeCause, Later, LeaderClaim, LeftImport, PartitionRow,
     Presence, ReassignmentDelay, Retired, Rolling, Route, Run, Session, State, Switch, SwitchPause, Token, Topic,
@@ -23,9 +23,9 @@ use crate::state::types::two_way::{FirstRolling, TwoWayStart};
 
 messages! {
     Route as Route {
-        settings, incarnation, offsets_since, paused, surveyed, removed_topics, sources, slots, epoch_floor, leaving,
-        keep_offsets, switched, source_seen, switches, handovers, recovers, synced, has_outlived_original, settled,
-        rolling, groups_at_target,
+        settings, incarnation, offsets_since, paused, surveyed, removed_topics, sources, partitions as slots,
+        epoch_floor, leaving, keep_offsets, switched, source_seen, switches, handovers, recovers, synced,
+        has_outlived_original, settled, rolling, groups_at_target,
     } + later;
     Rolling as Rolling { back, topics, is_whole, started_ms, started_by };
     Switch as SwitchInProgress { id, plan, started_ms, started_by, pause };
@@ -38,9 +38,10 @@ messages! {
     FirstRolling as FirstRolling { source_topic_id, target_topic_id, starts };
     TwoWayStart as TwoWayStart { source_offset, target_offset, producer };
     UntaggedCopies as UntaggedCopies { origin, producers };
-    Accepting as Accepting { asked, partitions };
+    Accepting as Accepting { requested as asked, partitions };
     PartitionRow as Slot {
-        epoch, life, start, noted_offset, destination, pin, accept, leader_claim, checkpoint, checkpoint_epoch_min,
+        epoch, assignment as life, start, noted_offset, destination, pin, accept, leader_claim, checkpoint,
+        checkpoint_epoch_min,
     } + later;
     Destination as Destination { session, cause, why };
     Retired as RetiredRoute { incarnation, source, group };
@@ -49,7 +50,7 @@ messages! {
     Worker as Worker { session, presence, drained, pool, address, software, since } + later;
     ReassignmentDelay as Hold { since, lost, registered, lasts };
     Run as Rebalance { since, moves_max, moves };
-    Answer as Answer { fingerprint, revision, existed };
+    RequestResult as Answer { fingerprint, revision, existed };
     Event as Event { revision, time_ms, actor, event };
     Token as Token { role, hash, expires_ms, created_ms, created_by };
 }
@@ -156,8 +157,8 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
         let row = m::Topic { route: route.store(), name: name.store(), ..topic.store() };
         out.row_with(field::TOPIC, &row, &topic.later);
     }
-    for (id, slot) in &state.slots {
-        out.row_with(field::SLOT, &m::Slot { id: id.store(), ..slot.store() }, &slot.later);
+    for (id, partition_row) in &state.partitions {
+        out.row_with(field::SLOT, &m::Slot { id: id.store(), ..partition_row.store() }, &partition_row.later);
     }
     for (name, retired) in &state.retired {
         out.row(field::RETIRED_ROUTE, &m::RetiredRoute { name: name.store(), ..retired.store() });
@@ -175,8 +176,8 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
         out.row(field::HOLD, &m::Hold { pool: pool.store(), ..hold.store() });
     }
     for request in &state.requests.oldest_first {
-        let answer = &state.requests.answers[request];
-        out.row(field::ANSWER, &m::Answer { request: request.store(), ..answer.store() });
+        let result = &state.requests.results[request];
+        out.row(field::ANSWER, &m::Answer { request: request.store(), ..result.store() });
     }
     for event in state.events.by_kind.values().flatten() {
         let event: m::Event = event.store();
@@ -197,7 +198,7 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
 /// Decodes the output of `encode_table`.
 pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
     let mut state = State::unfounded();
-    let mut slots = Vec::new();
+    let mut partitions = Vec::new();
     let mut unknown = Vec::new();
     let mut rest = bytes;
     while !rest.is_empty() {
@@ -213,13 +214,13 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
             field::SLOT => {
                 let (row, later) = read::<m::Slot>(row)?;
                 let id: RoutePartition = Stored::load(row.id.clone())?;
-                slots.push((id, PartitionRow { later, ..Stored::load(row)? }));
+                partitions.push((id, PartitionRow { later, ..Stored::load(row)? }));
             }
             field if field <= field::LEFT_IMPORT => load_row(&mut state, field, row)?,
             _ => unknown.extend_from_slice(&start[..start.len() - rest.len()]),
         }
     }
-    state.slots = slots.into_iter().collect::<BTreeMap<_, _>>().into();
+    state.partitions = partitions.into_iter().collect::<BTreeMap<_, _>>().into();
     state.later = UnknownRows { rows: Later::new(&unknown), ..state.later };
     Ok(state)
 }
@@ -272,7 +273,7 @@ fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable>
         field::ANSWER => {
             let row = read_known::<m::Answer>(row)?;
             let request = Stored::load(row.request.clone())?;
-            state.requests.answers.insert(request, Stored::load(row)?);
+            state.requests.results.insert(request, Stored::load(row)?);
             state.requests.oldest_first.push_back(request);
         }
         field::LEFT_IMPORT => state.left_imports.push(LeftImport::load(read_known::<m::LeftImport>(row)?)?),

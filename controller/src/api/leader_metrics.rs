@@ -13,7 +13,7 @@ use proto::v1;
 
 use super::admin::status::{self, Survey};
 use super::admin::{clusters, groups, tokens};
-use super::base::reachability::{Answers, Reachability};
+use super::base::reachability::{Reachability, Responses};
 use super::base::view::{PartitionState, Sum};
 use super::base::{Api, Leadership};
 use super::checks::{schemas, stranded};
@@ -51,10 +51,10 @@ pub struct Metrics {
 impl Metrics {
     /// Visits each partition of the table.
     pub fn of(api: &Api, leading: &Leadership) -> Self {
-        let Answers { controllers, clusters: answered } = leading.answers.borrow().clone();
+        let Responses { controllers, clusters: reachability } = leading.responses.borrow().clone();
         let Survey { page, conditions, topics, throttled, unused } = status::survey(leading);
-        let has_all_clusters = leading.handle.state().clusters().keys().all(|name| answered.contains_key(name));
-        let misconfigured = unused.iter().filter_map(|cluster| answered.get(&cluster.name)?.error().cloned());
+        let has_all_clusters = leading.handle.state().clusters().keys().all(|name| reachability.contains_key(name));
+        let misconfigured = unused.iter().filter_map(|cluster| reachability.get(&cluster.name)?.error().cloned());
         let misconfigured = misconfigured.filter(|error| error.kind == ErrorKind::Config).collect();
         let known = controllers.as_deref().unwrap_or_default();
         let mut conditions = status::all_conditions(api, &page, conditions, known, misconfigured);
@@ -82,7 +82,7 @@ impl Metrics {
         // A task can take minutes to notice the end of its route.
         tasks.retain(|(_, route), _| state.routes().contains_key(route) || state.retired().contains_key(route));
         let used = clusters::users(&state).into_keys();
-        let reachable = |name: &ClusterName| Some((name.clone(), *answered.get(name)? == Reachability::AllBrokers));
+        let reachable = |name: &ClusterName| Some((name.clone(), *reachability.get(name)? == Reachability::AllBrokers));
         Self {
             page,
             conditions,

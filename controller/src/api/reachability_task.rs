@@ -1,5 +1,5 @@
-//! What only a request can tell: whether the clusters and the other controllers answer. A scrape must not wait, and
-//! neither must `status` for a lost cluster, so the leader asks at intervals. Only metrics need that for controllers.
+//! Checks at intervals whether the clusters and the other controllers respond, so that neither a scrape nor `status`
+//! waits for a lost cluster. Only metrics need the result for controllers.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::admin;
-use super::base::reachability::{Answers, Reachability};
+use super::base::reachability::{Reachability, Responses};
 use super::base::{Api, Leadership};
 use crate::leader::clusters::{ClusterAccess, KafkaThreads, Pools};
 use crate::leader::{LeaderHandle, catch_panic};
@@ -21,46 +21,46 @@ use crate::leader::{LeaderHandle, catch_panic};
 /// The pause between two rounds of requests.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Keeps the answers current. A cluster that does not respond does not delay the news about controllers.
-pub async fn ask(api: &Api, Leadership { handle, answers, .. }: &Leadership) -> Infallible {
+/// Keeps the responses current. A cluster that does not respond does not delay the news about controllers.
+pub async fn run(api: &Api, Leadership { handle, responses, .. }: &Leadership) -> Infallible {
     tokio::select! {
-        never = ask_controllers(api, answers), if scrape::is_served() => never,
-        never = ask_clusters(api.probes.access(), handle, answers) => never,
+        never = poll_controllers(api, responses), if scrape::is_served() => never,
+        never = poll_clusters(api.probes.access(), handle, responses) => never,
     }
 }
 
-async fn ask_controllers(api: &Api, answers: &watch::Sender<Answers>) -> Infallible {
+async fn poll_controllers(api: &Api, responses: &watch::Sender<Responses>) -> Infallible {
     loop {
         let controllers = admin::controllers::all(api).await;
-        answers.send_modify(|answers| answers.controllers = Some(controllers));
+        responses.send_modify(|responses| responses.controllers = Some(controllers));
         sleep(INTERVAL).await;
     }
 }
 
-async fn ask_clusters(
+async fn poll_clusters(
     access: Arc<dyn ClusterAccess>,
     handle: &LeaderHandle,
-    answers: &watch::Sender<Answers>,
+    responses: &watch::Sender<Responses>,
 ) -> Infallible {
     let threads = KafkaThreads::new(access);
     let mut clients = BTreeMap::new();
     loop {
         let clusters = handle.state().clusters().clone();
-        answers.send_modify(|answers| answers.clusters.retain(|name, _| clusters.contains_key(name)));
+        responses.send_modify(|responses| responses.clusters.retain(|name, _| clusters.contains_key(name)));
         let round = clusters.into_iter().map(|(name, cluster)| {
             let mut client = clients.remove(&name).unwrap_or_else(|| threads.pools());
             async move {
                 let response = catch_panic(reach(&mut client, &cluster)).await;
-                answers.send_modify(|answers| match response {
-                    Ok(reachability) => _ = answers.clusters.insert(name.clone(), reachability),
+                responses.send_modify(|responses| match response {
+                    Ok(reachability) => _ = responses.clusters.insert(name.clone(), reachability),
                     // A panic says nothing about the cluster.
-                    Err(_) => _ = answers.clusters.remove(&name),
+                    Err(_) => _ = responses.clusters.remove(&name),
                 });
                 (name, client)
             }
         });
-        let asked = join_all(round).await;
-        clients = asked.into_iter().collect();
+        let polled = join_all(round).await;
+        clients = polled.into_iter().collect();
         sleep(INTERVAL).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Checks where the way back of a switch starts. Its first offsets are after the records that the switched route has copied, because
+//! Checks where the reverse route of a switch starts. Its first offsets are after the records that the switched route has copied, because
 //! its target has their originals. A rebuilt cluster or a recreated topic does not have them.
 //!
 //! ```text
