@@ -97,6 +97,7 @@ check: ## check formatting, lints and .proto files; change nothing
 	@git grep -Ilz '^#!.*sh$$' -- ':!*.md' ':!*.rs' | xargs -0 shellcheck
 	@cd tests/go && diff /dev/null <(gofmt -d .) && go vet ./...
 	@$$(command -v pyflakes3 || echo pyflakes) tests/python
+	@tools/actionlint.sh .github/workflows/*.yml
 	@tools/proto-check.sh
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets --locked -- -D warnings
