@@ -11,6 +11,7 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) > 6 ? 12 : 2 * $(nproc
 target=$(tools/target-directory.sh)
 export REPLISOME_CHECK_INVARIANTS=1
 export REPLISOME_BIN=$target/debug/replisome
+chaos=$target/debug/replisome-chaos
 
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
 without_kafka=(--lib --test tidy --test sections --test bad_input --test commands --test librdkafka)
@@ -19,20 +20,15 @@ programs=(--bin replisome-chaos --bin replisome-sim)
 
 run() { tools/cargo.sh test --no-fail-fast --config "target.'cfg(unix)'.runner = 'tools/test-runner.sh'" "$@"; }
 
-# Leaves more of the cores to the brokers. Limits on time apply to an optimised binary.
-use_optimised_binary() { # CONFIGURATION
-  REPLISOME_BIN=$target/optimized/replisome
-  build_section "optimised build" tools/optimized.sh "$1"
-}
-
 provide_previous_release() {
   [ -z "${REPLISOME_PREVIOUS:-}" ] || return 0
   export REPLISOME_PREVIOUS=$target/optimized/replisome-previous
-  build_section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
+  build_section "build the previous release" within 30m tools/previous-release.sh "$REPLISOME_PREVIOUS"
 }
 
 # A test that starts many JVMs counts for four. If more of them run at once, they starve each other.
 threads_with_many_brokers=$(((RUST_TEST_THREADS + 3) / 4))
+threads_with_outages=$(((RUST_TEST_THREADS + 1) / 2))
 
 quick() {
   build_section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
@@ -42,59 +38,98 @@ quick() {
 
 # These need an idle machine, so they run only among the timed tests of the long tier.
 only_timed=(distant_controllers_catch_up a_million_records_are_read)
-# These are slow, so they run only in the long tier. In CI, the broker outages, the crash points, the generated
-# migrations, the simulation and unit tests cover the same classes of faults.
-slow_variants=(
-  a_broker_survives_signals_kill_and_restart
-  a_mirror_killed_at_random_times_repeats_only_what_its_engine_allows::records
-  a_failback_stops_for_a_group_that_would_read_recovered_records
-  a_frozen_worker_that_wakes_after_the_start_returns_no_record
-  a_new_leader_trusts_no_commit_of_a_tester_and_no_deletion_of_an_idle_group
-  a_renaming_route_rolls_one_topic_cancels_rolls_all_and_fails_back
-  a_switch_skips_no_record_of_early_producers_and_leaves_a_running_group_at_home
-  both_routes_change_their_producer_ids_under_load
-  commits_at_the_standby_move_no_group_until_an_operator_chooses
-  groups_move_and_return_before_and_after_a_switch_and_an_election
-  resets_and_deletions_follow_only_while_the_commit_at_the_standby_is_known
-)
+mapfile -t slow_variants < <(sed -E 's/#.*//; s/[[:space:]]+//g; /^$/d' tools/slow-variants.txt)
+# The fault tier runs so many of the 300 generated migrations, and the long tier the others.
+short_migrations=20
 
 faults() {
-  local skipped=(broker_outages:: three_brokers:: "${only_timed[@]}" "${slow_variants[@]}")
-  use_optimised_binary tools/optimized-copy-path.toml
+  local skipped=("${only_timed[@]/#/--skip=}" "${slow_variants[@]/#/--skip=}")
+  # An optimised binary leaves more of the cores to the brokers, and the limits on time apply to one.
+  REPLISOME_BIN=$target/optimized/replisome
+  build_section "optimised build" tools/optimized.sh tools/optimized-copy-path.toml
   build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
   build_section "build chaos" tools/cargo.sh build --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
-  section "faults on real Kafka" run --test faults -- "${skipped[@]/#/--skip=}"
-  section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
-  section "three brokers" run --test faults -- three_brokers:: --test-threads "$threads_with_many_brokers"
-  section "generated migrations" "$target/debug/replisome-chaos" migrations --rounds 20
+  section "faults on real Kafka" run --test faults -- --skip=broker_outages:: --skip=three_brokers:: "${skipped[@]}"
+  section "broker outages" run --test faults -- broker_outages:: "${skipped[@]}" --test-threads "$threads_with_outages"
+  section "three brokers" run --test faults -- three_brokers:: "${skipped[@]}" --test-threads "$threads_with_many_brokers"
+  section "generated migrations" "$chaos" migrations --rounds "$short_migrations"
   # These assert limits on time.
-  section "chaos" "$target/debug/replisome-chaos" short
-  section "a lost site" "$target/debug/replisome-chaos" lost-site
+  section "chaos" "$chaos" short
+  section "a lost site" "$chaos" lost-site
 }
 
+# The time limit of each of the following sections is about three times its duration on two cores, because some machines
+# need 1.7 times as long, and a first run also downloads programs.
 long() {
-  local all=("${without_kafka[@]}" --test quick --test faults --test long)
-  build_section "build" tools/cargo.sh test --no-run "${all[@]}"
-  use_optimised_binary tools/optimized.toml
+  long_on_idle_cores
+  long_on_shared_cores
+}
+
+# CI does not assert these limits on time, so they are the most likely to fail, and come first.
+long_on_idle_cores() {
+  REPLISOME_BIN=$target/optimized/replisome
+  build_section "build" within 60m tools/cargo.sh test --no-run "${without_kafka[@]}" --test quick --test faults --test long
+  build_section "optimised build" within 30m tools/optimized.sh
+  build_section "build chaos" within 15m tools/cargo.sh build --bin replisome-chaos
   provide_previous_release
-  # CI does not assert these limits, so they are the most likely to fail, and come first.
-  REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
-  REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
-  section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
-  section "a lost majority, and a site that is cut off" tools/chaos.sh lost-majority cut-off-site
-  section "generated migrations" tools/chaos.sh migrations
-  section "slow variants of the faults" run --test faults -- "${slow_variants[@]}"
-  section "old brokers and MirrorMakers" run --test long -- --skip _timed --skip three_brokers::
-  section "three brokers" run --test long -- three_brokers:: --test-threads "$threads_with_many_brokers"
-  section "planted bugs" tools/bugs.sh
-  # This is the build of tools/bugs.sh. It plants a bug only on request.
-  build_section "build the simulation" \
+  section "limits on time without Kafka" within 10m run_timed "${without_kafka[@]}"
+  section "limits on time of the main jobs" within 20m run_timed --test quick
+  section "limits on time of the faults" within 45m run_timed --test faults
+  section "limits on time at scale, and the previous release" within 45m run_timed --test long
+  section "chaos with the engine records" within 6m env REPLISOME_PREVIOUS= "$chaos" short --engine records
+  section "a lost majority, and a site that is cut off" within 12m "$chaos" lost-majority cut-off-site
+  section "random faults on clusters of three brokers" within 20m "$chaos" random --minutes 5
+}
+
+long_on_shared_cores() {
+  local simulation=$target/debug/replisome-sim seed=${REPLISOME_TEST_SEED:-1}
+  section "generated migrations" within 60m \
+    "$chaos" migrations --seed "$short_migrations" --rounds $((300 - short_migrations))
+  section "slow variants of the faults" within 60m run_group other "$RUST_TEST_THREADS" faults
+  section "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
+  section "three brokers" within 20m run_group three_brokers "$threads_with_many_brokers" faults long
+  section "tests at scale, and with other programs" within 60m run_group other "$RUST_TEST_THREADS" long
+  documents_section "the commands of the manual" within 30m run_group documents "$RUST_TEST_THREADS" faults long
+  # The simulation plants a bug only on request.
+  build_section "build the simulation" within 15m \
     tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome-sim
-  section "simulation" "$target/debug/replisome-sim" --seed "${REPLISOME_TEST_SEED:-1}" --seeds 100 --twice-each 20
-  section "simulated switches" "$target/debug/replisome-sim" --seed $((2000000 + ${REPLISOME_TEST_SEED:-1})) --seeds 300 --twice-each 20
-  section "simulated rolling switches" "$target/debug/replisome-sim" --seed $((3000000 + ${REPLISOME_TEST_SEED:-1})) --seeds 100 --twice-each 20
-  section "fuzzing" tools/fuzz.sh 30
+  section "planted bugs" within 25m "$simulation" --bugs
+  section "simulation" within 12m "$simulation" --seed "$seed" --seeds 100 --twice-each 20
+  section "simulated switches" within 10m "$simulation" --seed $((2000000 + seed)) --seeds 300 --twice-each 20
+  section "simulated rolling switches" within 12m "$simulation" --seed $((3000000 + seed)) --seeds 100 --twice-each 20
+  section "fuzzing" within 20m tools/fuzz.sh 30
+}
+
+run_timed() { REPLISOME_TIMED=1 run "$@" -- _timed --test-threads 1; }
+
+# Runs one group of the long tier's tests. Each test belongs to one group, so none runs twice.
+run_group() { # GROUP THREADS BINARY...
+  local binary all name names filters
+  for binary in "${@:3}"; do
+    filters=()
+    # CI runs the other tests of this binary.
+    if [ "$binary" = faults ]; then filters=("${slow_variants[@]:?tools/slow-variants.txt lists no test}"); fi
+    all=$(run -q --test "$binary" -- --list "${filters[@]}" | sed -n 's/: test$//p')
+    names=()
+    for name in $all; do
+      if [ "$(group_of "$binary" "$name")" = "$1" ]; then names+=("$name"); fi
+    done
+    if [ "${#names[@]}" -gt 0 ]; then run --test "$binary" -- --exact "${names[@]}" --test-threads "$2"; fi
+  done
+}
+
+group_of() { # BINARY TEST
+  local module=${2%%::*}
+  if [[ $2 == *_timed* ]]; then
+    echo timed
+  elif git grep -qF '.md"' -- "tests/tests/$1/$module.rs" "tests/tests/$1/$module/"; then
+    echo documents
+  elif [[ $module == broker_outages || $module == three_brokers ]]; then
+    echo "$module"
+  else
+    echo other
+  fi
 }
 
 release() {
@@ -103,11 +138,13 @@ release() {
     exit 1
   fi
   resume_sections "$target/release-check"
-  long
+  long_on_idle_cores
+  # Most of the remaining tests wait for brokers. With this policy, the build gets only the time that they leave.
+  start_in_background "$target/release-check/dist.log" env -u REPLISOME_CHECK_INVARIANTS chrt --idle 0 tools/dist.sh
+  long_on_shared_cores
+  build_section "finish the packages" finish_background 60m
   # The packages must run with their defaults.
-  unset REPLISOME_CHECK_INVARIANTS
-  build_section "build the packages" tools/dist.sh
-  section "test the packages" tools/dist-test.sh
+  documents_section "test the packages" within 15m env -u REPLISOME_CHECK_INVARIANTS tools/dist-test.sh
 }
 
 one() {
