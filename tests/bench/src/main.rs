@@ -8,11 +8,11 @@
 //! ```
 //!
 //! The ratios are the result, because the machine and the brokers are the same for all copiers.
-//! The cases `lifecycle`, `identical-offsets` and `subjects` measure only Replisome, on brokers of their own. The case `controllers`
-//! needs no brokers.
+//! The cases `lifecycle`, `identical-offsets` and `subjects` measure only Replisome, on brokers of their own. The case
+//! `controllers` needs no brokers.
 //!
-//! Each finished case goes into the store, and all output is made from the store. So a run that was interrupted and continued
-//! gives the same output as any other.
+//! Each finished case goes into the store, and all output is made from the store. So a run that was interrupted and
+//! continued has the same tables and plots as any other.
 
 mod backlog;
 mod behind;
@@ -78,8 +78,8 @@ struct Args {
     /// The binary replisome-scale, which the case `controllers` needs
     #[arg(long, value_name = "BINARY")]
     scale: Option<PathBuf>,
-    /// Keeps each finished case in this folder, and skips those that it has for the same binaries, machine and options. Also
-    /// writes the tables, their JSON and the plots into it
+    /// Keeps each finished case in this folder, and skips those of the same binaries, machine and options.
+    /// Also writes the tables, their JSON and the plots into it
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
     /// Measures nothing, and writes the complete run in --output into this folder of the manual, such as `docs`

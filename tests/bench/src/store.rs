@@ -1,4 +1,4 @@
-//! Keeps the results of each finished case in `OUTPUT/cases/SETUP/CASE.json`, so that a run continues after an interruption.
+//! Keeps each finished case in `OUTPUT/cases/SETUP/CASE.json`, so that a run continues after an interruption.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
