@@ -10,6 +10,7 @@ use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{FROZEN, each, write_ledger};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{fill, millis_ago, numbered};
+use replisome_tests::process::Replisome;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::Proxy;
 use replisome_tests::{wait, with_both_engines};
@@ -62,12 +63,6 @@ impl Sites {
 
     fn events(&self) -> String {
         self.fleet.json(&["event", "list", "--route", "r"]).to_string()
-    }
-
-    fn restart_fleet(&mut self) {
-        self.fleet.kill_controllers();
-        self.fleet.worker("w1").kill();
-        self.fleet.start_all();
     }
 }
 
@@ -141,9 +136,14 @@ fn after_a_lost_site_each_record_is_once_in_the_live_or_the_recovered_topic() {
     sites.east.hold_writes(true);
     sites.fleet.cli(&[RECOVER, &["--timeout", "8s"]].concat()).expect(7, &["continues"]);
     assert!(!sites.fleet.ok(&["route", "export"]).stdout.contains("recovery-"));
-    sites.restart_fleet();
+    let mut waiting = Replisome::start([RECOVER, &["--controllers", &sites.fleet.addresses().join(",")]].concat());
+    waiting.wait_for_output("copying stranded records", TIMEOUT);
+    sites.fleet.kill_controllers();
+    sites.fleet.worker("w1").kill();
+    waiting.wait_for_output("no controller leads", TIMEOUT);
+    sites.fleet.start_all();
     sites.east.hold_writes(false);
-    sites.fleet.ok(RECOVER);
+    waiting.wait_for_code(0, TIMEOUT);
     fill(west(), plain, 1, 4, 0);
     assert_eq!(sites.fleet.json(RECOVER)["recovered_records"], 4);
     assert_eq!(sites.fleet.json(RECOVER)["recovered_records"], 0);

@@ -174,7 +174,7 @@ impl Stranded {
         let mut progress = Progress::start();
         let mut status_due_at = Instant::now() + STATUS_INTERVAL;
         loop {
-            let account = self.list().await?;
+            let account = self.list_through_election().await?;
             if !account.recovery.is_empty() {
                 let lag = self.lag_of(&account.recovery).await.unwrap_or(Lag::UNKNOWN);
                 estimate.observe(lag.current(), Instant::now());
@@ -199,6 +199,22 @@ impl Stranded {
                     reported.push(problem.code);
                 }
             }
+        }
+    }
+
+    /// The workers continue a recovery without a leader. The caller limits the wait.
+    async fn list_through_election(&self) -> Result<ListStrandedReply, Failure> {
+        let mut is_reported = false;
+        loop {
+            match self.list().await {
+                Err(failure) if failure.exit == Exit::NoController => {}
+                result => return result,
+            }
+            if !is_reported {
+                output::note("waiting: no controller leads");
+                is_reported = true;
+            }
+            sleep(POLL_INTERVAL).await;
         }
     }
 
