@@ -60,7 +60,7 @@ impl RouteTask for RetireTask {
         let (route, incarnation) = self.route.clone();
         let found = find(&self.context.log.read(), &route, incarnation);
         let Some((source, group)) = found else {
-            self.errors.clear(&route);
+            self.errors.forget(&route);
             return Err(Stop::Done);
         };
         if let Err(error) = delete_group(&mut self.pools, &source, group.clone()).await {

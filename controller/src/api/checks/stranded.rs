@@ -272,7 +272,10 @@ pub async fn check_removal(api: &Api, name: &RouteName) -> Result<Vec<String>, A
     if let Some(stranded) = describe_stranded(account.topics.iter()) {
         return Err(ApiError::Conflict(format!("route {name} has {stranded}; {}", remedy(name, &account))));
     }
-    let note = format!("cluster {} is no longer checked for stranded records", account.cluster);
+    let mut note = format!("cluster {} is no longer checked for stranded records", account.cluster);
+    if !account.unknown.is_empty() {
+        note += &format!(", and their number is unknown: {}", account.unknown);
+    }
     Ok(Vec::from_iter(route.handovers_changed().map(|_| note)))
 }
 

@@ -22,11 +22,16 @@ impl RouteErrors {
         }
     }
 
-    /// The last attempt succeeded, or there will be no further attempt.
+    /// The last attempt succeeded.
     pub fn clear(&self, route: &RouteName) {
         if self.0.lock().remove(route).is_some() {
             info!(%route, "recovered");
         }
+    }
+
+    /// There will be no further attempt.
+    pub fn forget(&self, route: &RouteName) {
+        self.0.lock().remove(route);
     }
 
     pub fn has(&self, route: &RouteName) -> bool {

@@ -104,7 +104,7 @@ impl RouteTask for RouteClaims {
         self.revisions.mark_unchanged();
         let view = View::of(&self.context.log.read(), &self.route);
         let Some(view) = view else {
-            self.errors.clear(&self.route.0);
+            self.errors.forget(&self.route.0);
             return Err(Stop::Done);
         };
         self.remember(&view);

@@ -158,7 +158,7 @@ impl Results {
 
     fn clear(&self, route: &RouteName) {
         self.routes.lock().remove(route);
-        self.errors.clear(route);
+        self.errors.forget(route);
     }
 }
 

@@ -72,7 +72,7 @@ impl Results {
 
     fn clear(&self, route: &Incarnation) {
         self.conditions.lock().remove(route);
-        self.errors.clear(&route.0);
+        self.errors.forget(&route.0);
     }
 }
 

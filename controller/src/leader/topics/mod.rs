@@ -195,7 +195,7 @@ impl RouteTask for TopicsTask {
         let results = self.results.clone();
         let last_view = self.last_round.take().map(|last| last.view);
         let Some(view) = self.view(last_view).await else {
-            results.errors.clear(&route);
+            results.errors.forget(&route);
             results.notes.clear(&route);
             return Err(Stop::Done);
         };
