@@ -85,12 +85,15 @@ bench-control: ## benchmark the controllers; ARGS=--json for scripts
 	@cargo build --release --locked -p replisome -p replisome-scale
 	@cd "$$(tools/target-directory.sh)/release" && ./replisome-scale --console ./replisome $(ARGS)
 
-bench: ## compare with both MirrorMakers and a TCP relay; 90 min
+bench: ## run all benchmarks; resumes; BIN=FILE measures that binary
 	@tools/setup.sh chaos
-	@cargo build --release --locked -p replisome
+	@test -n "$(BIN)" || cargo build --release --locked -p replisome
+	@cargo build --release --locked -p replisome-scale
 	@tools/cargo.sh build --config tools/optimized.toml --bin replisome-bench
 	@target=$$(tools/target-directory.sh) \
-	  && REPLISOME_BIN="$$target/release/replisome" "$$target/debug/replisome-bench" --output "$$target/bench" $(ARGS)
+	  && binary=$$(realpath -e "$(or $(BIN),$$target/release/replisome)") \
+	  && REPLISOME_BIN="$$binary" "$$target/debug/replisome-bench" \
+	    --scale "$$target/release/replisome-scale" --output "$$target/bench" $(ARGS)
 
 check: ## check formatting, lints and .proto files; change nothing
 	@tools/setup.sh check

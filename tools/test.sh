@@ -16,7 +16,7 @@ chaos=$target/debug/replisome-chaos
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
 without_kafka=(--lib --test tidy --test sections --test bad_input --test commands --test librdkafka)
 # The test programs with unit tests of their own.
-programs=(--bin replisome-chaos --bin replisome-sim)
+programs=(--bin replisome-bench --bin replisome-chaos --bin replisome-sim)
 
 run() { tools/cargo.sh test --no-fail-fast --config "target.'cfg(unix)'.runner = 'tools/test-runner.sh'" "$@"; }
 
