@@ -85,18 +85,22 @@ bench-control: ## benchmark the controllers; ARGS=--json for scripts
 	@cargo build --release --locked -p replisome -p replisome-scale
 	@cd "$$(tools/target-directory.sh)/release" && ./replisome-scale --console ./replisome $(ARGS)
 
-bench: ## compare with both MirrorMakers and a TCP relay; 90 min
+bench: ## run all benchmarks; resumes; BIN=FILE measures that binary
 	@tools/setup.sh chaos
-	@cargo build --release --locked -p replisome
+	@test -n "$(BIN)" || cargo build --release --locked -p replisome
+	@cargo build --release --locked -p replisome-scale
 	@tools/cargo.sh build --config tools/optimized.toml --bin replisome-bench
 	@target=$$(tools/target-directory.sh) \
-	  && REPLISOME_BIN="$$target/release/replisome" "$$target/debug/replisome-bench" --output "$$target/bench" $(ARGS)
+	  && binary=$$(realpath -e "$(or $(BIN),$$target/release/replisome)") \
+	  && REPLISOME_BIN="$$binary" "$$target/debug/replisome-bench" \
+	    --scale "$$target/release/replisome-scale" --output "$$target/bench" $(ARGS)
 
 check: ## check formatting, lints and .proto files; change nothing
 	@tools/setup.sh check
 	@git grep -Ilz '^#!.*sh$$' -- ':!*.md' ':!*.rs' | xargs -0 shellcheck
 	@cd tests/go && diff /dev/null <(gofmt -d .) && go vet ./...
 	@$$(command -v pyflakes3 || echo pyflakes) tests/python
+	@tools/actionlint.sh .github/workflows/*.yml
 	@tools/proto-check.sh
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets --locked -- -D warnings

@@ -75,7 +75,7 @@ pub use base::latest::Latest;
 pub use base::task_health::{Health, TaskId, TaskName};
 pub use base::tasks::End;
 pub use base::{command_log, net};
-pub use handle::{Asked, LeaderHandle};
+pub use handle::{LeaderHandle, RequestContext};
 pub use observed::registry::Liveness;
 
 /// A leadership.
@@ -98,7 +98,8 @@ impl Leader {
             info!(revision = %outcome.revision, "leadership begins");
         }
         context.registry.align(context.log.read().sessions().keys(), Instant::now() + config.lease);
-        let (handle, kafka) = (LeaderHandle::new(context.clone()), KafkaThreads::new(clusters.clone()));
+        let handle = LeaderHandle::new(context.clone());
+        let kafka = KafkaThreads::new(clusters.clone());
         let mut tasks = Tasks::default();
         tasks.spawn(sessions::serve::accept(context.clone(), handle.observations.clone(), net));
         tasks.spawn(sessions::leases::watch(context.clone()));
@@ -113,7 +114,7 @@ impl Leader {
         ));
         tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
         // A mirror has neither the option nor a status.
-        if !config.may_have_rival {
+        if !config.is_mirror {
             tasks.spawn(purges::run(
                 context.clone(),
                 kafka.pools(),

@@ -18,11 +18,13 @@ pub(super) fn any_steps() -> impl Strategy<Value = Vec<(u8, u8, u8, u32)>> {
 
 /// Builds a command from small numbers. It may be invalid.
 pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Command {
-    let (r, t, s) = (route(a % 2), topic(b % 3), session(a % 5));
+    let r = route(a % 2);
+    let t = topic(b % 3);
+    let s = session(a % 5);
     let partition = RoutePartition { route: r.clone(), topic: t.clone(), partition: Partition(c % 4) };
-    let slot = state.slots.get(&partition);
-    let epoch = slot.map_or(Epoch(u64::from(b)), |slot| slot.epoch);
-    let owner = slot.and_then(|slot| slot.life.owner());
+    let row = state.partitions.get(&partition);
+    let epoch = row.map_or(Epoch(u64::from(b)), |row| row.epoch);
+    let owner = row.and_then(|row| row.assignment.owner());
     let assign =
         |to| Move { partition: partition.clone(), planned_on: epoch, step: Step::Assign { to }, cause: Cause::New };
     match kind {
@@ -88,7 +90,7 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
         40 => Command::UndrainWorker { worker: WorkerId::new(format!("w{}", b % 5)).unwrap() },
         41 => {
             let run = state.balance.run().map(|run| run.since);
-            Command::Settle { sessions: vec![s], run: run.filter(|_| c.is_multiple_of(2)) }
+            Command::Settle { sessions: vec![s], run: if c.is_multiple_of(2) { run } else { None } }
         }
         42 => Command::HoldMoves { pool: pool(c), lost: 2, registered: 3, lasts: Duration::from_secs(30) },
         43 => Command::EndHold { pool: (c > 4).then(|| pool(c)), reason: "test".into() },

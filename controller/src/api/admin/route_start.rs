@@ -19,7 +19,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Waits until the offsets of an earlier route with this name are deleted. New ones would be deleted with them.
 pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiError> {
-    let (leading, deadline) = (api.leading().await?, Instant::now() + TIMEOUT);
+    let leading = api.leading().await?;
+    let deadline = Instant::now() + TIMEOUT;
     while leading.handle.state().retired().contains_key(route) {
         if Instant::now() > deadline {
             let text = format!("the offsets of an earlier route {route} are not deleted yet: see `replisome status`");
@@ -33,8 +34,9 @@ pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiEr
 /// Lets a new route continue at the offsets of a consumer group.
 pub async fn take_over(api: &Api, group: String, own: String, source: ClusterConfig) -> Result<String, ApiError> {
     let failed = |text: String| ApiError::Conflict(format!("--take-over-group {group}: {text}"));
-    let (from, cluster) = (group.clone(), source.name.clone());
-    let question = move |admin: &dyn ClusterAdmin| {
+    let from = group.clone();
+    let cluster = source.name.clone();
+    let request = move |admin: &dyn ClusterAdmin| {
         if !admin.group_members(&from)?.is_empty() {
             return Ok(None);
         }
@@ -45,7 +47,7 @@ pub async fn take_over(api: &Api, group: String, own: String, source: ClusterCon
         }
         Ok(Some(offsets.len()))
     };
-    match api.probes.ask(source, TIMEOUT, question).await {
+    match api.probes.send(source, TIMEOUT, request).await {
         Ok(Some(0)) => Err(failed(format!("it has no offsets on cluster {cluster}"))),
         Ok(Some(count)) => Ok(format!(
             "{} at the offsets of group {group}",
@@ -86,10 +88,10 @@ pub async fn at_ends(
     source: ClusterConfig,
 ) -> Result<(), ApiError> {
     let own = settings.group.clone();
-    let question = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
+    let request = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
     let failed =
         |error| ApiError::Conflict(format!("committing its first offsets on cluster {}: {error}", settings.source));
-    api.probes.ask(source, TIMEOUT, question).await.map_err(failed)
+    api.probes.send(source, TIMEOUT, request).await.map_err(failed)
 }
 
 /// Sets the offsets of a group to one end of all partitions of these topics.

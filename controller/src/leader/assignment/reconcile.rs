@@ -27,7 +27,8 @@ const AFTER_FAILURE: Duration = Duration::from_millis(200);
 
 /// Runs a round whenever the table or an inventory has changed. Combines changes that arrive together.
 pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Option<End> {
-    let (mut changes, mut work) = (Changes::of(&context), context.table_work());
+    let mut changes = Changes::of(&context);
+    let mut work = context.table_work();
     let mut settled_at = None;
     loop {
         work.rested().await;
@@ -52,7 +53,8 @@ async fn reconcile(
     work: &mut TableWork,
     settled_at: &mut Option<Revision>,
 ) -> Result<bool, End> {
-    let (of, observed) = (context.clone(), observations.clone());
+    let of = context.clone();
+    let observed = observations.clone();
     let Seen { released, superseded } = work.run(move || observe(&of, &observed)).await;
     let mut all_stand = true;
     for entry in entries(released, |_| 1) {
@@ -70,7 +72,8 @@ async fn reconcile(
     if *settled_at == Some(revision) {
         return Ok(all_stand);
     }
-    let (of, observed) = (context.clone(), observations.clone());
+    let of = context.clone();
+    let observed = observations.clone();
     let (moves, settled) = work.run(move || replan(&of, &observed)).await;
     // During a hold, the plan also depends on which sessions are connected.
     if moves.is_empty() && settled.is_none() && context.log.read().holds().is_empty() {
@@ -179,14 +182,13 @@ impl Unsettled {
 /// Commands that raise the epochs of grants whose claim found a greater stored pair, because the table is older than
 /// the offsets.
 fn superseded(state: &State, context: &Context) -> Vec<Command> {
-    if context.config.may_have_rival {
+    if context.config.is_mirror {
         return Vec::new();
     }
     let raise = |superseded: Superseded| {
         let Superseded { session, partition, granted, stored } = superseded;
-        let life = state.slots().get(&partition)?.life;
-        let is_granted =
-            matches!(life, AssignmentState::Assigned { session: owner, epoch } if (owner, epoch) == (session, granted));
+        let assignment = state.partitions().get(&partition)?.assignment;
+        let is_granted = matches!(assignment, AssignmentState::Assigned { session: owner, epoch } if (owner, epoch) == (session, granted));
         is_granted.then_some(Command::RaiseEpoch { partition, granted, stored })
     };
     context.registry.superseded().into_iter().filter_map(raise).collect()
@@ -226,11 +228,11 @@ fn applied<T>(items: impl Iterator<Item = T>, outcome: Option<&Outcome>) -> impl
 
 /// All partitions that sessions must release.
 fn releasing(state: &State) -> Vec<Releasing<'_>> {
-    let releasing = |(partition, slot): (_, &PartitionRow)| match slot.life {
+    let releasing = |(partition, row): (_, &PartitionRow)| match row.assignment {
         AssignmentState::Releasing { session, epoch, since } => Some(Releasing { partition, session, epoch, since }),
         _ => None,
     };
-    state.slots().iter().filter_map(releasing).collect()
+    state.partitions().iter().filter_map(releasing).collect()
 }
 
 /// The partitions that a session has released but that the table still shows as releasing.

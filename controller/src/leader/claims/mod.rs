@@ -7,7 +7,7 @@
 //!        |                                       |
 //!        v                                       v
 //!  BeginClaims: an epoch --> check the stored pair --> still the claim: EndClaims --> check periodically while
-//!  of the leader's own        ^  a lower pair: store    (deletes removed slots)     the partition has no owner
+//!  of the leader's own        ^  a lower pair: store    (deletes removed rows)     the partition has no owner
 //!                             +--the same offset-+
 //! ```
 //!
@@ -104,7 +104,7 @@ impl RouteTask for RouteClaims {
         self.revisions.mark_unchanged();
         let view = View::of(&self.context.log.read(), &self.route);
         let Some(view) = view else {
-            self.errors.clear(&self.route.0);
+            self.errors.forget(&self.route.0);
             return Err(Stop::Done);
         };
         self.remember(&view);
@@ -165,7 +165,7 @@ impl RouteClaims {
         Ok(is_begun)
     }
 
-    /// Reads the stored offsets, and stores claims that are missing. Shares no answer with other routes: a commit follows the read.
+    /// Reads the stored offsets, and stores claims that are missing. Shares no response with other routes: a commit follows the read.
     async fn check(
         &mut self,
         (source, group): (ClusterConfig, String),
@@ -183,7 +183,8 @@ impl RouteClaims {
     fn ends(&mut self, open: &[Open], found: Result<Vec<ClaimStatus>, Error>) -> Vec<ClaimEnd> {
         let now = Instant::now();
         let found = found.unwrap_or_else(|error| vec![ClaimStatus::Failed(error); open.len()]);
-        let (mut ends, mut trouble) = (Vec::new(), None);
+        let mut ends = Vec::new();
+        let mut last_error = None;
         for (open, found) in open.iter().zip(found) {
             let seen = self.seen.get_mut(&open.key()).expect("each open claim was seen");
             let stands = match found {
@@ -199,7 +200,7 @@ impl RouteClaims {
                     None
                 }
                 ClaimStatus::Failed(error) => {
-                    trouble = Some(error);
+                    last_error = Some(error);
                     None
                 }
             };
@@ -214,7 +215,7 @@ impl RouteClaims {
                 ends.push(ClaimEnd { partition: open.partition.clone(), epoch: open.epoch, outcome });
             }
         }
-        match trouble {
+        match last_error {
             Some(error) => self.errors.note(&self.route.0, "claiming partitions", error),
             None => self.errors.clear(&self.route.0),
         }

@@ -22,7 +22,7 @@ pub(super) struct Open {
     pub partition: RoutePartition,
     pub epoch: Epoch,
     pub has_ended: bool,
-    /// Whether the slot is deleted when its claim ends.
+    /// Whether the row is deleted when its claim ends.
     pub is_leaving: bool,
 }
 
@@ -30,14 +30,16 @@ impl View {
     /// The claims of a route; `None` if the route no longer exists in this incarnation.
     pub fn of(state: &State, (route, incarnation): &Incarnation) -> Option<Self> {
         let settings = &state.routes().get(route).filter(|found| found.incarnation == *incarnation)?.settings;
-        let (source, group) = (state.clusters().get(&settings.source)?.clone(), settings.group.clone());
-        let (mut owed, mut open) = (Vec::new(), Vec::new());
-        for (id, slot) in state.slots_of_route(route) {
-            let epoch = slot.epoch;
-            if let Some(claim) = slot.leader_claim {
+        let source = state.clusters().get(&settings.source)?.clone();
+        let group = settings.group.clone();
+        let mut owed = Vec::new();
+        let mut open = Vec::new();
+        for (id, row) in state.partitions_of_route(route) {
+            let epoch = row.epoch;
+            if let Some(claim) = row.leader_claim {
                 let is_leaving = matches!(state.desired_state(id), DesiredState::Stop(Cause::Removed, _));
                 open.push(Open { partition: id.clone(), epoch, has_ended: claim == LeaderClaim::Ended, is_leaving });
-            } else if state.is_to_be_claimed(id, slot) {
+            } else if state.is_to_be_claimed(id, row) {
                 owed.push(ClaimBegin { partition: id.clone(), planned_on: epoch });
             }
         }

@@ -31,7 +31,7 @@ struct Live {
     /// When the session is lost, unless a message arrives before.
     deadline: Instant,
     /// The time of its last message, or of its entry in the registry.
-    heard: Instant,
+    last_contact: Instant,
     rss_bytes: u64,
     /// What the worker can do; `None` until it has connected.
     abilities: Option<Abilities>,
@@ -109,7 +109,7 @@ impl Registry {
     pub fn liveness(&self, now: Instant) -> BTreeMap<SessionId, Liveness> {
         let look = |live: &Live| Liveness {
             connected: live.link.is_some(),
-            silent_for: now.saturating_duration_since(live.heard),
+            silent_for: now.saturating_duration_since(live.last_contact),
             rss_bytes: live.rss_bytes,
         };
         self.live().iter().map(|(session, live)| (*session, look(live))).collect()
@@ -123,7 +123,7 @@ impl Registry {
         live.abilities = Some(abilities);
         live.has_connected = true;
         let number = live.links;
-        (live.deadline, live.heard, live.held_until) = (deadline, Instant::now(), None);
+        (live.deadline, live.last_contact, live.held_until) = (deadline, Instant::now(), None);
         live.link = Some(Link { number, down, sent: None });
         drop(all);
         self.attached.send_modify(|count| *count += 1);
@@ -160,12 +160,12 @@ impl Registry {
     pub fn renew(&self, session: SessionId, number: u64, deadline: Instant) -> bool {
         let mut all = self.live();
         let Some(live) = all.get_mut(&session).filter(|live| live.has(number)) else { return false };
-        (live.deadline, live.heard) = (deadline, Instant::now());
+        (live.deadline, live.last_contact) = (deadline, Instant::now());
         true
     }
 
-    /// Answers a heartbeat.
-    pub fn answer(&self, session: SessionId, heartbeat: &Heartbeat, renewal: Renewal) {
+    /// Responds to a heartbeat.
+    pub fn respond(&self, session: SessionId, heartbeat: &Heartbeat, renewal: Renewal) {
         if let Some(live) = self.live().get_mut(&session) {
             live.rss_bytes = heartbeat.rss_bytes;
             if let Some(link) = &live.link {
@@ -190,7 +190,8 @@ impl Registry {
     /// Stores progress, and returns what was copied since the previous report. The first report under a grant is announced,
     /// because it shows whether the claim has succeeded.
     pub fn add_progress(&self, session: SessionId, progress: Vec<Progress>) -> BTreeMap<RouteName, Copied> {
-        let (mut is_first, mut copied) = (false, BTreeMap::new());
+        let mut is_first = false;
+        let mut copied = BTreeMap::new();
         if let Some(live) = self.live().get_mut(&session) {
             copied = live.reports.count(&progress);
             for progress in progress {
@@ -208,7 +209,8 @@ impl Registry {
     pub fn remove(&self, session: SessionId, why: &str) {
         let link = self.live().remove(&session).and_then(|live| live.link);
         if let Some(link) = link {
-            let (kind, lease) = (RefusalKind::SessionEnded, Duration::ZERO);
+            let kind = RefusalKind::SessionEnded;
+            let lease = Duration::ZERO;
             link.down.send(Down::Refused(Refusal { kind, lease, text: why.to_owned() }));
         }
         self.announce();
@@ -253,7 +255,8 @@ impl Registry {
 
     /// The sessions that have no connection or were not heard for `missing_after`.
     pub fn missing(&self, now: Instant, missing_after: Duration) -> BTreeSet<SessionId> {
-        let is_missing = |live: &Live| live.link.is_none() || now.saturating_duration_since(live.heard) > missing_after;
+        let is_missing =
+            |live: &Live| live.link.is_none() || now.saturating_duration_since(live.last_contact) > missing_after;
         self.live().iter().filter(|(_, live)| is_missing(live)).map(|(session, _)| *session).collect()
     }
 
@@ -386,8 +389,19 @@ impl Live {
     fn until(deadline: Instant) -> Self {
         let (link, links, held_until, has_connected, was_overdue, reports, rss_bytes) = Default::default();
         let abilities = None;
-        let heard = Instant::now();
-        Self { deadline, heard, rss_bytes, abilities, link, links, held_until, has_connected, was_overdue, reports }
+        let last_contact = Instant::now();
+        Self {
+            deadline,
+            last_contact,
+            rss_bytes,
+            abilities,
+            link,
+            links,
+            held_until,
+            has_connected,
+            was_overdue,
+            reports,
+        }
     }
 
     fn has(&self, number: u64) -> bool {
@@ -403,8 +417,10 @@ mod tests {
 
     #[test]
     fn who_is_back_before_its_old_connection_is_seen_to_end_is_not_lost_for_that() {
-        let (registry, session) = (Registry::default(), SessionId::from_number(1));
-        let (begun, second) = (Instant::now(), Duration::from_secs(1));
+        let registry = Registry::default();
+        let session = SessionId::from_number(1);
+        let begun = Instant::now();
+        let second = Duration::from_secs(1);
         let (_up, down) = in_process();
         let number = registry.attach(session, Abilities::ALL, down.split().1, begun + second * 5);
         registry.hold(session, begun + second * 5);
@@ -419,8 +435,10 @@ mod tests {
 
     #[test]
     fn after_a_standstill_of_the_leader_nobody_is_overdue_before_all_deadlines_were_put_off() {
-        let (registry, session) = (Registry::default(), SessionId::from_number(1));
-        let (begun, second) = (Instant::now(), Duration::from_secs(1));
+        let registry = Registry::default();
+        let session = SessionId::from_number(1);
+        let begun = Instant::now();
+        let second = Duration::from_secs(1);
         let (_up, down) = in_process();
         registry.attach(session, Abilities::ALL, down.split().1, begun + second * 5);
         registry.overdue(begun);

@@ -53,7 +53,9 @@ impl View {
                 topics: topics.map(|(topic, _)| topic.clone()).collect(),
             })
         });
-        let unfenced = state.slots_of_route(name).filter(|(_, slot)| slot.life.owner().is_some() || slot.owes_claim());
+        let unfenced = state
+            .partitions_of_route(name)
+            .filter(|(_, partition_row)| partition_row.assignment.owner().is_some() || partition_row.owes_claim());
         Some(Self {
             revision: state.revision(),
             config: state.route_config(name)?,
@@ -81,9 +83,10 @@ impl View {
     ) -> BTreeMap<TopicName, HandedTopic> {
         let mut topics = handover.topics.clone();
         let settings = &self.route.settings;
-        let Some(matcher) = NameMatcher::new(&settings.filter).ok().filter(|_| handover.finds_topics) else {
+        if !handover.finds_topics {
             return topics;
-        };
+        }
+        let Ok(matcher) = NameMatcher::new(&settings.filter) else { return topics };
         let was_source_seen = topics.values().any(HandedTopic::is_confirmed);
         let reverse = self.reverses.get(&handover.reverse);
         let is_watched_if_new = |name: &TopicName| match reverse.filter(|reverse| reverse.sources.contains_key(name)) {

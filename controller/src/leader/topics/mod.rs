@@ -10,7 +10,7 @@
 //!   inspection creates and grows topics for a limited time, then reports; the next inspection continues.
 //! - A deleted target topic is never created again automatically. A target topic that others created is never grown.
 //! - No record is copied before the settings of both topics are compared, and the target topic is widened.
-//! - The way back of a switch starts after the copies only if its target still has their originals.
+//! - The reverse route of a switch starts after the copies only if its target still has their originals.
 //! - The start of the route applies to the partitions of the first complete inspection, and only if the group had no offset of
 //!   Replisome then. Later partitions start at their earliest record, because `latest` would skip records that arrived before
 //!   the leader saw the partition.
@@ -51,6 +51,7 @@ pub(crate) mod positions;
 pub(crate) mod preview;
 pub(crate) mod replicas;
 mod report;
+mod reverse_start;
 mod rolling;
 pub(crate) mod selection;
 #[cfg(test)]
@@ -62,7 +63,6 @@ mod tool_state;
 #[cfg(test)]
 mod topics_test;
 pub(crate) mod view;
-mod way_back;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -135,7 +135,7 @@ pub(crate) async fn run(
         let restore = || Arc::new(Mutex::new(restore_memory(&state, &route.0)));
         let memory = memories.entry((route.0.clone(), added(&route.0))).or_insert_with(restore).clone();
         let inspector =
-            Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory.clone(), context.log.clone())));
+            Arc::new(Mutex::new(Inspector::new(context.config.is_mirror, memory.clone(), context.log.clone())));
         TopicsTask {
             context: context.clone(),
             pools: pools.clone(),
@@ -195,7 +195,7 @@ impl RouteTask for TopicsTask {
         let results = self.results.clone();
         let last_view = self.last_round.take().map(|last| last.view);
         let Some(view) = self.view(last_view).await else {
-            results.errors.clear(&route);
+            results.errors.forget(&route);
             results.notes.clear(&route);
             return Err(Stop::Done);
         };
@@ -267,7 +267,8 @@ impl TopicsTask {
         if last.as_ref().is_some_and(|view| view.revision == self.context.log.read().revision()) {
             return last;
         }
-        let (log, (route, incarnation)) = (self.context.log.clone(), self.route.clone());
+        let log = self.context.log.clone();
+        let (route, incarnation) = self.route.clone();
         // The last view is dropped afterwards, so its compiled patterns are reused.
         self.work.run(move || RouteView::of(&log.read(), &route, incarnation).map(Arc::new)).await
     }
@@ -275,12 +276,14 @@ impl TopicsTask {
     /// `None` if the route has ended, or has other clusters now.
     async fn inspect(&mut self, view: &Arc<RouteView>) -> Result<Option<Inspection>, Error> {
         let [to_expect, (inspector, earlier)] = [(); 2].map(|()| (self.inspector.clone(), view.clone()));
-        let (log, (route, incarnation), begun) = (self.context.log.clone(), self.route.clone(), Instant::now());
+        let log = self.context.log.clone();
+        let (route, incarnation) = self.route.clone();
+        let begun = Instant::now();
         let inspect = move |clusters: &[Cluster; 2]| {
             if begun.elapsed() < REUSE_MAX || earlier.revision == log.read().revision() {
                 return inspector.lock().inspect(&earlier, clusters).map(Some);
             }
-            // The table has changed during a long wait for a thread. The round's answers may be older than the new view.
+            // The table has changed during a long wait for a thread. The round's responses may be older than the new view.
             let view = RouteView::of(&log.read(), &route, incarnation);
             let view = view.filter(|view| (&view.source, &view.target) == (&earlier.source, &earlier.target));
             view.map(|view| inspector.lock().inspect(&view, &clusters.each_ref().map(Cluster::fresh))).transpose()
@@ -302,7 +305,8 @@ impl TopicsTask {
         if !is_thorough && inspection.reports.is_empty() {
             return inspection;
         }
-        let (log, route) = (self.context.log.clone(), self.route.0.clone());
+        let log = self.context.log.clone();
+        let route = self.route.0.clone();
         let compared = self.work.run(move || {
             loops::hold_back(&log.read(), &route, &mut inspection, is_thorough);
             inspection
@@ -342,7 +346,8 @@ impl TopicsTask {
             if timeout_at(watch_at.min(next), is_needed).await.is_ok() || watch_at >= next {
                 return;
             }
-            let (inspector, own) = (self.inspector.clone(), view.clone());
+            let inspector = self.inspector.clone();
+            let own = view.clone();
             // These quick requests must not hide that the inspections of the route are slow.
             let mut pools = self.pools.clone();
             let has_moved = pools.run(
@@ -361,7 +366,8 @@ impl TopicsTask {
 
     /// Whether a topic is pending that was not inspected, or the route is being removed.
     fn is_needed(&self, inspected: &PendingTopics) -> bool {
-        let (state, (route, incarnation)) = (self.context.log.read(), &self.route);
+        let state = self.context.log.read();
+        let (route, incarnation) = &self.route;
         let is_there =
             state.routes().get(route).is_some_and(|found| found.incarnation == *incarnation && !found.leaving);
         !is_there || !RouteView::pending_topics(&state, route).is_subset(inspected)

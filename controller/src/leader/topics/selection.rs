@@ -32,8 +32,11 @@ impl Selected {
             !view.topics.contains_key(*name) && matcher.matches(name) && !view.removed_topics.contains(*name)
         });
         let known = view.topics.iter().filter(|(_, topic)| !topic.leaving).map(|(name, _)| name);
-        let (route, mut sources) = (&view.route, view.sources.clone());
-        let (mut topics, mut misnamed, mut returning) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let route = &view.route;
+        let mut sources = view.sources.clone();
+        let mut topics = BTreeMap::new();
+        let mut misnamed = BTreeMap::new();
+        let mut returning = Vec::new();
         for topic in known.chain(matched) {
             let known = view.topics.get(topic);
             let by_name = known.is_some_and(|known| known.by_name);
@@ -101,7 +104,7 @@ pub(super) fn describe_with_permissions<'a>(
     Ok(describe_with(names.cloned().collect(), describe, || admin.topics())?.0)
 }
 
-/// Like `describe`, with the answers of a round.
+/// Like `describe`, with the responses of a round.
 pub(super) fn describe_shared<'a>(
     cluster: &Cluster,
     names: impl Iterator<Item = &'a TopicName>,

@@ -45,13 +45,13 @@ impl State {
                 topics.insert(name.clone(), handed);
                 continue;
             }
-            for (id, slot) in self.slots_of(route, name) {
+            for (id, row) in self.partitions_of(route, name) {
                 let opposite =
                     RoutePartition { route: reverse.clone(), topic: topic.target.clone(), partition: id.partition };
                 handed.cursors.resize_with(id.partition.0 as usize, Cursor::unknown);
                 let cutover = self.routes[route].switches.iter().find_map(|switch| switch.start_offset(id));
                 let rolling_until = self.rolling_role(route, name).map(|_| cutover.map_or(i64::MAX, |end| end.0));
-                let mut cursor = first_cursor(slot, self.slots.get(&opposite), cutover.is_some(), rolling_until);
+                let mut cursor = first_cursor(row, self.partitions.get(&opposite), cutover.is_some(), rolling_until);
                 if self.first_rolling(route, topic).is_some()
                     && let Some(filter) = self.batch_filter(id, topic)
                 {
@@ -176,14 +176,17 @@ impl State {
         let group = format!("replisome.{}.{name}", self.fleet);
         let mut settings = RouteSettings::new(route.settings.source.clone(), active.clone(), group);
         // The pool of a switched route may have been lost with its site.
-        let running = self.routes.get(&handover.reverse).filter(|_| route.switched).unwrap_or(route);
+        let running = if route.switched { self.routes.get(&handover.reverse).unwrap_or(route) } else { route };
         settings.pool = running.settings.pool.clone();
         settings.engine = route.settings.engine;
         settings.recompresses = route.settings.recompresses;
         settings.options = recovery_options(&route.settings.options, *active != route.settings.source);
         settings.holds_ambiguous_ids = settings.assumes_schemas() && self.recovery_holds_ambiguous_ids(&route.settings);
         for topic in sources.values() {
-            let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
+            let stranded = handover.topics.get(topic)?;
+            if route.active_cluster(topic) != active {
+                return None;
+            }
             // That keeps it from workers that would ignore the tags.
             settings.tags_copies |= stranded.has_tagged_copies();
             if settings.tags_copies || stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
@@ -268,32 +271,36 @@ fn recovery_options(route: &RouteOptions, changes_cluster: bool) -> RouteOptions
 /// The cursor of a partition at its switch. `opposite` is its row in the reverse route. `is_searched` tells whether the
 /// switch has confirmed the checkpoint at the target.
 fn first_cursor(
-    slot: &PartitionRow,
+    row: &PartitionRow,
     opposite: Option<&PartitionRow>,
     is_searched: bool,
     rolling_until: Option<i64>,
 ) -> Cursor {
-    let checkpoint = slot.checkpoint.as_deref();
+    let checkpoint = row.checkpoint.as_deref();
     let offset_syncs = checkpoint.and_then(|checkpoint| checkpoint.offset_syncs);
     let beyond = checkpoint.map_or(0, |checkpoint| checkpoint.records_beyond);
-    let start = if let StartPosition::Offset(start) = slot.start { Some(start) } else { None };
-    let acked_offset = checkpoint.map(|checkpoint| checkpoint.next_offset).or(slot.noted_offset.get()).or(start);
-    let is_clean = matches!(slot.life, AssignmentState::Unassigned(UnassignedReason::New | UnassignedReason::Released));
+    let start = if let StartPosition::Offset(start) = row.start { Some(start) } else { None };
+    let acked_offset = checkpoint.map(|checkpoint| checkpoint.next_offset).or(row.noted_offset.get()).or(start);
+    let is_clean =
+        matches!(row.assignment, AssignmentState::Unassigned(UnassignedReason::New | UnassignedReason::Released));
     let known = LastKnown {
         acked_offset: acked_offset.map(|offset| offset.0),
         source_end: checkpoint.and_then(|checkpoint| checkpoint.source_end.get()).map(|end| end.0),
         offset_syncs,
-        sequence: offset_syncs.filter(|_| is_searched).map(|offset_syncs| offset_syncs.newest.sequence + beyond),
+        sequence: if is_searched { offset_syncs.map(|syncs| syncs.newest.sequence + beyond) } else { None },
         is_clean,
         rolling_until,
     };
-    let late_copies = offset_syncs.filter(|_| !is_clean).map(|offset_syncs| BatchFilter {
-        producers: vec![offset_syncs.producer],
-        from_offset: offset_syncs.newest.target.saturating_add_unsigned(beyond),
-        end_offset: None,
-        origin: None,
-    });
-    let reverse = opposite.and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs);
+    let late_copies = match offset_syncs {
+        Some(offset_syncs) if !is_clean => Some(BatchFilter {
+            producers: vec![offset_syncs.producer],
+            from_offset: offset_syncs.newest.target.saturating_add_unsigned(beyond),
+            end_offset: None,
+            origin: None,
+        }),
+        _ => None,
+    };
+    let reverse = opposite.and_then(|row| row.checkpoint.as_ref()?.offset_syncs);
     Cursor {
         unconfirmed: Some(Box::new(known)),
         reverse_producers: Vec::from_iter(reverse.map(|offset_syncs| offset_syncs.producer)),

@@ -153,7 +153,8 @@ impl State {
         let SwitchCommand { route, back, .. } = command;
         let is_named = command.named.contains(name);
         let ours = &self.topics[&(route.clone(), name.clone())];
-        let (copy, ids) = (ours.target.clone(), ours.facts.map(|facts| facts.ids()));
+        let copy = ours.target.clone();
+        let ids = ours.facts.map(|facts| facts.ids());
         self.routes.include(back, &copy);
         let Some(theirs) = self.topics.get(&(back.clone(), copy.clone())) else {
             if is_named {
@@ -162,7 +163,7 @@ impl State {
             }
             return;
         };
-        // One of the topics may have been created again since. The next inspection decides as for a new way back.
+        // One of the topics may have been created again since. The next inspection decides as for a new reverse route.
         let is_same = theirs.facts.map(|facts| (facts.target_topic_id, facts.source_topic_id)) == ids;
         self.topics.set_switched(back, &copy, false);
         self.clear_checkpoints(back, &copy);

@@ -20,7 +20,10 @@ impl Route {
 
     /// The last change of its handovers that was not a scan. `None` if there is nothing to scan.
     pub fn handovers_changed(&self) -> Option<Revision> {
-        self.open_handovers().map(|handover| handover.changed).max().filter(|_| !self.leaving)
+        if self.leaving {
+            return None;
+        }
+        self.open_handovers().map(|handover| handover.changed).max()
     }
 
     /// A source topic that the route has handed over, and has not got back.
@@ -76,10 +79,10 @@ impl State {
     }
 
     /// Whether operators see a partition. No worker gets one that has nothing to recover, but its release can stall.
-    pub fn is_listed(&self, id: &RoutePartition, slot: &PartitionRow) -> bool {
+    pub fn is_listed(&self, id: &RoutePartition, row: &PartitionRow) -> bool {
         self.routes.get(&id.route).is_none_or(|route| route.recovers.is_none())
             || self.recovered_cursor(id).is_some()
-            || matches!(slot.life, AssignmentState::Releasing { .. })
+            || matches!(row.assignment, AssignmentState::Releasing { .. })
     }
 
     /// The records that a recovery must copy from those partitions of a topic that the table does not contain yet.
@@ -94,7 +97,7 @@ impl State {
         let id = &grant.partition;
         let route = self.routes.get(&id.route)?;
         if route.recovers.is_none() {
-            let start = route.start_after_return(&grant).filter(|_| grant.start == StartPosition::Earliest);
+            let start = if grant.start == StartPosition::Earliest { route.start_after_return(&grant) } else { None };
             return Some(Grant {
                 start: start.unwrap_or(grant.start),
                 filter: self.batch_filter(id, topic).map(Box::new),

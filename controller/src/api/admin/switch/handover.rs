@@ -9,7 +9,7 @@ use common::plural::listed;
 use common::route_options::{Offsets, RouteOptions, Schemas};
 use proto::{Malformed, v1};
 
-use crate::api::admin::{record_options, route_settings, route_start, routes};
+use crate::api::admin::{deprecated, record_options, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::{own_topics, schemas};
@@ -64,9 +64,9 @@ impl Handover {
     }
 }
 
-/// `SwitchRoute`: its caller has checked that everything is copied.
+/// The deprecated `SwitchRoute`: its caller has checked that everything is copied.
 pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1::ChangeReply, ApiError> {
-    let context = parse::asked(request.context)?;
+    let context = parse::context(request.context)?;
     // The start offsets must not be committed again when the reverse route runs.
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
@@ -81,7 +81,9 @@ pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1:
     let handover = prepare(api, &route, &topics, proposed, own).await?;
     check_released(&api.leading().await?.handle.state(), &route, &handover)?;
     route_start::at_ends(api, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
-    api.change(context, Command::Switch(handover.command), handover.notes).await
+    let reply = api.change(context.clone(), Command::Switch(handover.command), handover.notes).await?;
+    deprecated::record_warning(api, context, "SwitchRoute", &route).await;
+    Ok(reply)
 }
 
 /// `named` is empty for the whole route. `proposed` is the reverse route, in case it does not exist.
@@ -113,7 +115,8 @@ pub async fn prepare(
         }
         None => {
             route_start::wait_for_deletion(api, &back).await?;
-            let note = reverse::note_on_patterns(&proposed).filter(|_| is_whole);
+            let note = if is_whole { reverse::note_on_patterns(&proposed) } else { None };
+            #[expect(deprecated, reason = "the field is deprecated only for clients")]
             let request = v1::AddRouteRequest { way_back_of: route.to_string(), ..proposed };
             let routes::NewRoute { settings, mut notes, .. } = routes::check_new(api, &back, request).await?;
             if api.probes.has_lost_cluster() {
@@ -191,7 +194,8 @@ fn check_not_rolling(state: &State, route: &RouteName, topics: &BTreeSet<TopicNa
 }
 
 fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), ApiError> {
-    let has_owner = |topic: &&TopicName| state.slots_of(route, topic).any(|(_, slot)| slot.life.owner().is_some());
+    let has_owner =
+        |topic: &&TopicName| state.partitions_of(route, topic).any(|(_, row)| row.assignment.owner().is_some());
     handover.topics.keys().find(has_owner).map_or(Ok(()), |topic| Err(still_copied(route, topic)))
 }
 
@@ -208,7 +212,8 @@ fn continued(
     is_whole: bool,
 ) -> RouteSettings {
     if is_whole && known.filter.include.is_empty() && known.way_back_of.is_some() {
-        (known.filter.include, known.filter.exclude) = (proposed.include, proposed.exclude);
+        known.filter.include = proposed.include;
+        known.filter.exclude = proposed.exclude;
     }
     if is_whole || is_paused {
         known.way_back_of = Some(route.clone());

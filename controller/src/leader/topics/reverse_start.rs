@@ -1,4 +1,4 @@
-//! Checks where the way back of a switch starts. Its first offsets are after the records that the switched route has copied, because
+//! Checks where the reverse route of a switch starts. Its first offsets are after the records that the switched route has copied, because
 //! its target has their originals. A rebuilt cluster or a recreated topic does not have them.
 //!
 //! ```text
@@ -39,7 +39,8 @@ pub(super) fn check(
     if view.settings.way_back_of.is_none() {
         return Ok(());
     }
-    let (targets, stored) = (&observed.selected.topics, &observed.stored);
+    let targets = &observed.selected.topics;
+    let stored = &observed.stored;
     let first_offsets = |topic: &TopicName| {
         stored.range(partitions_of(topic)).filter(|(_, offset)| offset.committed_by == CommittedBy::OtherTool)
     };
