@@ -28,7 +28,7 @@
 //!
 //! # Epochs never fall
 //!
-//! A row stores the greatest epoch that was granted or found stored. A row is deleted when its topic is removed or
+//! A partition's row stores the greatest epoch that was granted or found stored. It is deleted when its topic is removed or
 //! shrinks. Its epoch then becomes the route's *floor*, and later rows of the route start above it. So no epoch is
 //! granted twice within one route incarnation, even if a session was lost before it claimed. A later incarnation starts
 //! from the stored epochs that `ReportTopics` reports.

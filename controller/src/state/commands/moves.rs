@@ -1,5 +1,5 @@
 //! Moves of partitions between sessions: the planner's, an operator's, and those that follow from the end of a session.
-//! The states of a partition are in `partitions`.
+//! The states of a partition are in `rows::AssignmentState`.
 
 use common::ids::{Epoch, RoutePartition, SessionId, WorkerId};
 

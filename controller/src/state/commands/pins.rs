@@ -1,5 +1,5 @@
 //! Pins: an operator assigns a partition to one worker permanently. A pin survives restarts of the worker and stays
-//! until it is removed or its row is deleted.
+//! until it is removed or the partition's row is deleted.
 //!
 //! The planner applies pins. While the worker accepts partitions, the partition moves to it, and balancing never moves
 //! it away. If the worker returns in another pool, the pin has no effect until it is back in the partition's pool.
