@@ -99,10 +99,14 @@ impl Stranded {
         self.fleet.client.read(call).await
     }
 
-    async fn list_when(&self, is_done: impl Fn(&ListStrandedReply) -> bool) -> Result<ListStrandedReply, Failure> {
+    async fn list_when(
+        &self,
+        list: impl AsyncFn(&Self) -> Result<ListStrandedReply, Failure>,
+        is_done: impl Fn(&ListStrandedReply) -> bool,
+    ) -> Result<ListStrandedReply, Failure> {
         let mut progress = Progress::start();
         loop {
-            let account = self.list().await?;
+            let account = list(self).await?;
             if is_done(&account) {
                 return Ok(account);
             }
@@ -112,7 +116,7 @@ impl Stranded {
     }
 
     async fn count(&self, limit: Duration) -> Result<ListStrandedReply, Failure> {
-        self.list_when(|account| self.is_counted(account) || self.started.elapsed() >= limit).await
+        self.list_when(Self::list, |account| self.is_counted(account) || self.started.elapsed() >= limit).await
     }
 
     /// Whether waiting would not add to the count soon.
@@ -138,7 +142,7 @@ impl Stranded {
             let has_responded = account.unknown.is_empty() || account.open_transactions > 0;
             self.is_counted(account) && (has_responded || self.started.elapsed() >= COUNT_TIMEOUT)
         };
-        let goal = self.list_when(is_goal).await?;
+        let goal = self.list_when(Self::list_through_election, is_goal).await?;
         let mut left = goal.clone();
         for topic in &goal.topics {
             if is_left(topic, &left) {
