@@ -258,7 +258,7 @@ fn partitions_and_topics(state: &State) -> Result<(), Violation> {
     for (name, route) in &state.routes {
         let found = state.partitions_of_route(name).count();
         ensure(route.partitions == found, C4, || {
-            format!("route {name} counts {} slots and has {found}", route.partitions)
+            format!("route {name} counts {} partitions and has {found}", route.partitions)
         })?;
     }
     let mut partitions = state.partitions.iter().peekable();
@@ -276,7 +276,9 @@ fn partitions_and_topics(state: &State) -> Result<(), Violation> {
             let kept = id.partition.0 < wanted || row.assignment.owner().is_some() || row.owes_claim();
             ensure(kept, C4, || format!("{id} has neither a topic nor an owner, nor is it to be claimed"))?;
         }
-        ensure(present == wanted, C4, || format!("topic {name} of route {route} has {present} slots, not {wanted}"))?;
+        ensure(present == wanted, C4, || {
+            format!("topic {name} of route {route} has {present} partitions, not {wanted}")
+        })?;
         ensure(!topic.leaving || own > 0, C4, || format!("topic {name} of route {route} left and is still there"))?;
     }
     ensure(partitions.peek().is_none(), C4, || format!("{:?} has no topic", partitions.peek()))
