@@ -30,6 +30,10 @@ const ALL_CASES_FROM: usize = 200;
 const COUNTED_MIN: usize = 80;
 /// The exit code after a signal, like a shell's for SIGINT.
 const INTERRUPTED: u8 = 130;
+/// The limit of real time for one seed, as `timeout` takes it. A loop that never waits does not advance the simulated time.
+const SEED_TIMEOUT: &str = "10m";
+/// The exit code of `timeout` at that limit.
+const TIMED_OUT: i32 = 124;
 /// The interval of progress messages in seconds.
 const SAID_EVERY: f64 = 10.0;
 
@@ -144,14 +148,18 @@ impl Batch {
     /// Runs one seed in its own process and process group, so that an interrupted batch completes it.
     fn process(&self, seed: u64) -> Result<Report, String> {
         let binary = std::env::current_exe().map_err(|error| format!("can't find the path of this binary: {error}"))?;
-        let mut process = Command::new(binary);
+        let mut process = Command::new("timeout");
+        process.arg(SEED_TIMEOUT).arg(binary);
         process.args(["--json", "--seed", &seed.to_string()]).process_group(0);
         process.envs(self.bug.map(|bug| ("REPLISOME_BUG", bug.name())));
         let output = process.output().map_err(|error| format!("seed {seed} did not start: {error}"))?;
         serde_json::from_slice(&output.stdout).map_err(|error| {
             let said = String::from_utf8_lossy(&output.stderr).into_owned();
             let how = format!("cargo run -p replisome-sim -- --seed {seed} --trace");
-            format!("seed {seed} ended without a report ({error}): {said}\n  {how}")
+            match output.status.code() {
+                Some(TIMED_OUT) => format!("seed {seed} has not ended after {SEED_TIMEOUT}: {said}\n  {how}"),
+                _ => format!("seed {seed} ended without a report ({error}): {said}\n  {how}"),
+            }
         })
     }
 }
