@@ -5,42 +5,45 @@
 times=()
 # The title of the running section.
 section_title=
-# Set by `resume_sections`: the commit under test, and the two files that keep `times` between runs. The first file is
-# shared by all commits that differ only in documents.
+# Set by `resume_sections`: the commit under test, the directory that keeps `times` between runs, and the pathspecs of the
+# files that only some sections read.
 tested_commit=
-passed_on_code=
-passed_on_commit=
+passed_directory=
+optional_inputs=()
 # Set by `start_in_background`.
 background_pid=
 background_log=
 # How long the processes of a section get to clean up before SIGKILL.
 grace_seconds=10
 
-# Runs a command that reads no document, unless it has passed on the same code.
+# Runs a command that reads no optional input.
 section() { # TITLE COMMAND...
-  if ! skip_section "$passed_on_code" "$1"; then run_section "$passed_on_code" "$@"; fi
+  section_reading "" "$@"
 }
 
-# Runs a command that reads or packs documents, unless it has passed on this commit.
-documents_section() { # TITLE COMMAND...
-  if ! skip_section "$passed_on_commit" "$1"; then run_section "$passed_on_commit" "$@"; fi
+# Runs a command, unless it has passed and none of its inputs has changed. PATHSPECS names its optional inputs, separated by
+# spaces.
+section_reading() { # PATHSPECS TITLE COMMAND...
+  local passed
+  passed=$(passed_file "$1")
+  if ! skip_section "$passed" "$2"; then run_section "$passed" "${@:2}"; fi
 }
 
 # Runs a command even if it has passed earlier: later sections need its files, which another build may have replaced.
 build_section() { # TITLE COMMAND...
-  run_section "$passed_on_code" "$@"
+  local passed
+  passed=$(passed_file "")
+  run_section "$passed" "$@"
 }
 
-# From now on, records the passed sections in DIRECTORY, and skips those that it has recorded.
-resume_sections() { # DIRECTORY
-  local code
+# From now on, records the passed sections in DIRECTORY, and skips those that it has recorded. The pathspecs are the optional
+# inputs. A change of any other tracked file repeats all sections.
+resume_sections() { # DIRECTORY PATHSPEC...
   tested_commit=$(git rev-parse HEAD)
   require_tested_commit
-  code=$(git ls-files --stage -- ':!*.md' ':!docs/images' | git hash-object --stdin)
-  passed_on_code=$1/code-$code
-  passed_on_commit=$1/commit-$tested_commit
-  mkdir -p "$1"
-  touch "$passed_on_code" "$passed_on_commit"
+  passed_directory=$1
+  optional_inputs=("${@:2}")
+  mkdir -p "$passed_directory"
   # A command may handle Ctrl-C and exit with 0. It has not passed then.
   trap 'exit 130' INT
 }
@@ -101,6 +104,16 @@ finish_background() { # LIMIT
 # After its end, another process may get its id.
 is_background_running() { grep -qxF "$background_pid" <<<"$(jobs -pr)"; }
 
+# Prints the file that lists the sections which have passed with these inputs. Prints nothing before `resume_sections`.
+passed_file() { # PATHSPECS
+  local pathspecs inputs
+  [ -n "$passed_directory" ] || return 0
+  read -ra pathspecs <<<"$1"
+  inputs=$(git ls-files --stage -- "${optional_inputs[@]/#/:!}")
+  if [ "${#pathspecs[@]}" -gt 0 ]; then inputs+=$(git ls-files --stage -- "${pathspecs[@]}"); fi
+  echo "$passed_directory/passed-$(git hash-object --stdin <<<"$inputs")"
+}
+
 run_section() { # PASSED_FILE TITLE COMMAND...
   local line started=$SECONDS
   section_title=$2
@@ -124,7 +137,7 @@ skip_section() { # PASSED_FILE TITLE
 }
 
 recorded_line() { # PASSED_FILE TITLE
-  [ -n "$1" ] && awk -v title="$2" 'substr($0, 10) == title { print; found = 1 } END { exit !found }' "$1"
+  [ -e "$1" ] && awk -v title="$2" 'substr($0, 10) == title { print; found = 1 } END { exit !found }' "$1"
 }
 
 require_tested_commit() {

@@ -12,6 +12,7 @@ target=$(tools/target-directory.sh)
 export REPLISOME_CHECK_INVARIANTS=1
 export REPLISOME_BIN=$target/debug/replisome
 chaos=$target/debug/replisome-chaos
+seed=${REPLISOME_TEST_SEED:-1}
 
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
 without_kafka=(--lib --test tidy --test sections --test bad_input --test commands --test librdkafka)
@@ -29,16 +30,16 @@ provide_previous_release() {
 # A test that starts many JVMs counts for four. If more of them run at once, they starve each other.
 threads_with_many_brokers=$(((RUST_TEST_THREADS + 3) / 4))
 threads_with_outages=$(((RUST_TEST_THREADS + 1) / 2))
+mapfile -t slow_variants < <(sed -E 's/#.*//; s/[[:space:]]+//g; /^$/d' tools/slow-variants.txt)
 
 quick() {
   build_section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
   section "unit, property and CLI tests, and the simulation" run "${without_kafka[@]}" --test seeds
-  section "the demo, and the main jobs on real Kafka" run --test quick
+  section "the demo, and the main jobs on real Kafka" run --test quick -- "${slow_variants[@]/#/--skip=}"
 }
 
 # These need an idle machine, so they run only among the timed tests of the long tier.
 only_timed=(distant_controllers_catch_up a_million_records_are_read)
-mapfile -t slow_variants < <(sed -E 's/#.*//; s/[[:space:]]+//g; /^$/d' tools/slow-variants.txt)
 # The fault tier runs so many of the 300 generated migrations, and the long tier the others.
 short_migrations=20
 
@@ -54,9 +55,8 @@ faults() {
   section "broker outages" run --test faults -- broker_outages:: "${skipped[@]}" --test-threads "$threads_with_outages"
   section "three brokers" run --test faults -- three_brokers:: "${skipped[@]}" --test-threads "$threads_with_many_brokers"
   section "generated migrations" "$chaos" migrations --rounds "$short_migrations"
-  # These assert limits on time.
+  # It asserts limits on time.
   section "chaos" "$chaos" short
-  section "a lost site" "$chaos" lost-site
 }
 
 # The time limit of each of the following sections is about three times its duration on two cores, because some machines
@@ -74,32 +74,39 @@ long_on_idle_cores() {
   build_section "build chaos" within 15m tools/cargo.sh build --bin replisome-chaos
   provide_previous_release
   section "limits on time without Kafka" within 10m run_timed "${without_kafka[@]}"
-  section "limits on time of the main jobs" within 20m run_timed --test quick
-  section "limits on time of the faults" within 45m run_timed --test faults
-  section "limits on time at scale, and the previous release" within 45m run_timed --test long
-  section "chaos with the engine records" within 6m env REPLISOME_PREVIOUS= "$chaos" short --engine records
-  section "a lost majority, and a site that is cut off" within 12m "$chaos" lost-majority cut-off-site
-  section "random faults on clusters of three brokers" within 20m "$chaos" random --minutes 5
+  section_reading tests/tests/quick "limits on time of the main jobs" within 20m run_timed --test quick
+  section_reading tests/tests/faults "limits on time of the faults" within 45m run_timed --test faults
+  section_reading tests/tests/long "limits on time at scale, and the previous release" within 45m run_timed --test long
+  chaos_section "chaos with the engine records" within 6m env REPLISOME_PREVIOUS= "$chaos" short --engine records
+  chaos_section "a lost site, a lost majority, and a site that is cut off" within 18m \
+    "$chaos" lost-site lost-majority cut-off-site
+  chaos_section "random faults on clusters of three brokers" within 20m "$chaos" random --minutes 5 --seed "$seed"
 }
 
 long_on_shared_cores() {
-  local simulation=$target/debug/replisome-sim seed=${REPLISOME_TEST_SEED:-1}
-  section "generated migrations" within 60m \
+  local simulation=$target/debug/replisome-sim
+  local faults_and_long="tests/tests/faults tests/tests/long"
+  chaos_section "generated migrations" within 60m \
     "$chaos" migrations --seed "$short_migrations" --rounds $((300 - short_migrations))
-  section "slow variants of the faults" within 60m run_group other "$RUST_TEST_THREADS" faults
-  section "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
-  section "three brokers" within 20m run_group three_brokers "$threads_with_many_brokers" faults long
-  section "tests at scale, and with other programs" within 60m run_group other "$RUST_TEST_THREADS" long
-  documents_section "the commands of the manual" within 30m run_group documents "$RUST_TEST_THREADS" faults long
+  section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 60m \
+    run_group other "$RUST_TEST_THREADS" quick faults
+  section_reading "$faults_and_long" "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
+  section_reading "$faults_and_long" "three brokers" within 20m run_group three_brokers "$threads_with_many_brokers" faults long
+  section_reading tests/tests/long "tests at scale, and with other programs" within 60m run_group other "$RUST_TEST_THREADS" long
+  section_reading "$faults_and_long *.md docs/images" "the commands of the manual" within 30m \
+    run_group documents "$RUST_TEST_THREADS" faults long
   # The simulation plants a bug only on request.
   build_section "build the simulation" within 15m \
     tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome-sim
-  section "planted bugs" within 25m "$simulation" --bugs
-  section "simulation" within 12m "$simulation" --seed "$seed" --seeds 100 --twice-each 20
-  section "simulated switches" within 10m "$simulation" --seed $((2000000 + seed)) --seeds 300 --twice-each 20
-  section "simulated rolling switches" within 12m "$simulation" --seed $((3000000 + seed)) --seeds 100 --twice-each 20
-  section "fuzzing" within 20m tools/fuzz.sh 30
+  simulation_section "planted bugs" within 25m "$simulation" --bugs
+  simulation_section "simulation" within 12m "$simulation" --seed "$seed" --seeds 100 --twice-each 20
+  simulation_section "simulated switches" within 10m "$simulation" --seed $((2000000 + seed)) --seeds 300 --twice-each 20
+  simulation_section "simulated rolling switches" within 12m "$simulation" --seed $((3000000 + seed)) --seeds 100 --twice-each 20
+  section_reading tests/fuzz "fuzzing" within 20m tools/fuzz.sh 30
 }
+
+chaos_section() { section_reading tests/chaos "$@"; }
+simulation_section() { section_reading tests/sim "$@"; }
 
 run_timed() { REPLISOME_TIMED=1 run "$@" -- _timed --test-threads 1; }
 
@@ -109,7 +116,7 @@ run_group() { # GROUP THREADS BINARY...
   for binary in "${@:3}"; do
     filters=()
     # CI runs the other tests of this binary.
-    if [ "$binary" = faults ]; then filters=("${slow_variants[@]:?tools/slow-variants.txt lists no test}"); fi
+    if [ "$binary" != long ]; then filters=("${slow_variants[@]:?tools/slow-variants.txt lists no test}"); fi
     all=$(run -q --test "$binary" -- --list "${filters[@]}" | sed -n 's/: test$//p')
     names=()
     for name in $all; do
@@ -137,14 +144,15 @@ release() {
     echo "error: the package tests start a container, so run make release-check as root" >&2
     exit 1
   fi
-  resume_sections "$target/release-check"
+  resume_sections "$target/release-check" '*.md' docs/images 'tools/dist-test*' \
+    tests/{bench,chaos,fuzz,scale,sim} tests/tests/{quick,faults,long}
   long_on_idle_cores
   # Most of the remaining tests wait for brokers. With this policy, the build gets only the time that they leave.
   start_in_background "$target/release-check/dist.log" env -u REPLISOME_CHECK_INVARIANTS chrt --idle 0 tools/dist.sh
   long_on_shared_cores
   build_section "finish the packages" finish_background 60m
-  # The packages must run with their defaults.
-  documents_section "test the packages" within 15m env -u REPLISOME_CHECK_INVARIANTS tools/dist-test.sh
+  # The packages must run with their defaults. Each commit changes their version.
+  section_reading . "test the packages" within 15m env -u REPLISOME_CHECK_INVARIANTS tools/dist-test.sh
 }
 
 one() {

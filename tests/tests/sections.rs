@@ -15,11 +15,11 @@ const SCRIPT: &str = r#"
     source "$0"
     grace_seconds=1
     second() { echo ran second; eval "$1"; }
-    resume_sections passed
+    resume_sections passed '*.md' docs/images tests/chaos tests/bench
     build_section build echo ran build
     section "chaos with records" echo ran first
-    section chaos within "${LIMIT:-10m}" second "$1"
-    documents_section packages echo ran third
+    section_reading tests/chaos chaos within "${LIMIT:-10m}" second "$1"
+    section_reading "*.md docs/images" packages echo ran third
     print_times
 "#;
 /// Starts the processes that are the hardest to end, and writes their ids into a file: one ignores SIGTERM, one is an orphan
@@ -74,6 +74,16 @@ fn a_change_of_documents_repeats_only_the_sections_that_read_them() {
         assert_eq!(run.sections(), ["build", "third"], "{document}");
         assert_eq!(run.titles_with_times(), ["build", "chaos with records", "chaos", "packages", "in total"]);
     }
+}
+
+#[test]
+fn a_change_of_a_test_repeats_only_the_sections_that_run_it() {
+    let repository = Repository::new();
+    assert!(repository.shell(SCRIPT, "true").has_passed());
+    repository.commit("tests/chaos/main.rs");
+    assert_eq!(repository.shell(SCRIPT, "true").sections(), ["build", "second"]);
+    repository.commit("tests/bench/main.rs");
+    assert_eq!(repository.shell(SCRIPT, "true").sections(), ["build"]);
 }
 
 #[test]
