@@ -39,6 +39,7 @@ mod tables;
 mod traffic;
 mod usage;
 
+use std::env;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -53,6 +54,9 @@ use run::Run;
 use setup::Setup;
 use steady::STREAMS;
 use store::{Store, write_atomically};
+
+/// Makes a controller copy and check its table around each command.
+const CHECK_INVARIANTS: &str = "REPLISOME_CHECK_INVARIANTS";
 
 /// Compares the cost of copying between Replisome, both MirrorMakers and a bare TCP relay.
 #[derive(Parser)]
@@ -125,11 +129,11 @@ impl Args {
     }
 
     fn setup(&self) -> Setup {
-        Setup::read(self.options(), self.scale.as_deref())
+        Setup::read(self.options())
     }
 }
 
-/// The cases of a complete run, in their order.
+/// The cases of a complete run, in the order of their tables.
 fn case_names() -> Vec<&'static str> {
     let mut names = Vec::from_iter(CASES.iter().map(|case| case.name));
     names.push(failover::NAME);
@@ -164,6 +168,12 @@ fn write_docs(args: &Args, docs: &Path, output: &Path) -> Result<(), String> {
 }
 
 fn measure(args: &Args) -> Result<(), String> {
+    if env::var_os(CHECK_INVARIANTS).is_some() {
+        return Err(format!(
+            "cannot measure while {CHECK_INVARIANTS} is set, because its checks slow the controllers down; \
+             unset it and run the benchmark again"
+        ));
+    }
     let mut chosen = Vec::from_iter(case_names().into_iter().filter(|case| args.chooses(case)));
     if chosen.is_empty() {
         exit_with_usage(&format!("no case matches --only; the cases are {}", case_names().join(", ")));

@@ -26,22 +26,19 @@ pub struct Run<'a> {
 impl Run<'_> {
     /// A failed `lifecycle` or `controllers` is printed and not stored. Any other failure is a panic.
     pub fn measure(&self, has_far_links: bool) {
+        // These cases come first, so that a failure of a fleet shows before the long comparisons.
+        self.measure_replisome_alone();
+        self.compare_copiers(has_far_links);
+    }
+
+    fn measure_replisome_alone(&self) {
         let args = self.args;
-        let backlogs = backlogs(self.pending);
-        let streams = Vec::from_iter(STREAMS.iter().filter(|stream| self.is_pending(stream.name)));
-        if !backlogs.is_empty() || !streams.is_empty() || self.is_pending(failover::NAME) {
-            let brokers = Brokers::start(has_far_links);
-            self.measure_backlogs(&backlogs, &brokers);
-            if self.is_pending(failover::NAME) {
-                let runs = failover::measure(&args.copiers(failover::COPIERS), &brokers, args.runs.into());
-                self.finish(failover::NAME, Report { failover: runs, ..Report::default() });
-            }
-            self.measure_streams(&streams, &brokers);
-        }
-        if self.is_pending(lifecycle::NAME) {
-            match lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir)) {
-                Ok(steps) => self.finish(lifecycle::NAME, Report { lifecycle: steps, ..Report::default() }),
-                Err(error) => eprintln!("{}: {error}", lifecycle::NAME),
+        if let Some(scale) = &args.scale
+            && self.is_pending(controllers::NAME)
+        {
+            match controllers::measure(scale, args.size) {
+                Ok(figures) => self.finish(controllers::NAME, Report { controllers: figures, ..Report::default() }),
+                Err(error) => eprintln!("{}: {error}", controllers::NAME),
             }
         }
         if self.is_pending(identical_offsets::NAME) {
@@ -51,14 +48,28 @@ impl Run<'_> {
         if self.is_pending(subjects::NAME) {
             self.finish(subjects::NAME, Report { subjects: subjects::measure(args.size), ..Report::default() });
         }
-        if let Some(scale) = &args.scale
-            && self.is_pending(controllers::NAME)
-        {
-            match controllers::measure(scale, args.size) {
-                Ok(figures) => self.finish(controllers::NAME, Report { controllers: figures, ..Report::default() }),
-                Err(error) => eprintln!("{}: {error}", controllers::NAME),
+        if self.is_pending(lifecycle::NAME) {
+            match lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir)) {
+                Ok(steps) => self.finish(lifecycle::NAME, Report { lifecycle: steps, ..Report::default() }),
+                Err(error) => eprintln!("{}: {error}", lifecycle::NAME),
             }
         }
+    }
+
+    fn compare_copiers(&self, has_far_links: bool) {
+        let args = self.args;
+        let backlogs = backlogs(self.pending);
+        let streams = Vec::from_iter(STREAMS.iter().filter(|stream| self.is_pending(stream.name)));
+        if backlogs.is_empty() && streams.is_empty() && !self.is_pending(failover::NAME) {
+            return;
+        }
+        let brokers = Brokers::start(has_far_links);
+        self.measure_backlogs(&backlogs, &brokers);
+        if self.is_pending(failover::NAME) {
+            let runs = failover::measure(&args.copiers(failover::COPIERS), &brokers, args.runs.into());
+            self.finish(failover::NAME, Report { failover: runs, ..Report::default() });
+        }
+        self.measure_streams(&streams, &brokers);
     }
 
     fn measure_backlogs(&self, cases: &[&Case], brokers: &Brokers) {
@@ -100,7 +111,7 @@ impl Run<'_> {
     }
 
     fn finish(&self, case: &str, results: Report) {
-        // A build can replace a binary while the benchmark runs.
+        // A build can replace the measured binary while the benchmark runs.
         assert_eq!(&self.args.setup(), self.setup, "the setup has changed during {case}, so the case is not stored");
         self.store.save(case, &results);
     }

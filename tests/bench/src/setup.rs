@@ -1,4 +1,5 @@
 //! Everything that results depend on: the binaries, the machine and the options. Results of two setups are never mixed.
+//! The harnesses, this program and `replisome-scale`, are no part of it: `make bench` builds them again each time.
 
 use std::path::Path;
 use std::{fmt, fs, thread};
@@ -14,8 +15,6 @@ pub struct Setup {
     version: String,
     binary_sha256: String,
     previous_sha256: Option<String>,
-    /// `replisome-scale` contains the controllers that it measures.
-    scale_sha256: Option<String>,
     machine: String,
     /// Tells two machines of one model apart.
     host_sha256: String,
@@ -24,13 +23,12 @@ pub struct Setup {
 }
 
 impl Setup {
-    pub fn read(options: Value, scale: Option<&Path>) -> Self {
+    pub fn read(options: Value) -> Self {
         let host = read_or_empty("/etc/machine-id") + &read_or_empty("/proc/sys/kernel/hostname");
         Self {
             version: run_cli(&["--version"], &[]).stdout.trim().to_owned(),
             binary_sha256: file_sha256(&process::binary()),
             previous_sha256: process::previous_binary().as_deref().map(file_sha256),
-            scale_sha256: scale.map(file_sha256),
             machine: machine(),
             host_sha256: sha256(host.as_bytes()),
             relay_openssl: openssl::version::version(),
@@ -50,7 +48,6 @@ impl Setup {
             version: "replisome 1.2.3".to_owned(),
             binary_sha256: sha256(b"binary"),
             previous_sha256: None,
-            scale_sha256: Some(sha256(b"scale")),
             machine: "2 cores of a model, Linux 7.0".to_owned(),
             host_sha256: sha256(b"host"),
             relay_openssl: "OpenSSL 3.6",
@@ -98,7 +95,6 @@ mod tests {
         let others = [
             Setup { binary_sha256: sha256(b"other"), ..Setup::example() },
             Setup { previous_sha256: Some(sha256(b"other")), ..Setup::example() },
-            Setup { scale_sha256: Some(sha256(b"other")), ..Setup::example() },
             Setup { machine: "4 cores of a model, Linux 7.0".to_owned(), ..Setup::example() },
             Setup { host_sha256: sha256(b"other"), ..Setup::example() },
             Setup { options: serde_json::json!({ "runs": 1 }), ..Setup::example() },
