@@ -192,7 +192,7 @@ pub fn start_mirror_maker_2(job: &Job<'_>, group: &str) -> MirrorMaker {
     let mut settings =
         vec![("tasks.max".to_owned(), job.tuning.tasks.to_string()), ("dst.group.id".to_owned(), group.to_owned())];
     for kind in ["offset", "config", "status"] {
-        settings.push((format!("dst.{kind}.storage.topic"), format!("{group}-{kind}")));
+        settings.push((format!("dst.{kind}.storage.topic"), storage_topic(group, kind)));
     }
     settings.extend(["offset", "status"].map(|kind| (format!("dst.{kind}.storage.partitions"), "1".to_owned())));
     let Clients { source, target } = &job.clients;
@@ -214,6 +214,11 @@ pub fn start_mirror_maker_2(job: &Job<'_>, group: &str) -> MirrorMaker {
     }
     settings.extend_from_slice(job.overrides);
     mirror_maker_2::start("", "", job.topic, &pairs(&settings))
+}
+
+/// The topic at the target in which a group of MirrorMaker 2 keeps its `offset`, `config` or `status` records.
+pub fn storage_topic(group: &str, kind: &str) -> String {
+    format!("{group}-{kind}")
 }
 
 type Properties = Vec<(&'static str, String)>;

@@ -1,5 +1,6 @@
 //! Kills one of three processes that copy 48 partitions, and measures how long each partition is silent at the target.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
@@ -7,6 +8,7 @@ use replisome_tests::arrivals::Arrivals;
 use replisome_tests::fleet::Fleet;
 use replisome_tests::load::{Load, Pace, STEADY};
 use replisome_tests::{compare, contents, wait};
+use serde_json::Value;
 
 use crate::brokers::Brokers;
 use crate::cases::Link;
@@ -15,13 +17,14 @@ use crate::report::Failover;
 
 pub const NAME: &str = "failover";
 pub const COPIERS: &[Copier] = &[Copier::Batches, Copier::MirrorMaker2];
-/// How long the partitions are watched before and after the kill.
+/// How long the partitions are watched before the kill, and at least after it.
 pub const BEFORE: Duration = Duration::from_secs(2);
 pub const AFTER: Duration = Duration::from_secs(12);
 /// A longer time between two records counts as a silence.
 pub const SILENT: Duration = Duration::from_millis(500);
 
 const PARTITIONS: i32 = 48;
+const PROCESSES: usize = 3;
 const PACE: Pace = Pace { interval: Duration::from_millis(100), ..STEADY };
 const DEADLINE: Duration = Duration::from_secs(300);
 /// By default, MirrorMaker 2 notices a dead process after 10 s, and then waits five minutes for its return.
@@ -53,13 +56,18 @@ fn run(copier: Copier, topic: &str, brokers: &Brokers) -> Failover {
     let killed = Instant::now();
     kill_one();
     wait::pass(AFTER);
+    // The observation ends outside of any silence, so that each one counts with its whole length.
+    let to = wait::until("records flow in each partition again", DEADLINE, || {
+        let now = Instant::now();
+        arrivals.times(now - SILENT, now).values().all(|times| !times.is_empty()).then_some(now)
+    });
     let sent = load.stop();
     wait::until_true("all records are copied", DEADLINE, || {
         let arrived: u64 = (0..PARTITIONS).map(|partition| arrivals.count(topic, partition)).sum();
         arrived - arrivals.twice().values().sum::<u64>() >= sent
     });
     let twice = compare::assert_nothing_lost(&contents::hashes(source, topic), &contents::hashes(target, topic));
-    let (from, to) = (killed - BEFORE, killed + AFTER);
+    let from = killed - BEFORE;
     let seconds = |time: Instant| (time - from).as_secs_f64() - BEFORE.as_secs_f64();
     let silences = arrivals.times(from, to).into_values().map(|times| {
         let times = [&[from], &times[..], &[to]].concat();
@@ -72,22 +80,70 @@ fn run(copier: Copier, topic: &str, brokers: &Brokers) -> Failover {
     let failover = Failover { copier, silences: silences.collect(), twice: twice.values().sum() };
     eprintln!("failover {}: {} partitions, {:.2} s", copier.name(), failover.silent(), failover.longest());
     assert!(failover.silent() > 0, "the killed process copied nothing");
-    let has_ended = |[_, until]: &[f64; 2]| *until < seconds(to);
-    assert!(failover.silences.iter().flatten().all(has_ended), "a partition is still silent after {AFTER:?}");
     failover
 }
 
-/// Starts three processes. Returns a function that owns them, and kills one.
+/// Starts three processes, and waits until each has work. Returns a function that owns them, and kills one.
 fn start(copier: Copier, topic: &str, brokers: &Brokers) -> Box<dyn FnMut()> {
     if copier == Copier::MirrorMaker2 {
         let overrides = &QUICKEST.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let tuning = Tuning { tasks: 3, batch_bytes: 16 << 10, linger_ms: 5, codec: "none" };
+        let tuning = Tuning { tasks: PROCESSES as u32, batch_bytes: 16 << 10, linger_ms: 5, codec: "none" };
         let job = Job { topic, dropped_header: None, clients: brokers.clients(Link::Plain), tuning, overrides };
-        let mut processes = [(); 3].map(|()| copiers::start_mirror_maker_2(&job, topic));
+        let target = brokers.target.bootstrap();
+        let status_topic = copiers::storage_topic(topic, "status");
+        // It must exist before it is read.
+        Admin::new(target).create_topic(&status_topic, 1, &[("cleanup.policy", "compact")]);
+        let mut processes = [(); PROCESSES].map(|()| copiers::start_mirror_maker_2(&job, topic));
+        // The first process can copy all partitions before the others have joined.
+        wait::until_true("each process of MirrorMaker 2 runs a task", DEADLINE, || {
+            for process in &mut processes {
+                process.assert_runs();
+            }
+            let statuses = contents::read(target, &status_topic);
+            count_workers_with_task(statuses.into_iter().map(|record| (record.key, record.value))) == PROCESSES
+        });
         return Box::new(move || _ = processes[2].kill());
     }
     let mut fleet = Fleet::start(3, 3);
     fleet.add_route(topic, &brokers.source, &brokers.target, &["--include", topic, "--engine", copier.name()]);
     fleet.wait_for_counts(&["w1", "w2", "w3"].map(|worker| (worker, PARTITIONS as usize / 3)));
     Box::new(move || _ = fleet.worker("w3").kill())
+}
+
+/// Takes the keys and values of Kafka Connect's status topic, as `KafkaStatusBackingStore` writes them.
+fn count_workers_with_task(records: impl Iterator<Item = (Option<Vec<u8>>, Option<Vec<u8>>)>) -> usize {
+    let mut latest = BTreeMap::new();
+    for (key, value) in records {
+        let key = key.unwrap_or_default();
+        if key.starts_with(b"status-task-MirrorSourceConnector-") {
+            // A tombstone has no status.
+            let status: Value = serde_json::from_slice(&value.unwrap_or_default()).unwrap_or_default();
+            latest.insert(key, status);
+        }
+    }
+    let running = latest.values().filter(|status| status["state"] == "RUNNING");
+    BTreeSet::from_iter(running.filter_map(|status| status["worker_id"].as_str())).len()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_worker_counts_only_if_the_latest_status_of_a_task_is_running_on_it() {
+        let statuses = [
+            ("status-connector-MirrorSourceConnector", "RUNNING", "a"),
+            ("status-task-MirrorSourceConnector-0", "RUNNING", "b"),
+            ("status-task-MirrorSourceConnector-1", "RUNNING", "b"),
+            ("status-task-MirrorSourceConnector-2", "RUNNING", "c"),
+            ("status-task-MirrorSourceConnector-2", "UNASSIGNED", "c"),
+        ];
+        let records = statuses.into_iter().map(|(key, state, worker)| {
+            let value = json!({ "state": state, "worker_id": worker }).to_string();
+            (Some(key.as_bytes().to_vec()), Some(value.into_bytes()))
+        });
+        assert_eq!(count_workers_with_task(records), 1);
+    }
 }

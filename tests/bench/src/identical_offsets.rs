@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use replisome_tests::admin::Admin;
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use replisome_tests::admin::{Admin, CALL_DEADLINE, client_config};
 use replisome_tests::identical::assert_identical;
-use replisome_tests::load::{fill, numbered};
+use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
-use replisome_tests::produce::Producer;
 use replisome_tests::wait;
 
 use crate::brokers;
@@ -14,6 +15,8 @@ use crate::report::Figure;
 
 pub const NAME: &str = "identical-offsets";
 const DEADLINE: Duration = Duration::from_secs(300);
+/// About the time in which a broker on loopback acknowledges a record.
+const DELIVERY_POLL: Duration = Duration::from_millis(5);
 
 /// `size` is in thousandths of the usual numbers.
 pub fn measure(size: u32) -> Vec<Figure> {
@@ -33,32 +36,62 @@ pub fn measure(size: u32) -> Vec<Figure> {
     let topic = "transactions";
     let count = scaled(1_000);
     admin.create_topic(topic, 1, &[]);
-    // A producer waits some time between its transactions, so several take turns.
-    let producers = [0, 1, 2, 3].map(|number| Producer::transactional(source, &format!("rate-{number}")));
-    for producer in producers.iter().cycle().take(count as usize) {
-        producer.try_transaction(topic, &[numbered(0, 100)], true).expect("commit");
-    }
+    write_transactions(source, topic, count);
     figures.push(copy(source, east.bootstrap(), topic, count));
     figures
+}
+
+/// Commits transactions of one record, one after the other.
+fn write_transactions(bootstrap: &str, topic: &str, count: i64) {
+    // A producer waits some time between its transactions, so several take turns.
+    let producers = [0, 1, 2, 3].map(|number| {
+        let mut config = client_config(bootstrap);
+        config.set("transactional.id", format!("rate-{number}")).set("linger.ms", "0");
+        let producer: BaseProducer = config.create().expect("create a producer");
+        producer.init_transactions(CALL_DEADLINE).expect("initialise transactions");
+        producer
+    });
+    for (number, producer) in (0..count).zip(producers.iter().cycle()) {
+        let value = format!("{number:0100}");
+        let record = BaseRecord::<str, str>::to(topic).partition(0).payload(value.as_str());
+        producer.begin_transaction().expect("begin a transaction");
+        producer.send(record).map_err(|(error, _)| error).expect("queue a record");
+        // The crate rdkafka flushes before a commit, which takes 100 ms if a record is still in flight.
+        wait::until_true("the record is acknowledged", CALL_DEADLINE, || {
+            producer.poll(DELIVERY_POLL);
+            producer.in_flight_count() == 0
+        });
+        producer.commit_transaction(CALL_DEADLINE).expect("commit the transaction");
+    }
 }
 
 /// Copies a topic that is named for what the target gets `count` times.
 fn copy(source: &str, target: &str, topic: &str, count: i64) -> Figure {
     let end = Admin::new(source).offsets(topic, 0, true).1;
     let admin = Admin::new(target);
-    let reach = |offset: i64| {
-        wait::until(&format!("the target of {topic} reaches offset {offset}"), DEADLINE, || {
-            (admin.partitions(topic) > 0 && admin.offsets(topic, 0, true).1 >= offset).then(Instant::now)
-        })
-    };
     let mut running =
         Mirror::new(source, target, topic, topic).flags(["--offsets", "identical", "--until-end"]).start();
+    // A client that has seen a partition without a leader keeps this state for a long time.
+    wait::until_true(&format!("the target of {topic} has a leader"), DEADLINE, || {
+        admin.leaders(topic).first().is_some_and(|leader| *leader >= 0)
+    });
+    let client: BaseConsumer =
+        client_config(target).set("isolation.level", "read_uncommitted").create().expect("create a consumer");
+    let reach = |offset: i64| {
+        wait::until(&format!("the target of {topic} reaches offset {offset}"), DEADLINE, || {
+            let (_, high_watermark) = client.fetch_watermarks(topic, 0, CALL_DEADLINE).ok()?;
+            (high_watermark >= offset).then(|| (high_watermark, Instant::now()))
+        })
+    };
     // The first tenth does not count, because the first markers wait for an earlier owner.
-    let first = reach(end / 10);
-    let last = reach(end);
+    let (first_offset, first_time) = reach(end / 10);
+    let (last_offset, last_time) = reach(end);
     running.wait_for_code(0, DEADLINE);
     assert_identical(source, target, topic);
-    let rate = count as f64 * 0.9 / (last - first).as_secs_f64();
+    assert!(first_offset < last_offset, "the copy of {topic} is too short to be measured: raise --size");
+    let offsets_per_second = (last_offset - first_offset) as f64 / (last_time - first_time).as_secs_f64();
+    // A transaction takes two offsets: those of its record and of its marker.
+    let rate = offsets_per_second * count as f64 / end as f64;
     eprintln!("{NAME}: {rate:.0} {topic} per second");
     Figure::new(topic, &format!("{count} in one partition"), rate, "per second")
 }

@@ -91,7 +91,11 @@ fn silences(runs: &[Failover]) -> Option<Markup> {
         runs.get(runs.len() / 2).copied()
     };
     let panels = [median(Copier::Batches)?, median(Copier::MirrorMaker2)?];
-    let x = |seconds: f64| ((seconds + BEFORE.as_secs_f64()) / (BEFORE + AFTER).as_secs_f64() * PANEL).round();
+    // A run is observed until its last silence has ended.
+    let ends = panels.iter().flat_map(|run| run.silences.iter().flatten()).map(|[_, to]| *to);
+    let after_seconds = ends.fold(AFTER.as_secs_f64(), f64::max);
+    let before_seconds = BEFORE.as_secs_f64();
+    let x = |seconds: f64| ((before_seconds + seconds) / (before_seconds + after_seconds) * PANEL).round();
     let bottom = panels[0].silences.len() as f64 * STEP;
     let drawing = html! {
         @for (index, run) in panels.into_iter().enumerate() {
@@ -106,7 +110,7 @@ fn silences(runs: &[Failover]) -> Option<Markup> {
                     @for [from, to] in silences { rect x=(x(*from)) y=(y) width=(x(*to) - x(*from)) height="3" fill=(SILENCE) {} }
                 }
                 path d=(format!("M{} -3V{}", x(0.0), bottom + 3.0)) stroke=(TEXT) {}
-                @for seconds in (0..AFTER.as_secs()).step_by(2) {
+                @for seconds in (0..after_seconds as u64).step_by(2) {
                     text x=(x(seconds as f64)) y=(bottom + 18.0) text-anchor="middle" fill=(MUTED) {
                         @if seconds == 0 { "kill -9" } @else { (seconds) " s" }
                     }
