@@ -36,7 +36,7 @@ pub fn measure(
     filled: &Filled,
     brokers: &Brokers,
     copiers: &[Copier],
-    runs: usize,
+    runs_of: impl Fn(Copier) -> usize,
     overrides: &[(String, String)],
     has_new_brokers: bool,
 ) -> BTreeMap<Copier, Vec<Cost>> {
@@ -59,7 +59,9 @@ pub fn measure(
         copy(Copier::Batches, &job, filled, brokers);
     }
     let (mut costs, mut order) = (BTreeMap::<Copier, Vec<Cost>>::new(), copiers.to_vec());
-    for _ in 0..runs {
+    let runs_max = copiers.iter().map(|copier| runs_of(*copier)).max().unwrap_or(0);
+    for run in 0..runs_max {
+        order.retain(|copier| run < runs_of(*copier));
         for &copier in &order {
             let cost = match copier {
                 Copier::Relay => relay::measure(filled, brokers, case.link),

@@ -1,4 +1,4 @@
-//! Finds each figure in which the median of MirrorMaker 2 is better than that of the engine `batches`. Pure.
+//! Finds each figure in which the median of MirrorMaker 2 is clearly better than that of the engine `batches`. Pure.
 
 use crate::cases::CASES;
 use crate::copiers::Copier::{self, Batches, MirrorMaker2};
@@ -8,6 +8,9 @@ use crate::steady::STREAMS;
 
 pub const HEADER: [&str; 5] =
     ["figure", "cases in which MirrorMaker 2 is ahead", "greatest difference", "Replisome", "MirrorMaker 2"];
+
+/// A difference of up to so many percent counts as a tie.
+pub const TIE_PERCENT: f64 = 2.0;
 
 #[derive(Clone, Copy)]
 enum Better {
@@ -44,7 +47,7 @@ struct Comparison<'a> {
     case: &'a str,
     ours: f64,
     theirs: f64,
-    /// Above 1 if MirrorMaker 2 is ahead.
+    /// Above 1 if MirrorMaker 2 is better.
     ratio: f64,
 }
 
@@ -83,7 +86,7 @@ fn row(
         };
         Some(Comparison { case, ours, theirs, ratio })
     });
-    let behind = Vec::from_iter(comparisons.filter(|comparison| comparison.ratio > 1.0));
+    let behind = Vec::from_iter(comparisons.filter(|comparison| comparison.ratio > 1.0 + TIE_PERCENT / 100.0));
     let worst = behind.iter().max_by(|a, b| a.ratio.total_cmp(&b.ratio))?;
     let number = |value: f64| format!("{value:.*}", decimals(value));
     Some([
@@ -101,14 +104,14 @@ mod tests {
     use crate::example;
 
     #[test]
-    fn only_figures_with_a_worse_median_are_listed_with_their_worst_case() {
+    fn only_figures_that_are_more_than_two_percent_worse_are_listed_with_their_worst_case() {
         let mut report = example::report();
         assert!(rows(&report).is_empty(), "equal figures");
-        for (case, speed) in [("plain-64k", 8.0), ("lz4", 1.0), ("read-50ms", 1.5)] {
+        for (case, speed) in [("plain-64k", 8.0), ("lz4", 1.0), ("read-50ms", 1.95), ("write-50ms", 1.97)] {
             let ours = report.copies.iter_mut().find(|row| row.workload == case && row.copier == Batches).unwrap();
             ours.megabytes_per_second.median = speed;
         }
-        let ours = report.steady.iter_mut().find(|row| row.case == "idle" && row.copier == Some(Batches)).unwrap();
+        let ours = report.steady.iter_mut().find(|row| row.case == "idle" && row.copier == Batches).unwrap();
         ours.cores.median = 3.0;
         report.failover.iter_mut().find(|run| run.copier == Batches).unwrap().twice = 500;
         let expected = [

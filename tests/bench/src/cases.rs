@@ -121,6 +121,13 @@ pub struct Filled {
     pub bytes: u64,
 }
 
+impl Case {
+    /// Whether one copy is enough: the link limits its speed, or the copier is no part of the main comparison.
+    pub fn is_measured_once(&self, copier: Copier) -> bool {
+        self.link.round_trip().is_some() || matches!(copier, Identical | Records | MirrorMaker1)
+    }
+}
+
 impl Link {
     pub fn round_trip(self) -> Option<Duration> {
         match self {

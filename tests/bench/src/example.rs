@@ -18,7 +18,7 @@ pub fn report() -> Report {
 
 /// What a run stores for the case.
 pub fn results(case: &str) -> Report {
-    let range = json!({ "median": 2.0, "min": 1.0, "max": 3.0 });
+    let range = json!({ "median": 2.0, "min": 1.0, "max": 3.0, "runs": 3 });
     let usage = json!({
         "source_link_megabytes": range, "target_link_megabytes": range,
         "source_broker_cpu_seconds": range, "target_broker_cpu_seconds": range,

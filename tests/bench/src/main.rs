@@ -47,7 +47,7 @@ use clap::Parser;
 use replisome_tests::scratch::Scratch;
 use serde_json::{Value, json};
 
-use cases::CASES;
+use cases::{CASES, Case};
 use copiers::Copier;
 use report::Report;
 use run::Run;
@@ -55,15 +55,18 @@ use setup::Setup;
 use steady::STREAMS;
 use store::{Store, write_atomically};
 
+/// The fewest runs whose median ignores an outlier.
+const DEFAULT_RUNS: u8 = 3;
 /// Makes a controller copy and check its table around each command.
 const CHECK_INVARIANTS: &str = "REPLISOME_CHECK_INVARIANTS";
 
 /// Compares the cost of copying between Replisome, both MirrorMakers and a bare TCP relay.
 #[derive(Parser)]
 struct Args {
-    /// How often each copier copies each topic
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
-    runs: u8,
+    /// How often each copier copies each topic. The default is 3, but 1 for a backlog over a long link or with the copiers
+    /// identical, records and mm1
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
+    runs: Option<u8>,
     /// Only cases whose name contains one of these texts, such as `tls`, `150ms`, `wide` or `failover`; `wide$` matches the end
     #[arg(long, default_value = "", value_delimiter = ',')]
     only: Vec<String>,
@@ -110,6 +113,14 @@ impl Args {
 
     fn copiers(&self, usual: &[Copier]) -> Vec<Copier> {
         [if self.copiers.is_empty() { usual } else { &self.copiers }, &self.also].concat()
+    }
+
+    fn runs(&self) -> u8 {
+        self.runs.unwrap_or(DEFAULT_RUNS)
+    }
+
+    fn backlog_runs(&self, case: &Case, copier: Copier) -> u8 {
+        if self.runs.is_none() && case.is_measured_once(copier) { 1 } else { self.runs() }
     }
 
     /// The options that change the results of a case.
@@ -205,7 +216,7 @@ fn print(args: &Args, setup: &Setup, report: &Report) {
     let mut json = json!(report);
     json["setup"] = json!(setup);
     let json = format!("{json:#}");
-    let markdown = format!("Medians and ranges of {setup}.{report}");
+    let markdown = format!("Results of {setup}. A figure with a range is a median.{report}");
     println!("{}", if args.json { &json } else { &markdown });
     if let Some(folder) = &args.output {
         for (name, text) in [("results.json", json), ("results.md", markdown)].into_iter().chain(plots::all(report)) {
@@ -227,8 +238,19 @@ mod tests {
     }
 
     #[test]
+    fn long_links_and_further_copiers_have_one_run_unless_the_runs_are_given() {
+        let runs = |flags: &str, name: &str, copier: Copier| {
+            parse(flags).backlog_runs(CASES.iter().find(|case| case.name == name).unwrap(), copier)
+        };
+        assert_eq!(runs("--json", "plain-64k", Copier::MirrorMaker2), 3);
+        assert_eq!(runs("--json", "plain-64k", Copier::Records), 1);
+        assert_eq!(runs("--json", "read-50ms", Copier::Batches), 1);
+        assert_eq!(runs("--runs 5", "read-50ms", Copier::Batches), 5);
+    }
+
+    #[test]
     fn options_that_change_results_are_part_of_the_setup_and_the_choice_of_cases_is_not() {
-        for flags in ["--runs 1", "--size 10", "--copiers mm2", "--also previous", "--mm2 tasks.max=2", "--wait 30"] {
+        for flags in ["--runs 1", "--size 10", "--copiers mm2", "--also previous", "--mm2 tasks.max=2", "--wait 60"] {
             assert!(!parse(flags).has_default_options(), "{flags}");
         }
         for flags in ["--only lz4", "--json", "--output out --write-docs docs"] {

@@ -69,6 +69,8 @@ fn bars(report: &Report, title: &str, cases: &[(&str, &str)], value: fn(&Row) ->
     }
     let greatest = bars.iter().map(|(.., range)| range.max).reduce(f64::max)?;
     let x = |value: f64| (LEFT + value / greatest * (WIDTH - LEFT - 60.0)).round();
+    let has_ranges = bars.iter().any(|(.., range)| range.runs > 1);
+    let note = if has_ranges { "Bars are medians, and lines are ranges." } else { "Each bar is a single run." };
     let drawing = html! {
         @for (y, name, copier, range) in bars {
             @if let Some(name) = name { text x="16" y=(y + 12.0) font-weight="600" { (name) } }
@@ -78,7 +80,7 @@ fn bars(report: &Report, title: &str, cases: &[(&str, &str)], value: fn(&Row) ->
             text x=(x(range.max) + 6.0) y=(y + 12.0) { (format!("{:.*}", range.decimals(), range.median)) }
         }
     };
-    Some(page(title, "Bars are medians, and lines are ranges.", y + 12.0, &drawing))
+    Some(page(title, note, y + 12.0, &drawing))
 }
 
 /// A panel for each copier, with a line for each partition. Shows the run with the median of the longest silence.

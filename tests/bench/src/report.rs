@@ -39,12 +39,13 @@ pub struct Figure {
     pub unit: String,
 }
 
-/// A median with its range.
+/// A median with its range, or a single measurement.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct Range {
     pub median: f64,
     pub min: f64,
     pub max: f64,
+    pub runs: usize,
 }
 
 /// All copies of a backlog by one copier.
@@ -66,7 +67,7 @@ pub struct Row {
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Steady {
     pub case: String,
-    pub copier: Option<Copier>,
+    pub copier: Copier,
     #[serde(flatten)]
     pub busy: Option<Latency>,
     pub quiet: Option<Latency>,
@@ -114,7 +115,10 @@ impl Range {
     pub fn of(values: impl Iterator<Item = f64>) -> Self {
         let mut values: Vec<f64> = values.collect();
         values.sort_by(f64::total_cmp);
-        Self { median: values[values.len() / 2], min: values[0], max: values[values.len() - 1] }
+        let runs = values.len();
+        // With an odd number of runs, both are the same value.
+        let median = f64::midpoint(values[(runs - 1) / 2], values[runs / 2]);
+        Self { median, min: values[0], max: values[runs - 1], runs }
     }
 
     /// How many decimals to show.
@@ -126,6 +130,9 @@ impl Range {
 impl fmt::Display for Range {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let decimals = f.precision().unwrap_or(self.decimals());
+        if self.runs == 1 {
+            return write!(f, "{:.decimals$}", self.median);
+        }
         write!(f, "{:.decimals$} ({:.decimals$}–{:.decimals$})", self.median, self.min, self.max)
     }
 }
@@ -138,17 +145,13 @@ impl Steady {
         let cell = |range: Option<Range>| range.map_or_else(String::new, |range| range.to_string());
         [
             self.case.clone(),
-            self.copier_name().to_owned(),
+            self.copier.name().to_owned(),
             cell(self.busy.map(|busy| busy.median_ms)),
             cell(self.busy.map(|busy| busy.p99_ms)),
             cell(self.quiet.map(|quiet| quiet.p99_ms)),
-            cell(self.copier.map(|_| self.cores)),
-            self.copier.map_or_else(String::new, |_| self.rss_peak_mib.to_string()),
+            self.cores.to_string(),
+            self.rss_peak_mib.to_string(),
         ]
-    }
-
-    pub fn copier_name(&self) -> &'static str {
-        self.copier.map_or("none", Copier::name)
     }
 }
 
@@ -207,8 +210,7 @@ impl Report {
     }
 
     pub fn is_empty(&self) -> bool {
-        let has_steady = self.steady.iter().any(|steady| steady.copier.is_some());
-        let has_copier = has_steady || !self.copies.is_empty() || !self.failover.is_empty();
+        let has_copier = !self.steady.is_empty() || !self.copies.is_empty() || !self.failover.is_empty();
         !has_copier && self.lifecycle.is_empty() && self.figure_tables().next().is_none()
     }
 
@@ -217,7 +219,7 @@ impl Report {
     }
 
     pub fn stream(&self, case: &str, copier: Copier) -> Option<&Steady> {
-        self.steady.iter().find(|steady| steady.case == case && steady.copier == Some(copier))
+        self.steady.iter().find(|steady| steady.case == case && steady.copier == copier)
     }
 
     pub fn failover_range(&self, copier: Copier, value: fn(&Failover) -> f64) -> Option<Range> {
@@ -281,7 +283,7 @@ impl fmt::Display for Report {
         let usages = self.copies.iter().filter_map(|row| Some(row.per_gb?.cells(&row.workload, row.copier.name())));
         table(f, UsageRanges::header("per GB"), usages)?;
         table(f, Steady::HEADER, self.steady.iter().map(Steady::cells))?;
-        let usages = self.steady.iter().map(|steady| steady.per_second.cells(&steady.case, steady.copier_name()));
+        let usages = self.steady.iter().map(|steady| steady.per_second.cells(&steady.case, steady.copier.name()));
         table(f, UsageRanges::header("per second"), usages)?;
         table(f, Self::FAILOVER_HEADER, self.failover_cells())?;
         if !self.lifecycle.is_empty() {
@@ -300,4 +302,25 @@ fn table<const N: usize>(
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN).set_header(header).add_rows(rows);
     if table.is_empty() { Ok(()) } else { write!(f, "\n\n{table}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(values: &[f64]) -> String {
+        format!("{:.1}", Range::of(values.iter().copied()))
+    }
+
+    #[test]
+    fn the_median_is_the_middle_value_or_the_mean_of_the_two_middle_ones() {
+        assert_eq!(shown(&[9.0, 1.0, 2.0]), "2.0 (1.0–9.0)");
+        assert_eq!(shown(&[9.0, 1.0, 3.0, 2.0]), "2.5 (1.0–9.0)");
+    }
+
+    #[test]
+    fn only_a_single_run_has_no_range() {
+        assert_eq!(shown(&[2.0]), "2.0");
+        assert_eq!(shown(&[2.0, 2.0, 2.0]), "2.0 (2.0–2.0)");
+    }
 }

@@ -66,7 +66,7 @@ impl Run<'_> {
         let brokers = Brokers::start(has_far_links);
         self.measure_backlogs(&backlogs, &brokers);
         if self.is_pending(failover::NAME) {
-            let runs = failover::measure(&args.copiers(failover::COPIERS), &brokers, args.runs.into());
+            let runs = failover::measure(&args.copiers(failover::COPIERS), &brokers, args.runs().into());
             self.finish(failover::NAME, Report { failover: runs, ..Report::default() });
         }
         self.measure_streams(&streams, &brokers);
@@ -80,7 +80,7 @@ impl Run<'_> {
             for case in same_topic {
                 let mut copiers = args.copiers(case.copiers);
                 copiers.retain(|copier| copier.supports(case.workload.transform));
-                let runs = args.runs.into();
+                let runs = |copier: Copier| usize::from(args.backlog_runs(case, copier));
                 let costs = backlog::measure(case, &filled, brokers, &copiers, runs, &args.mm2, has_new_brokers);
                 has_new_brokers = false;
                 let mut results = Report::default();
@@ -93,14 +93,11 @@ impl Run<'_> {
 
     fn measure_streams(&self, cases: &[&Stream], brokers: &Brokers) {
         let args = self.args;
-        let mut streams = Streams::new(brokers, args.runs.into(), args.size, &args.mm2);
+        let mut streams = Streams::new(brokers, args.runs().into(), args.size, &args.mm2);
         for stream in cases {
             let mut results = Report::default();
-            if stream.has_baseline() {
-                results.steady.push(streams.measure(stream, None));
-            }
             for copier in args.copiers(stream.copiers).into_iter().filter(|copier| *copier != Copier::Relay) {
-                results.steady.push(streams.measure(stream, Some(copier)));
+                results.steady.push(streams.measure(stream, copier));
             }
             self.finish(stream.name, results);
         }

@@ -93,22 +93,19 @@ impl<'a> Streams<'a> {
         Self { brokers, runs, size, overrides, shared_topics: Vec::new(), measured: 0 }
     }
 
-    /// Without a copier, the consumer reads the source.
-    pub fn measure(&mut self, stream: &Stream, copier: Option<Copier>) -> Steady {
+    pub fn measure(&mut self, stream: &Stream, copier: Copier) -> Steady {
         let (source, target) = (self.brokers.source.bootstrap(), self.brokers.target.bootstrap());
         let topics = self.create_topics(stream);
         let before = ends(target, &topics);
-        let mut running = copier.map(|copier| self.start(copier, &topics));
-        if let Some(running) = &mut running {
-            self.wait_until_copied(running, &topics, &before);
-        }
-        let mut steady = self.run(stream, &topics, copier.zip(running.as_ref()));
+        let mut running = self.start(copier, &topics);
+        self.wait_until_copied(&mut running, &topics, &before);
+        let mut steady = self.run(stream, &topics, copier, &running);
+        self.wait_until_copied(&mut running, &topics, &before);
+        steady.rss_peak_mib = running.rss_peak_bytes() >> 20;
         let own_topics = &topics[..topics.len().min(2)];
-        if let Some((copier, mut running)) = copier.zip(running) {
-            self.wait_until_copied(&mut running, &topics, &before);
-            steady.rss_peak_mib = running.rss_peak_bytes() >> 20;
-            own_topics.iter().for_each(|topic| copier.assert_copied(&contents::hashes(source, topic), target, topic));
-        }
+        own_topics.iter().for_each(|topic| copier.assert_copied(&contents::hashes(source, topic), target, topic));
+        // The copier must end before its topics are deleted.
+        drop(running);
         for admin in [source, target].map(Admin::new) {
             own_topics.iter().for_each(|topic| admin.delete_topic(topic));
         }
@@ -158,29 +155,24 @@ impl<'a> Streams<'a> {
         });
     }
 
-    fn run(&self, stream: &Stream, topics: &[String], copier: Option<(Copier, &Running)>) -> Steady {
-        let (copier, running) = copier.unzip();
+    fn run(&self, stream: &Stream, topics: &[String], copier: Copier, running: &Running) -> Steady {
         let source = self.brokers.source.bootstrap();
-        let consumed = if copier.is_some() { self.brokers.target.bootstrap() } else { source };
-        // The first two measurements also warm up the brokers.
-        let is_cold = self.measured < 2 || matches!(running, Some(Running::MirrorMaker(_)));
+        let target = self.brokers.target.bootstrap();
+        // The first measurement also warms up the brokers.
+        let is_cold = self.measured == 0 || matches!(running, Running::MirrorMaker(_));
         let warm_up = Duration::from_secs(if is_cold { 90 } else { 10 });
         let period = Duration::from_secs(stream.seconds) * self.size / 1_000;
         let begin = Instant::now() + Duration::from_secs(1);
         let traffic = stream.traffic(topics, begin, warm_up + period * self.runs);
         let read_after = |runs| {
             wait::pass((begin + warm_up + period * runs).saturating_duration_since(Instant::now()));
-            Reading {
-                at: Instant::now(),
-                cpu: running.map_or(Duration::ZERO, Running::cpu),
-                usage: self.brokers.usage(),
-            }
+            Reading { at: Instant::now(), cpu: running.cpu(), usage: self.brokers.usage() }
         };
         let (readings, arrivals) = thread::scope(|scope| {
             let readers = traffic.map(|traffic| {
                 let traffic = traffic?;
                 scope.spawn(move || traffic.write(source));
-                Some(scope.spawn(move || traffic.read(consumed)))
+                Some(scope.spawn(move || traffic.read(target)))
             });
             let readings = Vec::from_iter((0..=self.runs).map(read_after));
             (readings, readers.map(|reader| Some(reader?.join().expect("all records arrive"))))
@@ -201,11 +193,6 @@ impl<'a> Streams<'a> {
 }
 
 impl Stream {
-    /// Whether it is also measured without a copier.
-    pub fn has_baseline(&self) -> bool {
-        self.quiet_topics == 0
-    }
-
     /// The records for the busy topic, and those for the quiet ones.
     fn traffic<'a>(&self, topics: &'a [String], begin: Instant, duration: Duration) -> [Option<Traffic<'a>>; 2] {
         let (busy, quiet) = topics.split_at(1);

@@ -15,20 +15,20 @@ type Region = (&'static str, String);
 /// The regions of `docs/benchmarks.md`.
 pub fn benchmarks(setup: &Setup, report: &Report) -> Vec<Region> {
     let source = format!(
-        "All figures and plots are from one run of {setup}.\n\
-         The relay used {}. A figure with a range is the median of three measurements.",
+        "All tables and plots are from one run of {setup}.\n\
+         The relay used {}. A figure with a range is the median of three measurements. \
+         The others are single measurements, unless their table says otherwise.",
         setup.relay_openssl
     );
-    let streams = || report.steady.iter().filter(|steady| steady.copier.is_some());
-    let latencies = markdown(Steady::HEADER, streams().map(Steady::cells));
-    let usages = streams().map(|steady| steady.per_second.cells(&steady.case, steady.copier_name()));
+    let latencies = markdown(Steady::HEADER, report.steady.iter().map(Steady::cells));
+    let usages = report.steady.iter().map(|steady| steady.per_second.cells(&steady.case, steady.copier.name()));
     let usages = markdown(UsageRanges::header("per second"), usages);
     vec![
         ("source", source),
         ("backlogs", backlogs(report)),
         ("copiers", copiers(report, &["plain-64k", "tls-64k", "read-150ms", "write-150ms"])),
         ("streams", format!("{latencies}\n\n{usages}")),
-        ("behind", markdown(behind::HEADER, behind::rows(report))),
+        ("behind", where_behind(report)),
         ("failover", markdown(Report::FAILOVER_HEADER, report.failover_cells())),
         ("lifecycle", lifecycle(&report.lifecycle)),
         ("filters", copiers(report, &["filter-64k", "translate-64k"])),
@@ -76,6 +76,15 @@ fn copiers(report: &Report, cases: &[&str]) -> String {
         ]
     });
     markdown(["case", "copier", "CPU s/GB", "MB/s", "seconds until the first record", "peak MiB"], rows)
+}
+
+fn where_behind(report: &Report) -> String {
+    format!(
+        "MirrorMaker 2 counts as ahead if it is more than {} % better. \
+         The table compares medians, or single measurements where a case has only one.\n\n{}",
+        behind::TIE_PERCENT,
+        markdown(behind::HEADER, behind::rows(report))
+    )
 }
 
 /// Leaves out the steps in which the harness checks the clusters.

@@ -18,8 +18,8 @@ pub struct Options {
     /// Round trip to the source
     #[arg(long, default_value_t = 60, value_name = "MILLISECONDS")]
     pub distance: u64,
-    /// Length of the healthy period, and of the wait after the source's return
-    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
+    /// Length of the healthy period, of the wait after the source's return, and of the plain and the rolling load
+    #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     pub wait: u64,
     /// Replaces the default timeouts of the commands
     #[arg(long, value_name = "SECONDS")]
