@@ -12,6 +12,9 @@ use crate::setup::Setup;
 /// The name of a region, and its content.
 type Region = (&'static str, String);
 
+/// The steps of `lifecycle` that last as long as the harness waits.
+const WAITING_STEPS: [&str; 4] = ["healthy", "source returns", "plain load", "rolling load"];
+
 /// The regions of `docs/benchmarks.md`.
 pub fn benchmarks(setup: &Setup, report: &Report) -> Vec<Region> {
     let source = format!(
@@ -103,7 +106,7 @@ pub fn lifecycle(steps: &[Step]) -> String {
     let rows = steps.iter().filter(|step| !step.name.starts_with("check ")).map(|step| {
         [
             step.name.clone(),
-            format!("{:.1}", step.seconds),
+            seconds(step),
             step.requests.to_string(),
             format!("{:.0}", step.bytes as f64 / 1e6),
             format!("{:.0}", step.link_bytes as f64 / 1e6),
@@ -116,14 +119,23 @@ pub fn lifecycle(steps: &[Step]) -> String {
     markdown(header, rows)
 }
 
+/// The time that Replisome needs. Empty if the harness sets the time.
+fn seconds(step: &Step) -> String {
+    if WAITING_STEPS.contains(&step.name.as_str()) {
+        return String::new();
+    }
+    let sync_seconds = step.figures.as_ref().and_then(|figures| figures["sync_seconds"].as_f64());
+    format!("{:.1}", sync_seconds.unwrap_or(step.seconds))
+}
+
 /// What only some steps measure.
 fn note(figures: &Value) -> String {
     let mut parts = Vec::new();
     if let Some(records) = figures["records"].as_u64() {
         parts.push(format!("{records} records"));
     }
-    if let Some(seconds) = figures["sync_seconds"].as_f64() {
-        parts.push(format!("syncs {seconds:.1} s apart"));
+    if let Some(syncs) = figures["syncs_seen"].as_u64() {
+        parts.push(format!("seconds from one sync to the next; the other columns cover {syncs} syncs"));
     }
     for (key, label, decimals) in
         [("groups_not_current", "most groups not current", 0), ("group_age_seconds_max", "greatest age in s", 1)]
@@ -183,8 +195,17 @@ mod tests {
         let samples = json!({ "records": 7, "groups_not_current": [0, 2, 1], "group_age_seconds_max": [1.5, null] });
         let table = lifecycle(&[example::step("healthy", samples), example::step("check switch", Value::Null)]);
         let note = "7 records; most groups not current: 2; greatest age in s: unknown";
-        let row = format!("| healthy | 9.5 | 453 | 10 | 4 | 2.5 | 1.5 | 110 | {note} |");
+        let row = format!("| healthy |  | 453 | 10 | 4 | 2.5 | 1.5 | 110 | {note} |");
         assert_eq!(Vec::from_iter(table.lines().skip(2)), [row]);
+    }
+
+    #[test]
+    fn a_command_shows_its_own_time_and_the_group_sync_that_of_one_sync() {
+        let sync = example::step("group sync", json!({ "sync_seconds": 2.0, "syncs_seen": 6 }));
+        let table = lifecycle(&[example::step("switch", Value::Null), sync]);
+        assert!(table.contains("| switch | 9.5 |"), "{table}");
+        assert!(table.contains("| group sync | 2.0 |"), "{table}");
+        assert!(table.contains("the other columns cover 6 syncs"), "{table}");
     }
 
     #[test]

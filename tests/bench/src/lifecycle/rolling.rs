@@ -73,7 +73,7 @@ impl Run<'_> {
                 times.push(next_sync()?);
             }
             times.sort_unstable();
-            Ok(json!({ "sync_seconds": times[SYNC_SAMPLES / 2].as_secs_f64() }))
+            Ok(json!({ "sync_seconds": times[SYNC_SAMPLES / 2].as_secs_f64(), "syncs_seen": SYNC_SAMPLES + 1 }))
         });
         is_measured.then(|| times[SYNC_SAMPLES / 2])
     }
