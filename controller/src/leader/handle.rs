@@ -23,7 +23,7 @@ use super::base::task_health::{Health, TaskId, TaskName};
 use super::groups::{self, SyncResult};
 use super::lag::{self, Lags};
 use super::observed::Observations;
-use super::observed::incidents::Subject;
+use super::observed::incidents::{self, Subject};
 use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
@@ -412,7 +412,12 @@ impl LeaderHandle {
 
     /// Ends the report of a topic's lost records, because they are copied again.
     pub fn forget_lost_records(&self, route: &RouteName, topic: &TopicName) {
-        self.observations.incidents.forget_lost(route, topic);
+        self.observations.incidents.forget(incidents::Kind::Lost, route, topic);
+    }
+
+    /// Ends the report of other producers' records, because they were deleted with the target topic.
+    pub fn forget_foreign_records(&self, route: &RouteName, topic: &TopicName) {
+        self.observations.incidents.forget(incidents::Kind::Foreign, route, topic);
     }
 
     /// The current error of each route in claiming the partitions of lost workers.

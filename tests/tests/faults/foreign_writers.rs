@@ -26,7 +26,7 @@ fn a_mirror_warns_of_another_producer_while_it_has_nothing_to_copy(engine: Engin
 }
 
 #[test]
-fn the_status_names_each_route_with_another_producer() {
+fn the_status_names_each_route_with_another_producer_until_its_topic_is_copied_anew() {
     let ((source, target), fleet) = (shared(), Fleet::start(1, 1));
     let names = ["two-writers-a", "two-writers-b"];
     for name in names {
@@ -40,4 +40,16 @@ fn the_status_names_each_route_with_another_producer() {
         let status = fleet.cli(&["status"]).stdout;
         names.iter().all(|name| status.contains(&format!("replisome verify --route {name}")))
     });
+
+    let [repaired, other] = names;
+    Admin::new(target.bootstrap()).delete_topic(repaired);
+    fleet.wait_for_topic(repaired, repaired, "waiting", None);
+    let missing = format!("does not have topic {repaired}");
+    fleet.cli(&["verify", "--route", repaired]).expect(1, &[&missing, "replisome status"]);
+    fleet.ok(&["topic", "resume", "--route", repaired, repaired, "--from-start"]);
+    fleet.wait_until_copying(names.len());
+    fleet.wait_until_caught_up(source.bootstrap(), &names);
+    let status = fleet.cli(&["status"]).stdout;
+    let is_reported = |name: &str| status.contains(&format!("replisome verify --route {name}"));
+    assert_eq!([is_reported(repaired), is_reported(other)], [false, true], "{status}");
 }

@@ -157,7 +157,15 @@ impl<'a> Verifier<'a> {
                 }
                 source => source.map_err(|error| on(&plan.source, error))?,
             };
-            let target = self.target_configs[&first.target.topic].clone().map_err(|error| on(&plan.target, error))?;
+            let target = match self.target_configs[&first.target.topic].clone() {
+                Err(error) if error.kind == ErrorKind::UnknownTopic => {
+                    return Err(Failure::failed(format!(
+                        "cluster {} does not have topic {}; see `replisome status`, or compare other topics with --topic",
+                        plan.target.name, first.target.topic
+                    )));
+                }
+                target => target.map_err(|error| on(&plan.target, error))?,
+            };
             let settings =
                 Rc::new(TopicSettings { is_compacted: is_compacted(&source) || is_compacted(&target), source, target });
             for (partition, is_position_known) in of_topic {

@@ -211,6 +211,16 @@ fn a_recreated_topic_is_one_problem() {
 }
 
 #[test]
+fn a_deleted_target_topic_is_one_problem_that_promises_no_end_by_itself() {
+    let deleted = || stall(None, Reason::Waiting { text: "it was deleted at the target".to_owned() });
+    let missing = || stall(Some(0), Reason::TopicMissing { side: Side::Target });
+    let problems = of_stalls(vec![missing(), deleted()]);
+    assert_eq!(problems, of_stalls(vec![deleted()]));
+    assert!(!problems[0].remedy.contains("by itself"), "{}", problems[0].remedy);
+    assert_eq!(of_stalls(vec![missing()]).len(), 1, "only a worker has noticed it");
+}
+
+#[test]
 fn three_lost_workers_and_their_waiting_partitions_are_one_problem() {
     let lost = ["w1", "w2", "w3"].map(|id| worker(id, "lost"));
     let problems = of_pools(&fleet(), &[(PoolName::default(), 6)].into(), &lost);

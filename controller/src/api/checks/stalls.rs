@@ -29,7 +29,7 @@ type StallKey = (bool, &'static str, Option<StopCause>, bool);
 
 /// Topics and partitions that are not copied.
 pub fn of_stalls(mut stalls: Vec<Stall>) -> Vec<Condition> {
-    drop_partitions_of_recreated_topics(&mut stalls);
+    drop_partitions_of_lost_topics(&mut stalls);
     let mut alike = BTreeMap::<StallKey, Vec<Stall>>::new();
     for stall in stalls {
         let key = (stall.reason.heals(), stall.reason.kind(), stall.reason.stop_cause(), stall.partition.is_none());
@@ -135,18 +135,27 @@ fn remedy(stall: &Stall, alike: &[Stall]) -> String {
             "wait if its producer still runs; otherwise abort it on the source cluster of route {route}: `kafka-transactions \
              --bootstrap-server SOURCE abort --topic {topic}{partition} --start-offset {from}`"
         ),
+        // Its text can name a decision that only an operator can make.
+        Reason::Waiting { .. } => "correct the cause as described above; copying then continues".to_owned(),
         _ => "correct the cause; copying then continues by itself".to_owned(),
     }
 }
 
-/// The leader reports a re-created topic, and workers report each of its partitions. The topic's remedy covers both.
-fn drop_partitions_of_recreated_topics(stalls: &mut Vec<Stall>) {
-    let recreated_topic = |stall: &Stall| {
-        matches!(stall.reason, Reason::TopicRecreated { .. }).then(|| (stall.route.clone(), stall.topic.clone()))
+/// The leader reports a topic that was re-created, or deleted at the target, and workers report each of its partitions. The
+/// topic's remedy covers both.
+fn drop_partitions_of_lost_topics(stalls: &mut Vec<Stall>) {
+    let key = |stall: &Stall| (stall.route.clone(), stall.topic.clone());
+    let of_topics = stalls.iter().filter(|stall| stall.partition.is_none());
+    let of_topics = BTreeMap::from_iter(of_topics.map(|stall| (key(stall), stall.reason.clone())));
+    let is_covered = |stall: &Stall| {
+        matches!(
+            (&stall.reason, of_topics.get(&key(stall))),
+            (Reason::TopicRecreated { .. }, Some(Reason::TopicRecreated { .. }))
+                | (
+                    Reason::TopicMissing { side: Side::Target },
+                    Some(Reason::Waiting { .. } | Reason::TopicMissing { side: Side::Target })
+                )
+        )
     };
-    let topics: BTreeSet<_> =
-        stalls.iter().filter(|stall| stall.partition.is_none()).filter_map(recreated_topic).collect();
-    stalls.retain(|stall| {
-        stall.partition.is_none() || recreated_topic(stall).is_none_or(|topic| !topics.contains(&topic))
-    });
+    stalls.retain(|stall| stall.partition.is_none() || !is_covered(stall));
 }

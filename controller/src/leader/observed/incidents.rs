@@ -100,8 +100,8 @@ impl Incidents {
         self.sums().topics.get(&(Kind::Foreign, route.clone(), topic.clone())).map(|incident| incident.at_ms)
     }
 
-    pub fn forget_lost(&self, route: &RouteName, topic: &TopicName) {
-        self.sums().topics.remove(&(Kind::Lost, route.clone(), topic.clone()));
+    pub fn forget(&self, kind: Kind, route: &RouteName, topic: &TopicName) {
+        self.sums().topics.remove(&(kind, route.clone(), topic.clone()));
     }
 
     fn sums(&self) -> MutexGuard<'_, Sums> {

@@ -183,8 +183,7 @@ fn unmanaged(observation: &Observation<'_>) -> Reason {
 
 fn deleted(observation: &Observation<'_>, id: TopicId) -> Reason {
     let text = format!(
-        "topic {} (id {id}) was deleted at the target, with the copied records; --continue creates it again and continues from the \
-         committed offsets; in a fleet, {}",
+        "topic {} (id {id}) was deleted at the target, with the copied records; in a fleet, {}; for a mirror, add --continue",
         observation.target_name,
         choices(observation.place.0, observation.place.1)
     );

@@ -6,7 +6,6 @@ use std::time::Duration;
 use common::assignment::Phase;
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicName, TopicPartition};
-use common::plural::listed;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::Error;
@@ -28,8 +27,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns a note on the target topics that are not empty.
-pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -> Result<Option<String>, ApiError> {
+/// Returns the target topics that are not empty.
+pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -> Result<Vec<TopicName>, ApiError> {
     let handle = api.leading().await?.handle;
     for topic in selection.topics.keys() {
         rolling_limits::check_from_start(&handle.state(), route, topic)?;
@@ -50,9 +49,15 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
             let known = topic.facts.map(|facts| facts.target_topic_id).or(originals.get(name).copied());
             let has_records = |id| known.map_or(settings.way_back_of.is_none(), |known| !known.contradicts(id));
             let found = described[&topic.target].clone()?;
-            if topic.waiting.is_none() || found.as_ref().is_some_and(|found| has_records(found.id)) {
+            if found.as_ref().is_some_and(|found| has_records(found.id)) {
                 return Ok(Err(format!(
                     "topic {name} does not wait for a lost target topic, and its records would arrive twice"
+                )));
+            }
+            if topic.waiting.is_none() {
+                return Ok(Err(format!(
+                    "topic {name} does not wait for a lost target topic; if that was just deleted, repeat the command when \
+                     `replisome topic list` shows the topic as waiting"
                 )));
             }
             if found.is_some() && written.contains(name) {
@@ -81,12 +86,7 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
         Ok(Ok(not_empty))
     };
     match api.probes.send_to_both(clusters, TIMEOUT, request).await {
-        Ok(Ok(not_empty)) => Ok((!not_empty.is_empty()).then(|| {
-            format!(
-                "these target topics keep the records that they have, so some can arrive twice: {}",
-                listed(not_empty)
-            )
-        })),
+        Ok(Ok(not_empty)) => Ok(not_empty),
         Ok(Err(why)) => Err(ApiError::Conflict(format!("--from-start: {why}"))),
         Err(error) => Err(ApiError::Conflict(format!("--from-start: {error}"))),
     }

@@ -82,9 +82,21 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
         Decision::None | Decision::Continue => of_topics,
         Decision::FromStart => {
             let topics = BTreeSet::from_iter(selection.topics.keys().cloned());
-            notes.extend(from_start::rewind(api, &route, selection).await?);
+            let targets = Vec::from_iter(selection.topics.values().map(|topic| topic.target.clone()));
+            let not_empty = from_start::rewind(api, &route, selection).await?;
+            if !not_empty.is_empty() {
+                notes.push(format!(
+                    "these target topics keep the records that they have, so some can arrive twice: {}",
+                    listed(&not_empty)
+                ));
+            }
             let leading = api.leading().await?;
-            topics.iter().for_each(|topic| leading.handle.forget_lost_records(&route, topic));
+            for (topic, target) in topics.iter().zip(&targets) {
+                leading.handle.forget_lost_records(&route, topic);
+                if !not_empty.contains(target) {
+                    leading.handle.forget_foreign_records(&route, topic);
+                }
+            }
             let cleared = Condition::cleared(Code::CopiesDeleted).on_topics(&topics);
             remember(leading.checked.lock().entry(route.clone()).or_default(), vec![cleared]);
             let has_format = leading.handle.state().keeps_target_state();
