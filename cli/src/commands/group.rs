@@ -210,8 +210,8 @@ async fn groups(fleet: &Fleet, route: String, group: String) -> Result<(Vec<Grou
 async fn list(fleet: Fleet, route: Option<RouteName>) -> Result<(), Failure> {
     let (rows, unread) = groups(&fleet, route.map(String::from).unwrap_or_default(), String::new()).await?;
     if unread.is_empty() {
-        let empty = "no groups (those of rolling topics are listed under the forward route); select some with: \
-                     `replisome route update ROUTE --groups REGEX`";
+        let empty = "no group with offsets in a route's topics matches its --groups (those of rolling topics are listed \
+                     under the forward route); to change the patterns: `replisome route update ROUTE --groups REGEX`";
         return print::list(fleet.format, &rows, empty);
     }
     print::list(fleet.format, &rows, "no groups are known")?;

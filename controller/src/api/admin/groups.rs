@@ -48,13 +48,20 @@ pub async fn list(api: &Api, request: v1::ListGroupsRequest) -> Result<v1::ListG
         let groups = list.sync.groups.iter().filter(|group| request.group.is_empty() || group.name == request.group);
         let groups = groups.filter(|group| list.has(group) && page.takes_next());
         reply.groups.extend(groups.map(|group| list.row(group)));
-        let SyncResult { started_at, list_error, failure, .. } = list.sync;
+        let SyncResult { started_at, list_error, awaits_topics, failure, .. } = list.sync;
         if wanted.is_some() {
             reply.age_ms = reply.age_ms.max(started_at.map(|started_at| started_at.elapsed().as_millis() as u64));
         }
-        reply.is_starting |= started_at.is_none() && failure.is_none();
-        let not_yet = || started_at.is_none().then(|| "the leader has not read them yet".to_owned());
-        let why = failure.as_ref().or(list_error.as_ref()).map(ToString::to_string).or_else(not_yet);
+        let not_yet = match started_at {
+            None => Some("the leader has not read them yet"),
+            // A switch has its own check of the topics.
+            Some(_) if *awaits_topics && !request.for_switch => Some(
+                "the leader must first inspect its topics in both clusters; their committed offsets are not affected",
+            ),
+            Some(_) => None,
+        };
+        reply.is_starting |= not_yet.is_some() && failure.is_none();
+        let why = failure.as_ref().or(list_error.as_ref()).map(ToString::to_string).or(not_yet.map(str::to_owned));
         reply.unread.extend(why.map(|why| (list.route.to_string(), why)));
     }
     Ok(v1::ListGroupsReply { total: page.total, ..reply })

@@ -107,7 +107,11 @@ impl<'a> Homes<'a> {
             return repair;
         }
         let command = self.move_away(group).with("--offsets-from", group.has_conflict.then_some(standby));
-        format!("if it belongs at {standby} now: {command}; {repair}")
+        let choices = format!("if it belongs at {standby} now: {command}; {repair}");
+        if group.has_members_at(group.home.other()) {
+            return format!("if its members there have died, wait until their sessions time out; {choices}");
+        }
+        choices
     }
 
     pub fn remedy_if_held(&self, group: &GroupStatus) -> String {

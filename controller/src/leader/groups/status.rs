@@ -32,6 +32,8 @@ pub struct SyncResult {
     pub current_at: Arc<BTreeMap<String, Instant>>,
     /// The ListGroups error of that sync. If it is set, new groups may be missing.
     pub list_error: Option<Error>,
+    /// Whether the leader had inspected none of the route's topics yet, so that the sync could find no group.
+    pub awaits_topics: bool,
     /// About the groups that stay before records of a deleted topic. The source may no longer have them.
     pub unmoved: Option<Condition>,
     /// Why the syncs since then have failed.

@@ -141,6 +141,7 @@ impl Syncer {
             groups: groups.into(),
             unlisted: unlisted.into(),
             list_error: list_error.cloned(),
+            awaits_topics: view.is_starting && view.topics.is_empty(),
             unmoved: self.recreated.check_unmoved(view, target)?,
             ..SyncResult::default()
         };

@@ -49,6 +49,7 @@ fn a_failback_stops_for_a_group_that_would_read_recovered_records() {
     member.stop();
     let stranded = sites.write(West, topic, 25);
     sites.ok("route switch r --now");
+    sites.expect("group list", 1, &["the groups of route r-back are not known", "must first inspect its topics"]);
     assert_eq!(sites.consume(East, replaying, topic, ALL).len(), 80);
     let new = sites.write(East, topic, 10);
     assert_eq!(sites.consume(East, running, topic, ALL), new);
