@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use common::command;
 use common::file::{SETTINGS_MIB_MAX, read_from};
 use common::plural::counted_with;
 use common::route_options::Delivery;
@@ -32,7 +33,7 @@ use crate::input::start;
 use crate::output;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Format};
-use plan::{keep_rolling_switches, plan};
+use plan::{ignored_takeovers, keep_rolling_switches, plan};
 
 pub use file::{FleetFile, Properties, RouteFile, TopicFile};
 pub use plan::Change;
@@ -117,6 +118,17 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
     }
     let (steps, left) =
         plan(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;
+    for name in ignored_takeovers(&steps, &wanted) {
+        let remedy = if dry_run {
+            format!("to prevent that, first remove it: {}", command!("replisome route remove {}", name))
+        } else {
+            format!("to stop that: {}", command!("replisome route pause {}", name))
+        };
+        output::note(format!(
+            "note: route {name} exists, so it continues at its own offsets, and not at those of take-over-group; if \
+             MirrorMaker has run during its pause, records arrive twice; {remedy}"
+        ));
+    }
     let changes: Vec<String> = steps.iter().map(Change::to_string).collect();
     let details: Vec<Vec<String>> = steps.iter().map(|step| step.details(&current)).collect();
     for (number, step) in steps.into_iter().enumerate() {

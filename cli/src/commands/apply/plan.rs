@@ -182,6 +182,15 @@ pub fn keep_rolling_switches(fleet: &FleetFile, wanted: &mut FleetFile) -> Vec<S
     kept
 }
 
+/// The routes that the steps resume, although the file names a consumer group whose offsets they are to continue.
+pub fn ignored_takeovers<'a>(steps: &'a [Change], wanted: &FleetFile) -> Vec<&'a String> {
+    let resumed = steps.iter().filter_map(|step| match step {
+        Change::ResumeRoute(name) => Some(name),
+        _ => None,
+    });
+    resumed.filter(|name| !wanted.routes[*name].take_over_group.is_empty()).collect()
+}
+
 fn update_cluster(name: &str, known: &Properties, wanted: &Properties) -> Option<Change> {
     let is_new = |(key, value): &(&String, &String)| known.0.get(*key) != Some(value);
     let set: BTreeMap<String, String> =
@@ -301,6 +310,20 @@ mod tests {
             let mut wanted = file(&text);
             assert_eq!(keep_rolling_switches(&fleet, &mut wanted), ["back"]);
             assert_eq!(plan(&fleet, &wanted, true), Ok((Vec::new(), Vec::new())));
+        }
+    }
+
+    #[test]
+    fn a_takeover_is_reported_as_ignored_only_for_a_route_that_is_resumed() {
+        let route = "[routes.r]\nsource = 'west'\ntarget = 'east'\n";
+        let clusters = "[clusters.west]\n'bootstrap.servers' = 'w:1'\n[clusters.east]\n'bootstrap.servers' = 'e:1'\n";
+        let takeover = "take-over-group = 'mm2.r'";
+        for (in_fleet, in_file, expected) in
+            [("paused = true", takeover, 1), ("paused = true", "", 0), ("", takeover, 0)]
+        {
+            let wanted = file(&format!("{clusters}{route}{in_file}"));
+            let (steps, _) = plan(&file(&format!("{clusters}{route}{in_fleet}")), &wanted, false).unwrap();
+            assert_eq!(ignored_takeovers(&steps, &wanted).len(), expected, "{in_fleet}, {in_file}");
         }
     }
 
