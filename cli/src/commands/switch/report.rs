@@ -63,7 +63,9 @@ pub fn print(format: Format, args: &SwitchArgs, reports: Vec<Report>) -> Result<
         );
         return Err(Failure { label: "would wait", ..Failure::new(failure.exit, text) });
     }
-    Err(failure.with_lines(["more than traffic is in the way".to_owned()]))
+    Err(failure.with_lines([
+        "more than traffic is in the way, so stopping the applications is not enough; nothing was changed".to_owned(),
+    ]))
 }
 
 fn combined_failure(args: &SwitchArgs, reports: &[Report]) -> Option<Failure> {
