@@ -151,7 +151,7 @@ release() {
   start_in_background "$target/release-check/dist.log" env -u REPLISOME_CHECK_INVARIANTS chrt --idle 0 tools/dist.sh
   long_on_shared_cores
   build_section "finish the packages" finish_background 60m
-  # The packages must run with their defaults. Each commit changes their version.
+  # The packages must run with their defaults. They contain the documents, too.
   section_reading . "test the packages" within 15m env -u REPLISOME_CHECK_INVARIANTS tools/dist-test.sh
 }
 
