@@ -17,12 +17,14 @@ const GROUP_EVERY: usize = 4;
 const THREADS_MAX: usize = 100;
 /// How long the idle fleet is measured. It includes the slower cycles, such as the comparison of topic settings.
 const IDLE: Duration = Duration::from_secs(30);
-/// 0.05 cores.
-const CPU_MAX: Duration = IDLE.checked_div(20).expect("not zero");
+/// Tokio ends an idle thread after 10 s. Until then, those from the start of the routes still count.
+const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(12);
+/// It finds a loop that does not wait, on any machine and in any build. The benchmarks measure CPU time.
+const CORES_MAX: f64 = 0.5;
 const DEADLINE: Duration = Duration::from_secs(240);
 
-with_both_engines!(two_hundred_idle_routes_need_few_threads_and_little_cpu_timed);
-fn two_hundred_idle_routes_need_few_threads_and_little_cpu_timed(engine: Engine) {
+with_both_engines!(two_hundred_idle_routes_share_threads_and_keep_no_core_busy);
+fn two_hundred_idle_routes_share_threads_and_keep_no_core_busy(engine: Engine) {
     let (source, target) = KafkaCluster::start_pair(engine.prefixed("idle"), Options::default());
     let topics = topics_with_one_record(&source, "idle", ROUTES);
     let mut fleet = fleet_of(&[("west", &source), ("east", &target)]);
@@ -43,6 +45,7 @@ fn two_hundred_idle_routes_need_few_threads_and_little_cpu_timed(engine: Engine)
         rows.as_array().expect("a list").iter().filter(|group| group["state"] == "synced").count() == groups
     });
 
+    wait::pass(THREAD_KEEP_ALIVE);
     let mut nodes = [&mut fleet.controllers[0], &mut fleet.workers[0]];
     let before = nodes.each_mut().map(|node| node.process().cpu());
     let mut threads = [0; 2];
@@ -57,13 +60,13 @@ fn two_hundred_idle_routes_need_few_threads_and_little_cpu_timed(engine: Engine)
         let (name, cpu) = (format!("{engine}: {}", node.name()), node.process().cpu() - before);
         let (cores, sockets, rss_mib) = (cpu.div_duration_f64(IDLE), sockets(node), status_number(node, "VmRSS") >> 10);
         eprintln!("{name}: {ROUTES} routes: {threads} threads, {cores:.3} cores, {sockets} sockets, {rss_mib} MiB");
-        costs.push((name, threads, cpu));
+        costs.push((name, threads, cores));
     }
     assert_eq!(term(&fleet), term_before);
     assert!(!fleet.controllers[0].output().contains("no longer leads"), "{}", fleet.controllers[0].tail());
-    for (name, threads, cpu) in costs {
+    for (name, threads, cores) in costs {
         assert!(threads <= THREADS_MAX, "{name} has {threads} threads");
-        time_limit::check(&format!("{name}: CPU in {IDLE:?}"), cpu, CPU_MAX);
+        assert!(cores <= CORES_MAX, "{name} uses {cores:.3} cores");
     }
 }
 
