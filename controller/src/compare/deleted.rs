@@ -148,6 +148,15 @@ impl Counter<'_> {
         }
     }
 
+    /// Reads the originals of the deleted copies, if `count` has counted them by their offsets alone. `None` if they exceed
+    /// the limit.
+    pub async fn max_timestamp_ms(&self, deleted: &Deleted) -> Result<Option<i64>, Error> {
+        if deleted.max_timestamp_ms.is_some() || deleted.is_estimate {
+            return Ok(deleted.max_timestamp_ms);
+        }
+        Ok(self.count_within(deleted.last_offsets()).await?.max_timestamp_ms)
+    }
+
     async fn count_within(&self, offsets: Range<i64>) -> Result<Deleted, Error> {
         let until = offsets.end;
         let mut records = 0;
@@ -325,6 +334,11 @@ impl Counter<'_> {
 }
 
 impl Deleted {
+    /// The source offsets that they have if there is no gap between them.
+    pub fn last_offsets(&self) -> Range<i64> {
+        self.until.saturating_sub_unsigned(self.records)..self.until
+    }
+
     fn add(&mut self, record: &RawRecord<'_>) {
         self.records += 1;
         self.until = record.offset + 1;

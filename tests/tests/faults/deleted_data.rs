@@ -3,10 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::millis_ago;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{contents, wait};
@@ -115,6 +117,27 @@ fn records_that_only_the_target_has_deleted_are_counted_and_stop_a_switch() {
     let tried = fleet.ok(&["route", "switch", expired, "--accept", "lost-records", "--dry-run"]);
     assert!(tried.stdout.contains("100 records that the source still has, because its retention"), "{tried}");
     eprintln!("{refused}\n{tried}");
+}
+
+#[test]
+fn retention_explains_deleted_copies_although_a_younger_record_precedes_the_start_of_the_route() {
+    let (west, east) = shared();
+    let topic = "trimmed-unordered";
+    let producer = Producer::new(west.bootstrap());
+    // The young record keeps the only segment of the source from expiring.
+    Admin::new(west.bootstrap()).create_topic(topic, 1, &[("retention.ms", "3600000")]);
+    producer.send_all(topic, &values(0..1, "young"));
+    let fleet = Fleet::start(1, 1);
+    add_route(&fleet, topic, &["--start", "latest"]);
+    fleet.ok(&["route", "wait", topic]);
+    let timestamp = Some(millis_ago(Duration::from_secs(7_200)));
+    let old = Vec::from_iter(values(1..5, "old").into_iter().map(|record| NewRecord { timestamp, ..record }));
+    producer.send_all(topic, &old);
+    fleet.ok(&["route", "wait", topic]);
+    let target = Admin::new(east.bootstrap());
+    wait::until_true("retention has deleted the copies", TIMEOUT, || target.offsets(topic, 0, false).0 == 4);
+    let tried = fleet.ok(&["route", "switch", topic, "--dry-run"]);
+    assert!(tried.stdout.contains("4 records that the source still has, beyond the retention of both"), "{tried}");
 }
 
 #[test]

@@ -336,9 +336,15 @@ async fn count(
     if deleted.records == 0 {
         return Ok(None);
     }
+    // The search by time stops at a young record before the route's start, and then says nothing about the copied ones.
+    let max_timestamp_ms = if described.retained_from < deleted.last_offsets().start {
+        counter.max_timestamp_ms(&deleted).await?
+    } else {
+        deleted.max_timestamp_ms
+    };
     // A search by time also finds transaction markers, which can be younger than their records.
     let have_expired = described.retained_from >= deleted.until
-        || deleted.max_timestamp_ms.is_some_and(|timestamp| timestamp < retention.expired_before_ms());
+        || max_timestamp_ms.is_some_and(|timestamp| timestamp < retention.expired_before_ms());
     let is_shorter = if have_expired {
         retention.ms < described.source.ms
     } else if retention.bytes < i64::MAX && estimate_bytes(&target).await? >= retention.bytes / 2 {
