@@ -68,6 +68,11 @@ const MEANINGS: &[Meaning] = &[
         .may(&[Interleaved(Group), Interleaved(Mover)]),
     failed("groups-held", has_early_producer).may(&[Interleaved(Group)]),
     failed("other-producer", has_early_producer).may_at_source(&[Lost]),
+    // The offset stays before the stranded records of a rolling switch, which the consumer may have read before the failover.
+    says("inexact", "other producers have written", |choices, report| {
+        choices.has(Rolling) && choices.has(Failback) && report.route == Route::MAIN.reverse()
+    })
+    .may(&[Interleaved(External), Repeated(External)]),
     says("inexact", "other producers have written", |choices, _| choices.has_any(TWO_WRITERS))
         .may(&[Interleaved(External)]),
     // Options.
