@@ -46,7 +46,8 @@ fn a_standby_finds_deleted_copies_by_itself_and_each_view_shows_them() {
     assert_eq!(with_code(&fleet.json(&["route", "plan", harmed])).expect("a row")["topic"], harmed);
     let tried = fleet.cli(&["route", "switch", harmed, "--dry-run", "-o", "json"]);
     assert_eq!(with_code(&tried.json()["checks"]).expect("a check")["result"], "stop");
-    assert!(tried.stderr.contains("more than traffic is in the way"), "{tried}");
+    let last_line = "more than traffic is in the way, so stopping the applications is not enough; nothing was changed";
+    assert!(tried.stderr.trim_end().ends_with(last_line), "{tried}");
     let series = format!(r#"replisome_condition{{code="{CODE}",route="{harmed}""#);
     wait::until_true("the metric has the code", TIMEOUT, || {
         fleet.controllers[0].probe().get("/metrics").is_some_and(|(_, text)| text.contains(&series))

@@ -19,7 +19,7 @@ const THREADS_MAX: usize = 100;
 const IDLE: Duration = Duration::from_secs(30);
 /// Tokio ends an idle thread after 10 s. Until then, those from the start of the routes still count.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(12);
-/// It finds a loop that does not wait, on any machine and in any build. The benchmarks measure CPU time.
+/// It finds a loop that does not wait, on any machine and in any build. It does not find a smaller increase.
 const CORES_MAX: f64 = 0.5;
 const DEADLINE: Duration = Duration::from_secs(240);
 
