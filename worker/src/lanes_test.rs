@@ -24,6 +24,7 @@ with_both_engines!(
     a_release_commits_records_acknowledged_after_the_last_request,
     an_out_of_range_claim_keeps_the_committed_offset,
     an_offset_that_an_operator_sets_for_a_deleted_range_is_kept,
+    a_rewind_for_a_lost_target_topic_is_kept_without_topic_ids,
     an_unresponsive_target_is_reported,
     a_long_commit_interval_does_not_delay_detection,
     a_held_back_partition_resumes_when_the_target_accepts_records,
@@ -304,6 +305,29 @@ fn an_offset_that_an_operator_sets_for_a_deleted_range_is_kept<L: Tested>() {
     world.stop_all(1, Duration::from_secs(1));
     world.await_release();
     assert_eq!(world.committed_offset(0), Some(90));
+}
+
+fn a_rewind_for_a_lost_target_topic_is_kept_without_topic_ids<L: Tested>() {
+    // The new topic can appear long before the release, or just before its last commit.
+    for until_release in [MINUTE, Duration::ZERO] {
+        let mut world = WorldOf::<L>::new(1);
+        world.target_has_topic_ids = false;
+        fill(&world, 0, 0..10);
+        world.start(1);
+        world.run_until("it is copied", |world| world.is_copied(0));
+        world.target.delete_topic("t");
+        world.run_until("it is held", |world| world.held(0) == Some(Reason::TopicMissing { side: Side::Target }));
+        let start = GroupOffset { next_offset: NextOffset(0), leader_epoch: None, metadata: String::new() };
+        world.source.set_group_offset(GROUP, "t", 0, start);
+        world.target.create_topic("t", 1);
+        world.run_for(until_release);
+        world.stop_all(1, Duration::from_secs(1));
+        world.await_release();
+        assert_eq!(world.committed_offset(0), Some(0), "released after {until_release:?}");
+        world.start(1);
+        world.run_until("it is copied again", |world| world.is_copied(0));
+        assert_eq!(world.target.records("t", 0).len(), 10);
+    }
 }
 
 fn an_unresponsive_target_is_reported<L: Tested>() {

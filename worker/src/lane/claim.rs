@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use common::assignment::{Phase, Progress};
 use common::config::Engine;
+use common::ids::TopicId;
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
@@ -398,6 +399,8 @@ impl Claim {
             State::Held(hold) => (RequestKind::Check { acked_offset, commits: true }, hold.needs_fresh_limits()),
             state => (RequestKind::Check { acked_offset, commits }, matches!(state, State::Checking(_))),
         };
+        let may_be_rewound =
+            matches!(self.state, State::Held(_)) && self.assignment.grant.target_topic_id == TopicId::NONE;
         self.has_open_request = true;
         // While commits omit the offset syncs, a later check must still commit them.
         self.needs_check = self.history.omit_syncs_until.is_some_and(|until| now.instant < until);
@@ -411,6 +414,7 @@ impl Claim {
             refresh,
             is_stalled: self.report.is_stalled(copy_state, now),
             is_denied: matches!(self.state, State::Held(Hold { reason: Reason::Denied { .. }, .. })),
+            may_be_rewound,
             history: self.history,
         })
     }

@@ -221,11 +221,16 @@ impl Committer {
 
 /// Applies the rules to the committed offset. Sets what to commit, or the outcome.
 fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> {
-    let Request { assignment, kind, offset_syncs, rules: record_rules, history, .. } = &mut job.request;
+    let Request { assignment, kind, offset_syncs, rules: record_rules, may_be_rewound, history, .. } = &mut job.request;
     let Assignment { route, grant } = &**assignment;
     let committed = job.committed.as_ref();
     let (position, commits) = match *kind {
-        RequestKind::Check { acked_offset, commits } => (acked_offset, commits),
+        RequestKind::Check { acked_offset, commits } => {
+            if *may_be_rewound {
+                rules::check_not_reset(committed)?;
+            }
+            (acked_offset, commits)
+        }
         RequestKind::Watch { acked_offset } => {
             let position = rules::position_awaiting_operator(&job.identity, committed, acked_offset);
             if position.next_offset != acked_offset.next_offset {

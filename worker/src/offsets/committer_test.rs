@@ -66,6 +66,7 @@ impl Rig {
             refresh: false,
             is_stalled: false,
             is_denied: false,
+            may_be_rewound: false,
             history: History::default(),
         }
     }

@@ -52,6 +52,9 @@ pub struct Request {
     pub is_stalled: bool,
     /// Whether the partition is held for a missing permission. The committer then checks whether it was granted.
     pub is_denied: bool,
+    /// Whether the partition is held, and its target has no topic ids. The target topic may then have been replaced
+    /// unnoticed, and an offset that an operator has set for the new one must stay.
+    pub may_be_rewound: bool,
     pub history: History,
 }
 

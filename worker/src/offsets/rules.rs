@@ -103,6 +103,18 @@ pub(super) fn position_awaiting_operator(
     }
 }
 
+/// Fails if an operator has set the committed offset, as `topic resume --from-start` does. Only a new claim can continue
+/// from there.
+pub(super) fn check_not_reset(committed: Option<&CommittedOffset>) -> Result<(), Reason> {
+    match committed {
+        Some(CommittedOffset { position, committed_by: CommittedBy::OtherTool, .. }) => {
+            let text = format!("it was set to {} while the partition was held", position.next_offset);
+            Err(Reason::ForeignOffset { text })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Fails if a newer owner has committed the offset. Owners are ordered by route incarnation (the version of the route's
 /// configuration), then by the epoch of their assignment, and then by worker session.
 fn check_not_superseded(own: &Identity, committed: &CommittedOffset) -> Result<(), Reason> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::assignment::Phase;
 use common::identity::CommittedOffset;
-use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicName, TopicPartition};
+use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicId, TopicName, TopicPartition};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::Error;
@@ -60,7 +60,9 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
                      `replisome topic list` shows the topic as waiting"
                 )));
             }
-            if found.is_some() && written.contains(name) {
+            // Without topic ids, a worker that has not noticed the loss would continue with a later topic.
+            let may_reach_new_topic = found.is_some() || known == Some(TopicId::NONE);
+            if may_reach_new_topic && written.contains(name) {
                 return Ok(Err(format!(
                     "a worker may still copy topic {name} to its new target topic; repeat the command"
                 )));
