@@ -52,10 +52,10 @@ impl IdenticalOffsets {
 
     /// Prepares a comparison if the offset syncs have a range that is not compared yet. `is_known_copy` is true if this
     /// route is known to have written those records.
-    pub(super) fn begin_comparison(&mut self, offset_syncs: &OffsetSyncs, is_compacted: bool, is_known_copy: bool) {
+    pub(super) fn begin_comparison(&mut self, offset_syncs: &OffsetSyncs, limits: &Limits, is_known_copy: bool) {
         let is_known_copy = is_known_copy || offset_syncs.newest().source > offset_syncs.first().source;
         let offsets = offset_syncs.uncompared();
-        self.prefix = offsets.map(|offsets| Box::new(PrefixComparison::new(offsets, is_compacted, is_known_copy)));
+        self.prefix = offsets.map(|offsets| Box::new(PrefixComparison::new(offsets, limits, is_known_copy)));
     }
 
     /// Notes that the target's first record is at a higher offset than expected.

@@ -404,6 +404,61 @@ fn a_compacted_target_is_continued_unless_it_lacks_a_key() {
 }
 
 #[test]
+fn a_compacted_source_continues_a_target_that_is_not_compacted_with_a_crash_at_any_step() {
+    for steps in 0..120 {
+        let mut world = world(0);
+        world.source.set_config("t", "cleanup.policy", "compact");
+        fill(&world, 0, 0..120);
+        fill_target(&world, 0..100);
+        for offset in [3, 60, 99] {
+            world.source.compact_away("t", 0, offset);
+        }
+        world.start(1);
+        for _ in 0..steps {
+            world.step();
+        }
+        world.start(1);
+        assert_eq!((finish(&mut world), displaced(&world)), (None, vec![]), "after {steps} steps");
+        assert_eq!(world.target.records("t", 0).len(), 120, "after {steps} steps");
+    }
+}
+
+#[test]
+fn a_gap_in_the_source_is_a_difference_if_neither_topic_is_compacted() {
+    let mut world = world(0);
+    fill(&world, 0, 0..3);
+    world.source.append_control("t", 0);
+    fill(&world, 0, 4..120);
+    fill_target(&world, 0..100);
+    world.start(1);
+    assert_eq!(finish(&mut world), Some(3));
+}
+
+#[test]
+fn a_target_that_is_not_compacted_may_lack_only_replaced_values_of_a_compacted_source() {
+    for (key, is_tombstone, diverged_from) in [("key", false, None), ("other", false, Some(3)), ("key", true, Some(3))]
+    {
+        let mut world = world(0);
+        world.source.set_config("t", "cleanup.policy", "compact");
+        fill(&world, 0, 0..3);
+        let first = world.source.records("t", 0).remove(0);
+        let mut missing = first.as_record();
+        missing.key = Some(key.as_bytes());
+        if is_tombstone {
+            missing.value = None;
+        }
+        world.source.append("t", 0, &missing);
+        fill(&world, 0, 4..120);
+        fill_target(&world, 0..3);
+        world.target.append_control("t", 0);
+        fill_target(&world, 4..100);
+        world.start(1);
+        assert_eq!(finish(&mut world), diverged_from, "{key} {is_tombstone}");
+        assert_eq!(world.target.end("t", 0).0 == 120, diverged_from.is_none());
+    }
+}
+
+#[test]
 fn a_chain_follows_deleted_fillers_but_not_deleted_records() {
     for offsets in [Offsets::Identical, Offsets::Translated] {
         for (restarts, start) in [(false, 700), (true, 700), (false, 705), (true, 705)] {

@@ -8,6 +8,9 @@
 //! The comparison fetches a window of the target, and then the same offsets of the source. A record that only one
 //! cluster has must be explained by retention, compaction or an aborted transaction. If there is such a record, at
 //! least one other record must be equal.
+//!
+//! The `cleanup.policy` of either topic explains a gap in both: a copy of a compacted topic has the gaps that this had
+//! at the time, also if the copy is not compacted itself.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -17,15 +20,17 @@ use kafka::batch::{Batch, Damaged, RawRecord, Transactions};
 use kafka::client::batches::{FetchPosition, Fetched};
 
 use super::digest::hash;
+use crate::offsets::limits::Limits;
 
 /// The most records in a window. Their hashes take 256 KiB.
 const WINDOW_RECORDS_MAX: usize = 8_192;
-/// The size of the sample of keys that must appear later in a compacted target.
+/// The size of the sample of keys that must appear later in the target.
 const MISSING_KEYS_MAX: usize = 4_096;
 
 #[derive(Debug)]
 pub(super) struct PrefixComparison {
-    is_compacted: bool,
+    is_source_compacted: bool,
+    is_target_compacted: bool,
     /// The offsets that are not compared yet.
     remaining_offsets: Range<i64>,
     /// The records of the target from the start of `remaining_offsets` to `window_end`.
@@ -73,9 +78,10 @@ impl From<Damaged> for Mismatch {
 
 impl PrefixComparison {
     /// `is_known_copy` is true if the target is known to have copies of this source.
-    pub(super) fn new(offsets: Range<i64>, is_compacted: bool, is_known_copy: bool) -> Self {
+    pub(super) fn new(offsets: Range<i64>, limits: &Limits, is_known_copy: bool) -> Self {
         Self {
-            is_compacted,
+            is_source_compacted: limits.source_compacted,
+            is_target_compacted: limits.compacted,
             window: VecDeque::new(),
             window_end: offsets.start,
             missing_keys: BTreeSet::new(),
@@ -193,27 +199,37 @@ impl PrefixComparison {
             Some(copy) if copy.content_hash == content_hash(record, copy.has_append_time) => {
                 self.has_equal_record = true
             }
-            None if self.is_compacted => self.on_missing(record),
+            None if self.is_either_compacted() => self.on_missing(record)?,
             _ => return Err(Mismatch),
         }
         self.advance(record.offset + 1);
         Ok(())
     }
 
-    /// Compaction explains a record that the target lacks if a later one has its key, or if it is a tombstone.
-    fn on_missing(&mut self, record: &RawRecord<'_>) {
+    fn is_either_compacted(&self) -> bool {
+        self.is_source_compacted || self.is_target_compacted
+    }
+
+    /// Compaction explains a record that the target lacks if a later one has its key, or if it is a tombstone that the
+    /// target has removed itself.
+    fn on_missing(&mut self, record: &RawRecord<'_>) -> Result<(), Mismatch> {
         self.has_uncompared_record = true;
         if record.read(|record| record.value.is_none()) == Some(true) {
+            if !self.is_target_compacted {
+                // The target may still have a value for this key.
+                return Err(Mismatch);
+            }
             self.missing_keys.remove(&key_hash(record));
         } else if self.missing_keys.len() < MISSING_KEYS_MAX {
             self.missing_keys.insert(key_hash(record));
         }
+        Ok(())
     }
 
     /// Skips the offsets before `end`, at which the source has no record.
     fn skip_source_gap(&mut self, end: i64) -> Result<(), Mismatch> {
         while let Some(record) = self.take_before(end) {
-            if !self.is_compacted && !record.may_be_aborted {
+            if !self.is_either_compacted() && !record.may_be_aborted {
                 return Err(Mismatch);
             }
             self.has_uncompared_record = true;

@@ -16,7 +16,7 @@ use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, OffsetQuery, Topi
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use crate::offsets::limits::{Limits, batch_bytes_max};
+use crate::offsets::limits::{Limits, batch_bytes_max, is_compacted};
 use crate::offsets::request::{Assignment, CachedLimits, Outcome, Request, RequestKind, SourceRange};
 
 /// How long the settings of a target topic are used, unless a lane requests current ones.
@@ -164,8 +164,8 @@ pub(super) fn refresh_target_limits(target: &dyn ClusterAdmin, jobs: &mut [Job],
         }
         let Some(Ok(limits)) = found else { continue };
         let cached = &mut job.request.history.limits;
-        let source_batch_bytes_max = cached.and_then(|cached| cached.limits.source_batch_bytes_max);
-        *cached = Some(CachedLimits { limits: Limits { source_batch_bytes_max, ..*limits }, read_at: now });
+        let before = cached.map_or(Limits::NONE, |cached| cached.limits);
+        *cached = Some(CachedLimits { limits: limits.with_source_settings_of(&before), read_at: now });
     }
 }
 
@@ -202,6 +202,29 @@ pub(super) fn read_target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
                 let is_new = job.request.assignment.grant.noted_offset.is_none();
                 job.request.history.is_target_starting = is_new && is_transient && error.suspect.is_none();
                 job.outcome = Some(unreachable(Side::Target, &error));
+            }
+        }
+    }
+}
+
+/// Reads `cleanup.policy` of the source for claims that may compare the records of the target with those of the source.
+/// The claim waits for it, because a comparison that takes compaction for a difference copies records twice.
+pub(super) fn read_source_compaction(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
+    let may_compare = |job: &&mut Job| {
+        job.request.assignment.route.options.keeps_offsets()
+            && job.target_end.is_some_and(|end| end.0 > 0)
+            && job.request.offset_syncs.is_none_or(|offset_syncs| offset_syncs.uncompared().is_some())
+    };
+    let source_topics = pending(jobs).filter(may_compare).map(|job| job.source.topic.clone());
+    let found = by_topic(source_topics, |topics| source.topic_configs(topics));
+    for job in pending(jobs).filter(may_compare) {
+        match &found[&job.source.topic] {
+            Err(error) if error.is_retryable() => job.outcome = Some(unreachable(Side::Source, error)),
+            Err(_) => {}
+            Ok(configs) => {
+                if let Some(cached) = &mut job.request.history.limits {
+                    cached.limits.source_compacted = is_compacted(configs);
+                }
             }
         }
     }

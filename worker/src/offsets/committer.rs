@@ -86,6 +86,7 @@ impl Committer {
             }
         }
         checks::resolve_starts(&*source, &mut jobs);
+        checks::read_source_compaction(&*source, &mut jobs);
         if Moment::now().since(read_started_at) > self.lease.heartbeat_interval() {
             for (job, committed) in self.read(pending(&mut jobs).collect()) {
                 if job.committed != committed {

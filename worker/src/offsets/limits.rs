@@ -27,6 +27,8 @@ pub struct Limits {
     /// `max.message.bytes` of the source topic, if it is known. A record above this size must have been in a compressed
     /// batch at the source.
     pub source_batch_bytes_max: Option<u64>,
+    /// Whether the source topic is known to be compacted. It is read only for a claim that may compare both topics.
+    pub source_compacted: bool,
     /// Whether one setting limits timestamps in both directions, as before Kafka 3.6 (KIP-937).
     pub uses_timestamp_difference: bool,
     /// `message.timestamp.before.max.ms`: the maximum age of a timestamp in milliseconds.
@@ -44,6 +46,7 @@ impl Limits {
         retention_bytes: None,
         stores_uncompressed: false,
         source_batch_bytes_max: None,
+        source_compacted: false,
         uses_timestamp_difference: false,
         timestamp_before_ms_max: i64::MAX,
         timestamp_after_ms_max: i64::MAX,
@@ -57,9 +60,10 @@ impl Limits {
         let window = |key| if is_log_append_time { i64::MAX } else { number(key).unwrap_or(difference) };
         Self {
             batch_bytes_max: batch_bytes_max(configs),
-            compacted: configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+            compacted: is_compacted(configs),
             retention_bytes: configs.retention_bytes(),
             source_batch_bytes_max: None,
+            source_compacted: false,
             delete_retention_ms: number("delete.retention.ms").unwrap_or(i64::MAX),
             stores_uncompressed: configs.value("compression.type") == Some("uncompressed"),
             uses_timestamp_difference: number(TIMESTAMP_BEFORE_MAX).is_none()
@@ -71,7 +75,12 @@ impl Limits {
 
     /// Whether the settings of the target topic differ from those in `before`.
     pub fn has_changed_since(&self, before: &Self) -> bool {
-        Self { source_batch_bytes_max: before.source_batch_bytes_max, ..*self } != *before
+        self.with_source_settings_of(before) != *before
+    }
+
+    /// These settings of the target topic, with what `other` knows about the source topic.
+    pub fn with_source_settings_of(&self, other: &Self) -> Self {
+        Self { source_batch_bytes_max: other.source_batch_bytes_max, source_compacted: other.source_compacted, ..*self }
     }
 
     /// Why the topic will refuse the record; `None` if it will accept it. `now_ms` is the wall clock.
@@ -97,6 +106,11 @@ impl Limits {
         }
         None
     }
+}
+
+/// Whether `cleanup.policy` contains `compact`.
+pub fn is_compacted(configs: &TopicConfigs) -> bool {
+    configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
 
 /// The maximum batch size of a topic with these settings, in bytes.

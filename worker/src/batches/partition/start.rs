@@ -25,7 +25,7 @@ impl Partition {
     /// See `IdenticalOffsets::begin_comparison`.
     pub(super) fn begin_comparison(&mut self, is_known_copy: bool) {
         if let Some(identical) = &mut self.identical {
-            identical.begin_comparison(&self.recovery.offset_syncs(), self.claim.limits().compacted, is_known_copy);
+            identical.begin_comparison(&self.recovery.offset_syncs(), self.claim.limits(), is_known_copy);
         }
     }
 
