@@ -152,11 +152,13 @@ impl View {
 
     /// Whether offsets still go in the directions that this view has.
     pub fn is_current(&self, state: &State, incarnation: &Incarnation) -> bool {
-        let is_given_up = |(topic, row): (&TopicName, &Topic)| {
-            self.topics.contains_key(topic) && !syncs_topic(state, &self.route, topic, row)
+        let is_outdated = |(topic, row): (&TopicName, &Topic)| {
+            let is_given_up = self.topics.contains_key(topic) && !syncs_topic(state, &self.route, topic, row);
+            let copy_epoch = row.facts.and_then(|facts| state.copy_epoch(&self.route, topic, facts));
+            is_given_up || self.flows.topics.get(topic).is_some_and(|known| known.own.copy_epoch != copy_epoch)
         };
         current_route(state, incarnation).is_some_and(|route| route.groups_at_target == self.groups_at_target)
-            && (state.revision() == self.revision || !state.topics_of(&self.route).any(is_given_up))
+            && (state.revision() == self.revision || !state.topics_of(&self.route).any(is_outdated))
     }
 
     pub fn cluster(&self, side: Side) -> &ClusterName {

@@ -57,8 +57,10 @@ impl Route {
             let Some(facts) = row.facts else { continue };
             let found_at = first_offsets.take(&self.name, name, facts.partitions).unwrap_or_default();
             let is_new = found_at.contains_key(&Partition(0));
-            let known = before.remove(name).filter(|topic| topic.facts.ids() == facts.ids() && !is_new);
-            let mut topic = known.unwrap_or_else(|| WatchedTopic::new(facts, row.tombstones.clone()));
+            let copy_epoch = state.copy_epoch(&self.name, name, facts);
+            let is_same = |topic: &WatchedTopic| topic.facts.ids() == facts.ids() && topic.copy_epoch == copy_epoch;
+            let known = before.remove(name).filter(|topic| is_same(topic) && !is_new);
+            let mut topic = known.unwrap_or_else(|| WatchedTopic::new(facts, copy_epoch, row.tombstones.clone()));
             topic.facts = facts;
             topic.noted.clone_from(&row.tombstones);
             for (id, partition_row) in state.partitions_of(&self.name, name) {

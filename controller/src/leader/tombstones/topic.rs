@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use common::ids::Partition;
+use common::ids::{Epoch, Partition};
 use kafka::client::admin::TopicConfigs;
 use kafka::error::Error;
 use tokio::time::Instant;
@@ -20,6 +20,8 @@ const REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct WatchedTopic {
     pub facts: TopicFacts,
+    /// See `State::copy_epoch`.
+    pub copy_epoch: Option<Epoch>,
     /// Boxed, because much of a map's capacity is unused.
     pub windows: BTreeMap<Partition, Box<Window>>,
     /// What the table has.
@@ -33,9 +35,10 @@ pub(super) struct WatchedTopic {
 }
 
 impl WatchedTopic {
-    pub fn new(facts: TopicFacts, noted: Vec<TombstoneCheck>) -> Self {
+    pub fn new(facts: TopicFacts, copy_epoch: Option<Epoch>, noted: Vec<TombstoneCheck>) -> Self {
         Self {
             facts,
+            copy_epoch,
             windows: BTreeMap::new(),
             announced_stale_keys: noted.iter().map(|check| check.stale_keys).sum(),
             noted,

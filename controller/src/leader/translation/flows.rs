@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use common::config::Engine;
 use common::identity::CommittedOffset;
-use common::ids::{Partition, RouteName, TopicId, TopicName, TopicPartition};
+use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::StartPosition;
 use common::reason::Side;
@@ -59,6 +59,8 @@ pub(crate) struct TopicFlow {
     /// The consumer group of its route.
     pub group: String,
     pub has_ended: bool,
+    /// See `State::copy_epoch`.
+    pub copy_epoch: Option<Epoch>,
     /// Whether its route is the newer one. Only then can its origin have records from before any route read it.
     pub leads_back: bool,
     /// Whether it continues the work of another route or tool, so that its target is expected to have earlier records.
@@ -237,6 +239,7 @@ impl TopicFlow {
         let mut flow = Self {
             group: route.settings.group.clone(),
             has_ended: route.switched || row.switched,
+            copy_epoch: row.facts.and_then(|facts| state.copy_epoch(name, topic, facts)),
             is_takeover: is_takeover(route, row),
             first_copies_since_switch: row.first_copies_since_switch.clone(),
             first_copies: row.first_copies.clone(),

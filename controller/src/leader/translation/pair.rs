@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use common::ids::TopicPartition;
+use common::ids::{Epoch, TopicName, TopicPartition};
 use common::reason::Side;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::reader::{Cancellation, IsolationLevel, Reader};
@@ -45,6 +45,8 @@ pub(crate) struct Pair {
     partitions: BTreeMap<TopicPartition, PartitionPair>,
     /// `Translated::foreign_record` of the last results for shared partitions, by group and source partition.
     foreign_records: BTreeMap<(String, TopicPartition), Option<i64>>,
+    /// `TopicFlow::copy_epoch` of the route's own flows in the last round.
+    copy_epochs: BTreeMap<TopicName, Epoch>,
 }
 
 /// The offset of a group in one partition.
@@ -198,6 +200,7 @@ impl Pair {
 
     /// Begins a round. `progress` is indexed by the side that a flow reads.
     pub fn update(&mut self, flows: &Flows, progress: &[Progress; 2], requests: &[Request]) {
+        self.forget_lost_copies(flows);
         let sources = BTreeSet::from_iter(requests.iter().map(|request| &request.source));
         self.partitions.retain(|source, _| sources.contains(source));
         for source in sources {
@@ -249,6 +252,17 @@ impl Pair {
     /// See `FirstUnread::lower_bound`.
     pub fn lower_bound(&mut self, flows: &Flows, request: &Request, offset: i64) -> i64 {
         self.first_unread(flows, request).map_or(0, |first_unread| first_unread.lower_bound(offset))
+    }
+
+    /// Starts again if a topic is copied anew into a target topic without an id. The new copy can have the producer id of
+    /// the lost one, and other target offsets if the source was compacted in between.
+    fn forget_lost_copies(&mut self, flows: &Flows) {
+        let epochs = flows.topics.iter().filter_map(|(name, topic)| Some((name.clone(), topic.own.copy_epoch?)));
+        let epochs = BTreeMap::from_iter(epochs);
+        if epochs.iter().any(|(name, epoch)| self.copy_epochs.get(name).is_some_and(|known| known != epoch)) {
+            *self = Self::default();
+        }
+        self.copy_epochs = epochs;
     }
 
     fn decide(&mut self, flows: &Flows, request: &Request) -> Outcome {

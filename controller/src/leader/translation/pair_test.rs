@@ -621,6 +621,28 @@ fn records_from_before_the_route_are_counted_unless_they_are_deleted_or_expected
 }
 
 #[test]
+fn a_new_copy_with_the_producer_id_of_a_lost_one_does_not_use_its_offset_syncs() {
+    let mut world = World::new(RuleHistory::default());
+    world.flow(WEST).copy_epoch = Some(Epoch(1));
+    let start = world.copied[WEST as usize].clone();
+    world.write_and_copy(WEST, 10);
+    assert_eq!(world.translate(WEST, 1_010).offset, 10);
+
+    world.cluster(WEST).compact_away("t", 0, 1_003);
+    world.cluster(EAST).delete_topic("t");
+    world.cluster(EAST).create_topic("t", 1);
+    world.copied[WEST as usize] = start;
+    world.flow(WEST).copy_epoch = Some(Epoch(2));
+    world.write_and_copy(WEST, 20);
+    // Both offset syncs of the commit are consistent with the end of the lost copy.
+    let syncs = world.syncs(WEST);
+    world.copied[WEST as usize].as_mut().unwrap().offset_syncs =
+        OffsetSyncs::between(syncs.producer, syncs.first(), syncs.newest(), None);
+    world.commit(WEST);
+    assert_eq!(world.translate(WEST, 1_010).offset, 9);
+}
+
+#[test]
 fn a_move_learns_why_foreign_records_can_have_been_passed() {
     let mut world = World::new(RuleHistory::default());
     world.write_and_copy(WEST, 10);

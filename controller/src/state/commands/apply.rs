@@ -167,7 +167,7 @@ impl State {
             Command::AddToken { name, role, hash, expires_ms } => self.add_token(stamp, name, role, hash, expires_ms),
             Command::RemoveToken { name } => self.remove_token(stamp, &name),
             Command::Stranded { route, action } => self.apply_stranded(stamp, &route, action),
-            Command::ForgetStarts { route, topic } => self.forget_starts(&route, &topic),
+            Command::ForgetStarts { route, topic } => self.copy_from_start(stamp, &route, &topic),
             Command::ForgetTopic { route, topic } => self.forget_topic(stamp, &route, &topic),
             Command::Switch(command) if command.rolling => self.start_rolling(stamp, command),
             Command::Switch(command) => self.switch(stamp, &command),

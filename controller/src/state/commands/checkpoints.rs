@@ -1,6 +1,6 @@
 //! Commands that keep the checkpoints of partitions, and the time as of which they hold.
 
-use common::ids::{Epoch, RouteName, RoutePartition, TopicName};
+use common::ids::{Epoch, RouteName, RoutePartition, TopicId, TopicName};
 use common::lag::Lag;
 
 use crate::state::rows::State;
@@ -45,6 +45,15 @@ impl State {
         route.switched
             || route.switches.iter().any(|switch| switch.start_offset(id).is_some())
             || self.topic(&id.route, &id.topic).is_ok_and(|topic| topic.switched)
+    }
+
+    /// Replaces the id of a target topic that has none: it changes when the topic is copied from the start again.
+    /// `None` if the target topic has an id.
+    pub fn copy_epoch(&self, route: &RouteName, topic: &TopicName, facts: TopicFacts) -> Option<Epoch> {
+        if facts.target_topic_id != TopicId::NONE {
+            return None;
+        }
+        self.partitions_of(route, topic).next().map(|(_, row)| row.checkpoint_epoch_min)
     }
 
     /// What the target lacked of a topic at its checkpoints.

@@ -1,10 +1,11 @@
-use common::ids::Epoch;
+use common::ids::{Epoch, Partition, TopicId};
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::NextOffset;
 
-use crate::state::state_test::{done, fleet, id, ready, refused, route, session, step, topic};
+use crate::state::state_test::{assignment, done, fleet, id, ready, refused, route, session, step, topic};
 use crate::state::stored::{FAILOVER, OLDEST};
-use crate::state::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortOffsetSyncs, State, Step};
+use crate::state::types::format::TARGETS;
+use crate::state::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortOffsetSyncs, State, Step, TombstoneCheck};
 
 /// The source ends at offset 500.
 pub(super) fn checkpoint(next: i64) -> Checkpoint {
@@ -63,6 +64,30 @@ fn a_checkpoint_outlasts_a_backup_and_a_restore() {
     assert_eq!(row.checkpoint.as_deref(), Some(&checkpoint(250)));
     assert_eq!(row.noted_offset.get(), Some(NextOffset(249)));
     assert!(restored.keeps_failover_state());
+}
+
+#[test]
+fn a_copy_from_the_start_forgets_the_copies_in_a_target_topic_without_an_id() {
+    let mut state = copying_fleet();
+    done(&mut state, Command::EnableFormat { format: TARGETS });
+    let key = (route(0), topic(0));
+    let mut row = state.topics[&key].clone();
+    row.facts.as_mut().unwrap().target_topic_id = TopicId::NONE;
+    let facts = row.facts.unwrap();
+    state.topics.load(key.clone(), row);
+    done(&mut state, note(250));
+    let check = TombstoneCheck { partition: Partition(0), unchecked_from: None, stale_keys: 2, first_copy_ms: None };
+    done(&mut state, Command::NoteTombstones { route: route(0), topic: topic(0), facts, checks: vec![check] });
+    let lost_copy = state.copy_epoch(&route(0), &topic(0), facts);
+    let owned = assignment(&state, 0);
+
+    done(&mut state, Command::ForgetStarts { route: route(0), topic: topic(0) });
+    assert!(state.topics[&key].tombstones.is_empty());
+    assert!(state.topics[&key].first_copies.is_empty());
+    assert_eq!(state.partitions()[&id(0)].checkpoint, None);
+    assert_eq!(refused(&mut state, note(260)), Rejection::StaleCheckpoint(id(0)));
+    assert_ne!(assignment(&state, 0), owned, "only the next owner can report checkpoints");
+    assert_ne!(state.copy_epoch(&route(0), &topic(0), facts), lost_copy);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use common::offsets::StartPosition;
 
 use crate::state::rows::{AssignmentState, State, wrong_state};
 use crate::state::types::command::{NotedOffset, PartitionFacts};
+use crate::state::types::event::Stamp;
 use crate::state::types::outcome::{Effect, Rejection};
 
 impl State {
@@ -40,18 +41,37 @@ impl State {
         }
     }
 
+    /// Prepares a topic whose target topic was lost for a copy from its first records.
+    pub(super) fn copy_from_start(
+        &mut self,
+        stamp: &Stamp,
+        route: &RouteName,
+        topic: &TopicName,
+    ) -> Result<Effect, Rejection> {
+        let facts = self.topic(route, topic)?.facts;
+        let effect = self.forget_starts(route, topic);
+        if facts.is_none_or(|facts| facts.target_topic_id != TopicId::NONE) {
+            return Ok(effect);
+        }
+        // Without an id, no inspection will show that the target topic is another one.
+        self.topics.forget_copies(route, topic);
+        self.clear_checkpoints(route, topic);
+        // The checkpoints of the current owners are refused from now on.
+        self.release_all(stamp, route, topic, "its topic is copied again");
+        Ok(Effect::Done)
+    }
+
     /// A recovery keeps its starts, because they are where the stranded records begin.
-    pub(super) fn forget_starts(&mut self, route: &RouteName, topic: &TopicName) -> Result<Effect, Rejection> {
-        self.topic(route, topic)?;
+    fn forget_starts(&mut self, route: &RouteName, topic: &TopicName) -> Effect {
         let late = self.partitions_of(route, topic).filter(|(_, row)| row.start != StartPosition::Earliest);
         let late = Vec::from_iter(late.map(|(id, _)| id.clone()));
         if late.is_empty() || self.routes[route].recovers.is_some() {
-            return Ok(Effect::Exists);
+            return Effect::Exists;
         }
         for id in &late {
             self.partitions.forget_start(id);
         }
-        Ok(Effect::Done)
+        Effect::Done
     }
 
     /// Deletes the noted offsets of a source topic that was created again or added again, because they belong to the

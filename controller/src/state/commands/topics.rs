@@ -213,7 +213,7 @@ impl State {
     }
 
     /// Releases all partitions of a topic whose identity has changed.
-    fn release_all(&mut self, stamp: &Stamp, route: &RouteName, topic: &TopicName, why: &str) {
+    pub(super) fn release_all(&mut self, stamp: &Stamp, route: &RouteName, topic: &TopicName, why: &str) {
         let ids: Vec<RoutePartition> = self.partitions_of(route, topic).map(|(id, _)| id.clone()).collect();
         for id in ids {
             self.take_back(stamp, &id, why);

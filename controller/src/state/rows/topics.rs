@@ -297,6 +297,15 @@ impl Rows<(RouteName, TopicName), Topic> {
         self.clear_offsets_since_switch(route, name);
     }
 
+    /// Deletes what is known about the records of a lost target topic.
+    pub fn forget_copies(&mut self, route: &RouteName, name: &TopicName) {
+        let topic = self.topic(route, name);
+        topic.tombstones.clear();
+        topic.former_writers.clear();
+        topic.schema_ids.clear();
+        self.clear_first_copies(route, name);
+    }
+
     /// Records that a new source topic is copied behind the copies of a deleted one.
     pub fn follow_deleted_topic(
         &mut self,

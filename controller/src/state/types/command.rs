@@ -252,7 +252,8 @@ pub enum Command {
         route: RouteName,
         changed: Revision,
     },
-    /// Records that a topic with a late start is copied again from its first records.
+    /// Records that a topic is copied again from its first records. If its target topic has no id, this also deletes what
+    /// the table knows about the lost copies.
     ForgetStarts {
         route: RouteName,
         topic: TopicName,
