@@ -177,6 +177,17 @@ impl Producer {
         self.inner.commit_transaction(CALL_DEADLINE).expect("commit the transaction");
     }
 
+    /// Like [`Self::commit`], for a long series of transactions. The other methods flush, and the crate rdkafka then
+    /// waits 100 ms if a record is in flight. That wait paces the loads of the tests, and lets faults hit open
+    /// transactions.
+    pub fn commit_promptly(&self) {
+        wait::until_true("the records are acknowledged", CALL_DEADLINE, || {
+            self.inner.poll(Duration::from_millis(1));
+            self.inner.in_flight_count() == 0
+        });
+        self.commit();
+    }
+
     /// Aborts the transaction after the broker has stored its records.
     pub fn abort(&self) {
         self.flush();

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use replisome_tests::admin::{Admin, CALL_DEADLINE, client_config};
 use replisome_tests::identical::assert_identical;
 use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
+use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::wait;
 
 use crate::brokers;
@@ -15,8 +15,6 @@ use crate::report::Figure;
 
 pub const NAME: &str = "identical-offsets";
 const DEADLINE: Duration = Duration::from_secs(300);
-/// About the time in which a broker on loopback acknowledges a record.
-const DELIVERY_POLL: Duration = Duration::from_millis(5);
 
 /// `size` is in thousandths of the usual numbers.
 pub fn measure(size: u32) -> Vec<Figure> {
@@ -44,24 +42,12 @@ pub fn measure(size: u32) -> Vec<Figure> {
 /// Commits transactions of one record, one after the other.
 fn write_transactions(bootstrap: &str, topic: &str, count: i64) {
     // A producer waits some time between its transactions, so several take turns.
-    let producers = [0, 1, 2, 3].map(|number| {
-        let mut config = client_config(bootstrap);
-        config.set("transactional.id", format!("rate-{number}")).set("linger.ms", "0");
-        let producer: BaseProducer = config.create().expect("create a producer");
-        producer.init_transactions(CALL_DEADLINE).expect("initialise transactions");
-        producer
-    });
+    let producers = [0, 1, 2, 3].map(|number| Producer::transactional(bootstrap, &format!("rate-{number}")));
     for (number, producer) in (0..count).zip(producers.iter().cycle()) {
-        let value = format!("{number:0100}");
-        let record = BaseRecord::<str, str>::to(topic).partition(0).payload(value.as_str());
-        producer.begin_transaction().expect("begin a transaction");
-        producer.send(record).map_err(|(error, _)| error).expect("queue a record");
-        // The crate rdkafka flushes before a commit, which takes 100 ms if a record is still in flight.
-        wait::until_true("the record is acknowledged", CALL_DEADLINE, || {
-            producer.poll(DELIVERY_POLL);
-            producer.in_flight_count() == 0
-        });
-        producer.commit_transaction(CALL_DEADLINE).expect("commit the transaction");
+        let record = NewRecord { value: Some(format!("{number:0100}").into_bytes()), ..NewRecord::default() };
+        producer.begin();
+        producer.send(topic, &record);
+        producer.commit_promptly();
     }
 }
 
