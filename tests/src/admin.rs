@@ -82,6 +82,15 @@ impl Admin {
         one_ok("create topics", block_on(self.client.create_topics(&new, &self.options)));
     }
 
+    /// Waits until the broker has created the logs of these new topics.
+    pub fn wait_for_logs(&self, topics: &[String], deadline: Duration) {
+        wait::until_true("all topics exist", deadline, || {
+            let existing = self.topics();
+            topics.iter().all(|topic| existing.contains_key(topic))
+        });
+        self.offsets(topics.last().expect("there are topics"), 0, false);
+    }
+
     /// Deletes a topic and waits until the cluster no longer lists it.
     pub fn delete_topic(&self, topic: &str) {
         one_ok(&format!("delete topic {topic}"), block_on(self.client.delete_topics(&[topic], &self.options)));

@@ -51,6 +51,7 @@ pub mod rolling;
 pub mod schema_registry;
 pub mod scratch;
 pub mod sites;
+pub mod small_routes;
 pub mod three_brokers;
 pub mod tiered_storage;
 pub mod wait;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::cases::CASES;
 use crate::report::{Figure, Report};
 use crate::steady::STREAMS;
-use crate::{controllers, failover, identical_offsets, lifecycle, subjects};
+use crate::{controllers, failover, identical_offsets, lifecycle, many_routes, many_topics, subjects};
 
 /// A complete run.
 pub fn report() -> Report {
@@ -47,6 +47,8 @@ pub fn results(case: &str) -> Report {
             report.failover = failover::COPIERS.iter().map(run).collect();
         }
         lifecycle::NAME => report.lifecycle = vec![step("switch", Value::Null)],
+        many_routes::NAME => report.many_routes = figures,
+        many_topics::NAME => report.many_topics = figures,
         identical_offsets::NAME => report.identical_offsets = figures,
         subjects::NAME => report.subjects = figures,
         controllers::NAME => report.controllers = figures,

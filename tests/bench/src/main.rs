@@ -8,8 +8,8 @@
 //! ```
 //!
 //! The ratios are the result, because the machine and the brokers are the same for all copiers.
-//! The cases `lifecycle`, `identical-offsets` and `subjects` measure only Replisome, on brokers of their own. The case
-//! `controllers` needs no brokers.
+//! The cases `lifecycle`, `identical-offsets`, `subjects`, `many-routes` and `many-topics` measure only Replisome, on
+//! brokers of their own. The case `controllers` needs no brokers.
 //!
 //! Each finished case goes into the store, and all output is made from the store. So a run that was interrupted and
 //! continued has the same tables and plots as any other.
@@ -26,6 +26,8 @@ mod failover;
 mod identical_offsets;
 mod lifecycle;
 mod manual;
+mod many_routes;
+mod many_topics;
 mod plots;
 mod registries;
 mod relay;
@@ -149,7 +151,8 @@ fn case_names() -> Vec<&'static str> {
     let mut names = Vec::from_iter(CASES.iter().map(|case| case.name));
     names.push(failover::NAME);
     names.extend(STREAMS.iter().map(|stream| stream.name));
-    names.extend([lifecycle::NAME, identical_offsets::NAME, subjects::NAME, controllers::NAME]);
+    names.extend([lifecycle::NAME, many_routes::NAME, many_topics::NAME]);
+    names.extend([identical_offsets::NAME, subjects::NAME, controllers::NAME]);
     names
 }
 

@@ -17,13 +17,16 @@ const GB: f64 = 1e9;
 const MILLION: f64 = 1e6;
 const MIB: f64 = 1_048_576.0;
 
-/// The results of one case, or of several.
+/// The results of one case, or of several. A stored case stays readable when a field is added.
 #[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
 pub struct Report {
     pub copies: Vec<Row>,
     pub steady: Vec<Steady>,
     pub failover: Vec<Failover>,
     pub lifecycle: Vec<Step>,
+    pub many_routes: Vec<Figure>,
+    pub many_topics: Vec<Figure>,
     pub identical_offsets: Vec<Figure>,
     pub subjects: Vec<Figure>,
     pub controllers: Vec<Figure>,
@@ -199,11 +202,23 @@ impl Report {
         ["failover", "longest silence s", "silent partitions of 48", "records twice"];
 
     pub fn append(&mut self, other: Self) {
-        let Self { copies, steady, failover, lifecycle, identical_offsets, subjects, controllers } = other;
+        let Self {
+            copies,
+            steady,
+            failover,
+            lifecycle,
+            many_routes,
+            many_topics,
+            identical_offsets,
+            subjects,
+            controllers,
+        } = other;
         self.copies.extend(copies);
         self.steady.extend(steady);
         self.failover.extend(failover);
         self.lifecycle.extend(lifecycle);
+        self.many_routes.extend(many_routes);
+        self.many_topics.extend(many_topics);
         self.identical_offsets.extend(identical_offsets);
         self.subjects.extend(subjects);
         self.controllers.extend(controllers);
@@ -241,7 +256,9 @@ impl Report {
     }
 
     fn figure_tables(&self) -> impl Iterator<Item = &Vec<Figure>> {
-        [&self.identical_offsets, &self.subjects, &self.controllers].into_iter().filter(|figures| !figures.is_empty())
+        [&self.many_routes, &self.many_topics, &self.identical_offsets, &self.subjects, &self.controllers]
+            .into_iter()
+            .filter(|figures| !figures.is_empty())
     }
 
     pub fn add_backlog(&mut self, workload: &str, filled: &Filled, costs: &BTreeMap<Copier, Vec<Cost>>) {

@@ -13,7 +13,7 @@ use crate::report::Report;
 use crate::setup::Setup;
 use crate::steady::{STREAMS, Stream, Streams};
 use crate::store::Store;
-use crate::{Args, backlog, controllers, failover, identical_offsets, lifecycle, subjects};
+use crate::{Args, backlog, controllers, failover, identical_offsets, lifecycle, many_routes, many_topics, subjects};
 
 pub struct Run<'a> {
     pub args: &'a Args,
@@ -47,6 +47,14 @@ impl Run<'_> {
         }
         if self.is_pending(subjects::NAME) {
             self.finish(subjects::NAME, Report { subjects: subjects::measure(args.size), ..Report::default() });
+        }
+        if self.is_pending(many_routes::NAME) {
+            let figures = many_routes::measure(args.size);
+            self.finish(many_routes::NAME, Report { many_routes: figures, ..Report::default() });
+        }
+        if self.is_pending(many_topics::NAME) {
+            let figures = many_topics::measure(args.size);
+            self.finish(many_topics::NAME, Report { many_topics: figures, ..Report::default() });
         }
         if self.is_pending(lifecycle::NAME) {
             match lifecycle::measure(args.lifecycle, &args.output.clone().unwrap_or_else(env::temp_dir)) {

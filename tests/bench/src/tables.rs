@@ -34,6 +34,8 @@ pub fn benchmarks(setup: &Setup, report: &Report) -> Vec<Region> {
         ("behind", where_behind(report)),
         ("failover", markdown(Report::FAILOVER_HEADER, report.failover_cells())),
         ("lifecycle", lifecycle(&report.lifecycle)),
+        ("many-routes", figures(&report.many_routes)),
+        ("many-topics", figures(&report.many_topics)),
         ("filters", copiers(report, &["filter-64k", "translate-64k"])),
         ("subjects", figures(&report.subjects)),
         ("identical-offsets", figures(&report.identical_offsets)),

@@ -3,49 +3,30 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::{Fleet, Node};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
-use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::small_routes::{
+    add_idle_routes, add_route, fleet_of, send_one_record, topics_with_one_record, wait_until_stored,
+};
 use replisome_tests::{wait, with_both_engines};
 
 const ROUTES: usize = 200;
-/// One in so many routes also keeps a consumer group at the target.
-const GROUP_EVERY: usize = 4;
 const THREADS_MAX: usize = 100;
 /// How long the idle fleet is measured. It includes the slower cycles, such as the comparison of topic settings.
 const IDLE: Duration = Duration::from_secs(30);
-/// Tokio ends an idle thread after 10 s. Until then, those from the start of the routes still count.
-const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(12);
-/// It finds a loop that does not wait, on any machine and in any build. It does not find a smaller increase.
+/// It finds a loop that does not wait, on any machine and in any build. The benchmark `many-routes` measures CPU time.
 const CORES_MAX: f64 = 0.5;
 const DEADLINE: Duration = Duration::from_secs(240);
 
 with_both_engines!(two_hundred_idle_routes_share_threads_and_keep_no_core_busy);
 fn two_hundred_idle_routes_share_threads_and_keep_no_core_busy(engine: Engine) {
     let (source, target) = KafkaCluster::start_pair(engine.prefixed("idle"), Options::default());
-    let topics = topics_with_one_record(&source, "idle", ROUTES);
     let mut fleet = fleet_of(&[("west", &source), ("east", &target)]);
-    let (admin, term_before) = (Admin::new(source.bootstrap()), term(&fleet));
-    // The engine `records` does not translate offsets.
-    let has_group = |number: usize| engine == Engine::Batches && number.is_multiple_of(GROUP_EVERY);
-    for (number, topic) in topics.iter().enumerate() {
-        if has_group(number) {
-            admin.commit(topic, topic, 0, 1, "");
-        }
-        let groups = ["--groups", topic];
-        add_route(&fleet, topic, "east", engine, if has_group(number) { &groups } else { &[] });
-    }
-    wait_until_stored(&fleet, &topics, 1);
-    let groups = (0..ROUTES).filter(|number| has_group(*number)).count();
-    wait::until_true("all groups are at the target", DEADLINE, || {
-        let Some(rows) = fleet.json_or_none(&["group", "list"]) else { return false };
-        rows.as_array().expect("a list").iter().filter(|group| group["state"] == "synced").count() == groups
-    });
+    let term_before = term(&fleet);
+    add_idle_routes(&fleet, &source, engine, ROUTES);
 
-    wait::pass(THREAD_KEEP_ALIVE);
     let mut nodes = [&mut fleet.controllers[0], &mut fleet.workers[0]];
     let before = nodes.each_mut().map(|node| node.process().cpu());
     let mut threads = [0; 2];
@@ -102,42 +83,6 @@ fn routes_whose_target_is_down_delay_no_other_route_timed(engine: Engine) {
 
     failing.start_again();
     wait_until_stored(&fleet, &stalled, 2);
-}
-
-/// One controller and one worker with these clusters.
-fn fleet_of(clusters: &[(&str, &KafkaCluster)]) -> Fleet {
-    let fleet = Fleet::start(1, 1);
-    for (name, cluster) in clusters {
-        fleet.ok(&["cluster", "add", name, "--bootstrap", cluster.bootstrap()]);
-    }
-    fleet
-}
-
-/// Adds a route with the name of its only topic.
-fn add_route(fleet: &Fleet, topic: &str, target: &str, engine: Engine, flags: &[&str]) {
-    let route = ["route", "add", topic, "--source", "west", "--target", target, "--include", topic];
-    fleet.ok(&[&route, &engine.flag()[..], flags].concat());
-}
-
-fn topics_with_one_record(cluster: &KafkaCluster, prefix: &str, count: usize) -> Vec<String> {
-    let topics: Vec<String> = (0..count).map(|number| format!("{prefix}-{number:03}")).collect();
-    Admin::new(cluster.bootstrap()).create_topics(&topics);
-    send_one_record(cluster, &topics);
-    topics
-}
-
-fn send_one_record(cluster: &KafkaCluster, topics: &[String]) {
-    let producer = Producer::new(cluster.bootstrap());
-    topics.iter().for_each(|topic| producer.send(topic, &NewRecord::new(0, "key", "value")));
-    producer.flush();
-}
-
-/// Waits until the target has acknowledged so many records of each topic, and the offsets are stored.
-fn wait_until_stored(fleet: &Fleet, topics: &[String], records: i64) {
-    fleet.wait_for_table("the records are copied", DEADLINE, |table| {
-        let stored = |topic: &String| table.rows.get(&(topic.clone(), 0))?.stored_offset;
-        topics.iter().all(|topic| stored(topic) == Some(records))
-    });
 }
 
 fn term(fleet: &Fleet) -> u64 {

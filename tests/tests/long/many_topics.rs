@@ -5,7 +5,6 @@ use std::time::Duration;
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::Fleet;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
-use replisome_tests::wait;
 
 const TOPICS: usize = 2_000;
 const DEADLINE: Duration = Duration::from_secs(300);
@@ -19,9 +18,9 @@ fn a_route_creates_thousands_of_topics_and_assigns_them_in_few_steps() {
     fleet.add_route("many", &source, &target, &[]);
     let admin = Admin::new(source.bootstrap());
     topics.chunks(500).for_each(|some| admin.create_topics(some));
-    wait_for_logs(&source, &topics);
+    admin.wait_for_logs(&topics, DEADLINE);
     fleet.ok(&["route", "update", "many", "--include", "many-.*"]);
-    wait_for_logs(&target, &topics);
+    Admin::new(target.bootstrap()).wait_for_logs(&topics, DEADLINE);
 
     fleet.add_worker().start();
     fleet.wait_for_table("all partitions have a worker", DEADLINE, |table| {
@@ -29,13 +28,4 @@ fn a_route_creates_thousands_of_topics_and_assigns_them_in_few_steps() {
     });
     let plans = fleet.controllers[0].output().lines().filter(|line| line.contains("assign ")).count();
     assert!((1..TOPICS / 20).contains(&plans), "{plans} log lines are about assignments");
-}
-
-/// Waits until the broker has created the logs of all topics.
-fn wait_for_logs(cluster: &KafkaCluster, topics: &[String]) {
-    let admin = Admin::new(cluster.bootstrap());
-    wait::until_true("all topics exist", DEADLINE, || {
-        admin.topics().keys().filter(|topic| topic.starts_with("many-")).count() == topics.len()
-    });
-    admin.offsets(topics.last().expect("there are topics"), 0, false);
 }
