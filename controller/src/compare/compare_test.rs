@@ -9,11 +9,11 @@ use common::record_rules::{RecordFilter, RecordRules, RuleHistory};
 use futures_util::FutureExt;
 use kafka::batch::{Builder, Codec, RawRecord, body};
 use kafka::client::batches::Fetched;
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 use kafka::record::Record;
 use kafka::transform::Transform;
 
-use super::deleted::{Counter, Deleted, Location, locate};
+use super::deleted::{Age, Counter, Deleted, Expiry, Location, locate};
 use super::filtered::{FilterCounts, Sample};
 use super::key_table::{KeyTable, ROW_BYTES};
 use super::keys::{ComparedKeys, KeyComparison, add_other_source};
@@ -203,12 +203,14 @@ fn without_offset_syncs_the_first_record_of_the_target_is_searched() {
             source: &Log::from_fn(0..end(source), |offset| fetch(source, offset)),
             target: &Log::from_fn(70..end(target), |offset| fetch(target, offset)),
             is_compacted,
+            expiry: Expiry::default(),
             bytes_max: usize::MAX,
         }
         .count(async |_: i64| -> Result<i64, Error> { unreachable!("all records are read") })
         .now_or_never()
         .unwrap()
         .unwrap()
+        .0
     };
     let source = [rows(0, 0..10), rows(20, 10..30)].concat();
     assert_eq!(
@@ -220,6 +222,53 @@ fn without_offset_syncs_the_first_record_of_the_target_is_searched() {
     assert_eq!(count(&source, &after_earlier_records, false).records, 0);
     let replaced = [(0, 1, Some(0)), (1, 1, Some(1))];
     assert_eq!(count(&replaced, &[(71, 1, Some(1))], true).records, 0);
+}
+
+#[test]
+fn the_number_of_gapless_copies_stays_if_their_age_cannot_be_read() {
+    let first = OffsetSync { source: 10, sequence: 0, target: 0 };
+    let newest = OffsetSync { source: 30, sequence: 20, target: 20 };
+    let partition = CopiedPartition {
+        start: StartPosition::Latest,
+        offset_syncs: Some(OffsetSyncs::between(1, first, newest, None)),
+        ..partition(30)
+    };
+    // All timestamps are 1. The target has deleted the copies of 10..15.
+    let source = rows(0, 0..30);
+    let old = Expiry { before_ms: 2, retained_from: 0 };
+    let young = Expiry { before_ms: 1, retained_from: 0 };
+    let all = usize::MAX;
+    for (case, expiry, failure, bytes_max, age, fetch_count) in [
+        ("all have expired", old, None, all, Age::Expired, 5),
+        ("the first one is young", young, None, all, Age::TooYoung, 1),
+        ("the source fails", old, Some(ErrorKind::Unreachable), all, Age::Unknown, 3),
+        ("the time is up", old, Some(ErrorKind::BudgetExhausted), all, Age::Unknown, 3),
+        ("too much to read", old, None, 1, Age::Unknown, 2),
+        ("no limit on the age", Expiry::default(), None, all, Age::TooYoung, 0),
+        ("the search ends among them", Expiry { retained_from: 10, ..young }, None, all, Age::TooYoung, 0),
+        ("the search ends behind them", Expiry { retained_from: 15, ..old }, None, all, Age::Expired, 0),
+    ] {
+        let fetches = Cell::new(0);
+        let fetch_source = |offset| {
+            fetches.set(fetches.get() + 1);
+            match failure {
+                Some(kind) if offset >= 12 => Err(Error::new(kind, "failed")),
+                _ => fetch(&source, offset),
+            }
+        };
+        let counter = Counter {
+            partition: &partition,
+            source: &Log::from_fn(0..30, fetch_source),
+            target: &Log::from_fn(5..20, |_| unreachable!("the offset syncs locate the copies")),
+            is_compacted: false,
+            expiry,
+            bytes_max,
+        };
+        let offset_at = async |_: i64| -> Result<i64, Error> { unreachable!("the route does not start at a time") };
+        let (deleted, found_age) = counter.count(offset_at).now_or_never().unwrap().unwrap();
+        assert_eq!((deleted.records, deleted.is_estimate), (5, false), "{case}");
+        assert_eq!((found_age, fetches.get()), (age, fetch_count), "{case}");
+    }
 }
 
 #[test]
@@ -287,9 +336,10 @@ fn of_a_two_way_partition_only_the_deleted_copies_count() {
             source: &two_way_log(source),
             target: &two_way_log(target),
             is_compacted: false,
+            expiry: Expiry::default(),
             bytes_max,
         };
-        let deleted = counter.count(offset_at).now_or_never().unwrap().unwrap();
+        let (deleted, _) = counter.count(offset_at).now_or_never().unwrap().unwrap();
         assert_eq!((deleted.records, deleted.is_estimate), (records, is_estimate), "{case}");
     }
 }

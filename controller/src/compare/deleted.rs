@@ -34,8 +34,25 @@ pub struct Deleted {
     pub until: i64,
     /// Whether a part was counted in offsets, which include gaps.
     pub is_estimate: bool,
-    /// Set if all of them were read.
+    /// Set if all of them were read, or one that has not expired.
     pub max_timestamp_ms: Option<i64>,
+}
+
+/// Whether the deleted copies were old enough for the `retention.ms` of the target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Age {
+    Expired,
+    TooYoung,
+    Unknown,
+}
+
+/// What the `retention.ms` of the target allows it to delete. The default is nothing.
+#[derive(Clone, Copy, Default)]
+pub struct Expiry {
+    /// Earlier timestamps have expired.
+    pub before_ms: i64,
+    /// The first offset of the source that has not expired, according to a search by time.
+    pub retained_from: i64,
 }
 
 /// Where the originals of the deleted copies are.
@@ -108,6 +125,7 @@ pub struct Counter<'a> {
     pub target: &'a Log<'a>,
     /// Whether one of the two topics is.
     pub is_compacted: bool,
+    pub expiry: Expiry,
     /// How much of each side is read.
     pub bytes_max: usize,
 }
@@ -130,31 +148,44 @@ impl Counter<'_> {
     ///
     /// # Errors
     /// `Unsupported` if the limit does not suffice for an estimate.
-    pub async fn count(&self, source_offset_at: impl AsyncFn(i64) -> Result<i64, Error>) -> Result<Deleted, Error> {
+    pub async fn count(
+        &self,
+        source_offset_at: impl AsyncFn(i64) -> Result<i64, Error>,
+    ) -> Result<(Deleted, Age), Error> {
         let mut source_start = self.source.offsets.start;
         if let StartPosition::Time(ms) = self.partition.start {
             source_start = source_offset_at(ms.max(0)).await?;
         }
-        match locate(self.partition, source_start, self.target.offsets.start) {
-            None => Ok(Deleted::default()),
-            Some(Location::Gapless(offsets)) if !self.is_compacted => {
-                Ok(Deleted { records: offsets.end.abs_diff(offsets.start), until: offsets.end, ..Deleted::default() })
+        let Some(location) = locate(self.partition, source_start, self.target.offsets.start) else {
+            return Ok((Deleted::default(), Age::Unknown));
+        };
+        let from = location.start();
+        let deleted = match location {
+            Location::Gapless(offsets) if !self.is_compacted => self.count_gapless(offsets).await,
+            Location::Gapless(offsets) | Location::Within(offsets) => self.count_within(offsets).await?,
+            Location::From(_) if self.partition.two_way.is_some() && !self.is_compacted => {
+                self.search_two_way(from, source_offset_at).await?
             }
-            Some(Location::Gapless(offsets) | Location::Within(offsets)) => self.count_within(offsets).await,
-            Some(Location::From(offset)) if self.partition.two_way.is_some() && !self.is_compacted => {
-                self.search_two_way(offset, source_offset_at).await
-            }
-            Some(Location::From(offset)) => self.search(offset, source_offset_at).await,
-        }
+            Location::From(_) => self.search(from, source_offset_at).await?,
+        };
+        Ok((deleted, self.expiry.age(from, &deleted)))
     }
 
-    /// Reads the originals of the deleted copies, if `count` has counted them by their offsets alone. `None` if they exceed
-    /// the limit.
-    pub async fn max_timestamp_ms(&self, deleted: &Deleted) -> Result<Option<i64>, Error> {
-        if deleted.max_timestamp_ms.is_some() || deleted.is_estimate {
-            return Ok(deleted.max_timestamp_ms);
+    /// The offsets give the number. Records are read only for their age, so a failure leaves only that unknown.
+    async fn count_gapless(&self, offsets: Range<i64>) -> Deleted {
+        let mut deleted =
+            Deleted { records: offsets.end.abs_diff(offsets.start), until: offsets.end, ..Deleted::default() };
+        if self.expiry.search_ends_before(offsets.start) {
+            let mut max_timestamp_ms = None;
+            let read = self.each_copy(Side::Source, offsets, self.bytes_max, |record, _| {
+                max_timestamp_ms = max_timestamp_ms.max(Some(record.timestamp_ms));
+                if self.expiry.covers(record.timestamp_ms) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            });
+            if matches!(read.await, Ok(None)) {
+                deleted.max_timestamp_ms = max_timestamp_ms;
+            }
         }
-        Ok(self.count_within(deleted.last_offsets()).await?.max_timestamp_ms)
+        deleted
     }
 
     async fn count_within(&self, offsets: Range<i64>) -> Result<Deleted, Error> {
@@ -170,7 +201,8 @@ impl Counter<'_> {
             .await?;
         records += unread_from.map_or(0, |offset| until.abs_diff(offset));
         let is_estimate = unread_from.is_some();
-        Ok(Deleted { records, until, is_estimate, max_timestamp_ms: if is_estimate { None } else { max_timestamp_ms } })
+        let max_timestamp_ms = max_timestamp_ms.filter(|time_ms| !is_estimate || !self.expiry.covers(*time_ms));
+        Ok(Deleted { records, until, is_estimate, max_timestamp_ms })
     }
 
     async fn search(
@@ -333,12 +365,38 @@ impl Counter<'_> {
     }
 }
 
-impl Deleted {
-    /// The source offsets that they have if there is no gap between them.
-    pub fn last_offsets(&self) -> Range<i64> {
-        self.until.saturating_sub_unsigned(self.records)..self.until
+impl Location {
+    fn start(&self) -> i64 {
+        match self {
+            Self::Gapless(offsets) | Self::Within(offsets) => offsets.start,
+            Self::From(offset) => *offset,
+        }
+    }
+}
+
+impl Expiry {
+    fn covers(self, timestamp_ms: i64) -> bool {
+        timestamp_ms < self.before_ms
     }
 
+    /// The search by time stops at a young record before the route's start, and then says nothing about the copies.
+    fn search_ends_before(self, offset: i64) -> bool {
+        self.before_ms > 0 && self.retained_from < offset
+    }
+
+    /// `from` is the source offset at which the deleted copies begin.
+    fn age(self, from: i64, deleted: &Deleted) -> Age {
+        match deleted.max_timestamp_ms {
+            _ if self.retained_from >= deleted.until => Age::Expired,
+            // A search by time also finds transaction markers, which can be younger than their records.
+            Some(time_ms) if self.covers(time_ms) => Age::Expired,
+            None if self.search_ends_before(from) => Age::Unknown,
+            Some(_) | None => Age::TooYoung,
+        }
+    }
+}
+
+impl Deleted {
     fn add(&mut self, record: &RawRecord<'_>) {
         self.records += 1;
         self.until = record.offset + 1;

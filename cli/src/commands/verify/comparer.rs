@@ -8,7 +8,7 @@ use common::ids::ClusterName;
 use common::offset_syncs::is_computed;
 use common::offsets::StartPosition;
 use common::reason::Side;
-use controller::compare::deleted::{Counter, Deleted};
+use controller::compare::deleted::{Counter, Deleted, Expiry};
 use controller::compare::filtered::FilterCounts;
 use controller::compare::key_table::KeyTable;
 use controller::compare::keys::KeyComparison;
@@ -169,6 +169,7 @@ impl<'a> Comparer<'a> {
             source: &source,
             target: &target,
             is_compacted: job.settings.is_compacted,
+            expiry: Expiry::default(),
             bytes_max: COUNT_BYTES_MAX,
         };
         match counter.count(async |ms: i64| self.source_times.get((partition.source.clone(), ms)).await).await {
@@ -176,7 +177,7 @@ impl<'a> Comparer<'a> {
                 output::note(format!("note: {}: deleted records were not counted: {error}", partition.source));
                 Ok(None)
             }
-            deleted => deleted.map(Some),
+            counted => counted.map(|(deleted, _)| Some(deleted)),
         }
     }
 

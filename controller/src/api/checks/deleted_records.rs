@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership, lookup};
-use crate::compare::deleted::{Counter, Deleted, Location, locate};
+use crate::compare::deleted::{Age, Counter, Deleted, Expiry, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
 use crate::condition::{Code, Condition, ConditionState, remember};
 use crate::leader::now_ms;
@@ -58,9 +58,13 @@ struct Candidate {
     starts_expired: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Cause {
     Unexplained,
+    /// Only their age could explain it, and that could not be read.
+    UnknownAge,
+    /// The size of the target could explain it, and that could not be read.
+    UnknownSize,
     /// The target keeps less than the source.
     ShorterRetention,
     /// The source is about to delete them too.
@@ -329,31 +333,32 @@ async fn count(
         source: &source,
         target: &target,
         is_compacted: described.source.is_compacted || retention.is_compacted,
+        expiry: Expiry { before_ms: retention.expired_before_ms(), retained_from: described.retained_from },
         bytes_max: READ_BYTES_MAX,
     };
-    let deleted =
+    let (deleted, age) =
         counter.count(async |time_ms: i64| source_offsets.get((partition.source.clone(), time_ms)).await).await?;
     if deleted.records == 0 {
         return Ok(None);
     }
-    // The search by time stops at a young record before the route's start, and then says nothing about the copied ones.
-    let max_timestamp_ms = if described.retained_from < deleted.last_offsets().start {
-        counter.max_timestamp_ms(&deleted).await?
-    } else {
-        deleted.max_timestamp_ms
-    };
-    // A search by time also finds transaction markers, which can be younger than their records.
-    let have_expired = described.retained_from >= deleted.until
-        || max_timestamp_ms.is_some_and(|timestamp| timestamp < retention.expired_before_ms());
-    let is_shorter = if have_expired {
-        retention.ms < described.source.ms
-    } else if retention.bytes < i64::MAX && estimate_bytes(&target).await? >= retention.bytes / 2 {
-        // A broker deletes a segment only if `retention.bytes` remain. Half of that allows for the estimate.
-        retention.bytes < described.source.bytes
-    } else {
-        return Ok(Some((deleted, Cause::Unexplained)));
-    };
-    Ok(Some((deleted, if is_shorter { Cause::ShorterRetention } else { Cause::SameRetention })))
+    Ok(Some((deleted, cause(age, *retention, described.source, &target).await)))
+}
+
+/// Why the target has deleted copies of this age. `retention` is that of the target.
+async fn cause(age: Age, retention: Retention, source: Retention, target: &Log<'_>) -> Cause {
+    let by_retention = |is_shorter| if is_shorter { Cause::ShorterRetention } else { Cause::SameRetention };
+    if age == Age::Expired {
+        return by_retention(retention.ms < source.ms);
+    }
+    if retention.bytes < i64::MAX {
+        match estimate_bytes(target).await {
+            // A broker deletes a segment only if `retention.bytes` remain. Half of that allows for the estimate.
+            Ok(bytes) if bytes >= retention.bytes / 2 => return by_retention(retention.bytes < source.bytes),
+            Ok(_) => {}
+            Err(_) => return Cause::UnknownSize,
+        }
+    }
+    if age == Age::Unknown { Cause::UnknownAge } else { Cause::Unexplained }
 }
 
 /// The size of a log, if all of it is like its first batches.
@@ -475,8 +480,12 @@ impl Findings {
             let records = counted(grouped(records), "record");
             let deleted = format!("the target has deleted {bound}{records} that the source still has");
             conditions.push(match cause {
-                Cause::Unexplained => {
-                    let detail = format!("{deleted}, and its retention does not explain that");
+                Cause::Unexplained | Cause::UnknownAge => {
+                    let detail = if cause == Cause::Unexplained {
+                        format!("{deleted}, and its retention does not explain that")
+                    } else {
+                        format!("{deleted}; whether they had expired is unknown, because not all could be read")
+                    };
                     let remedy = if has_two_way_topic {
                         "let the groups that need these records read them at the source before they move; do not \
                          delete a target topic to which applications write"
@@ -488,6 +497,10 @@ impl Findings {
                         )
                     };
                     Condition::failed(Code::CopiesDeleted, detail, remedy).about_topics(&topics)
+                }
+                Cause::UnknownSize => {
+                    let detail = format!("{deleted}; whether its retention.bytes explains that is unknown");
+                    Condition::unknown(Code::CopiesExpired, detail).about_topics(&topics)
                 }
                 Cause::ShorterRetention => {
                     let detail = format!("{deleted}, because its retention is shorter");
@@ -519,7 +532,30 @@ impl Findings {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
+
+    #[test]
+    fn a_failed_read_leaves_only_the_cause_unknown() {
+        let by_time = Retention { ms: 1_000, bytes: i64::MAX, is_compacted: false };
+        let by_size = Retention { bytes: 1_000, ..by_time };
+        let target = Log::from_fn(5..20, |_| Err(Error::new(ErrorKind::BudgetExhausted, "the time is up")));
+        for (age, retention, code, state, text) in [
+            (Age::TooYoung, by_time, Code::CopiesDeleted, ConditionState::Failed, "does not explain"),
+            (Age::Unknown, by_time, Code::CopiesDeleted, ConditionState::Failed, "expired is unknown"),
+            (Age::TooYoung, by_size, Code::CopiesExpired, ConditionState::Unknown, "retention.bytes"),
+            (Age::Unknown, by_size, Code::CopiesExpired, ConditionState::Unknown, "retention.bytes"),
+            (Age::Expired, by_size, Code::CopiesExpired, ConditionState::Ok, "retention of both"),
+        ] {
+            let cause = cause(age, retention, retention, &target).now_or_never().unwrap();
+            let sum = Sum { records: 5, topics: [TopicName::new("t").unwrap()].into(), ..Sum::default() };
+            let findings = Findings { sums: [(cause, sum)].into(), ..Findings::default() };
+            let [found] = &findings.conditions(&"r".parse().unwrap())[..] else { panic!("not one for {cause:?}") };
+            assert_eq!((found.code, found.state), (code, state), "{cause:?}");
+            assert!(found.detail.contains("deleted 5 records") && found.detail.contains(text), "{}", found.detail);
+        }
+    }
 
     #[test]
     fn without_the_source_deleted_copies_are_unknown_and_a_known_loss_stays() {
