@@ -186,17 +186,22 @@ impl Metrics {
 
     fn write_groups(&self, scrape: &mut Scrape) {
         let mut all = Vec::new();
-        for (route, SyncResult { groups, started_at, failure, .. }) in &self.groups {
-            let age = started_at.map_or(f64::NAN, |started_at| started_at.elapsed().as_secs_f64());
+        for (route, sync) in &self.groups {
+            let SyncResult { groups, started_at, failure, .. } = sync;
+            // The groups that an incomplete sync has found still count, because an alert needs the failing ones.
+            let gauge = |count: usize| if count > 0 || sync.is_complete() { count as f64 } else { f64::NAN };
+            let age = match started_at {
+                Some(started_at) if sync.is_complete() => started_at.elapsed().as_secs_f64(),
+                _ => f64::NAN,
+            };
             scrape.add(ROUTE_GROUPS_AGE, &[("route", route)], age);
             let states = groups.iter().map(|group| (route, &group.name, groups::state(group, failure.as_ref())));
             for state in states::GroupState::ALL.iter().map(|state| state.name()) {
                 let count = states.clone().filter(|(.., other)| *other == state).count();
-                let count = started_at.map_or(f64::NAN, |_| count as f64);
-                scrape.add(ROUTE_GROUPS, &[("route", route), ("state", &state)], count);
+                scrape.add(ROUTE_GROUPS, &[("route", route), ("state", &state)], gauge(count));
             }
             let moved = groups.iter().filter(|group| group.home == Side::Target).count();
-            scrape.add(ROUTE_GROUPS_AT_TARGET, &[("route", route)], started_at.map_or(f64::NAN, |_| moved as f64));
+            scrape.add(ROUTE_GROUPS_AT_TARGET, &[("route", route)], gauge(moved));
             all.extend(states);
         }
         all.sort_by_key(|(.., state)| *state == states::GroupState::Synced.name());
@@ -342,7 +347,18 @@ mod tests {
             started_at: Some(Instant::now()),
             ..SyncResult::default()
         };
-        let groups = [("read", read), ("unread", SyncResult::default())];
+        let empty = SyncResult { started_at: Some(Instant::now()), ..SyncResult::default() };
+        let starting = SyncResult { awaits_topics: true, ..empty.clone() };
+        let error = kafka::error::Error::new(kafka::error::ErrorKind::Unreachable, "timeout");
+        let failing = GroupStatus { state: GroupState::Failing(error.clone()), ..group(0) };
+        let partial = SyncResult { groups: [failing].into(), list_error: Some(error), ..empty.clone() };
+        let groups = [
+            ("read", read),
+            ("unread", SyncResult::default()),
+            ("empty", empty),
+            ("starting", starting),
+            ("partial", partial),
+        ];
         let groups = groups.map(|(route, looked)| (RouteName::new(route).unwrap(), looked)).into();
         let mut scrape = Scrape::default();
         Metrics { groups, ..Metrics::default() }.write(&mut scrape);
@@ -353,6 +369,13 @@ mod tests {
             r#"replisome_route_groups{route="read",state="synced"} 2000"#,
             r#"replisome_route_groups{route="unread",state="failing"} NaN"#,
             r#"replisome_route_groups_age_seconds{route="unread"} NaN"#,
+            r#"replisome_route_groups{route="empty",state="synced"} 0"#,
+            r#"replisome_route_groups_at_target{route="empty"} 0"#,
+            r#"replisome_route_groups{route="starting",state="synced"} NaN"#,
+            r#"replisome_route_groups_at_target{route="starting"} NaN"#,
+            r#"replisome_route_groups_age_seconds{route="starting"} NaN"#,
+            r#"replisome_route_groups{route="partial",state="failing"} 1"#,
+            r#"replisome_route_groups{route="partial",state="synced"} NaN"#,
         ] {
             assert!(text.lines().any(|line| line == series), "{series}");
         }

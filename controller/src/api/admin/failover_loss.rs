@@ -54,10 +54,9 @@ impl<'a> GroupsAtSource<'a> {
 
 /// Unknown while the sync fails although the home responds, because the groups move on there.
 fn not_current(lag: Lag, sync: &SyncResult, home: Side) -> Option<u32> {
-    let is_complete = sync.started_at.is_some() && sync.list_error.is_none();
     let is_outdated = sync.failure.is_some() && lag.current().is_some();
     let not_current = sync.groups.iter().filter(|group| group.home == home && !sync.is_current(group));
-    (is_complete && !is_outdated).then(|| not_current.count() as u32)
+    (sync.is_complete() && !is_outdated).then(|| not_current.count() as u32)
 }
 
 #[cfg(test)]
@@ -98,6 +97,20 @@ mod tests {
         assert_eq!(groups_not_current(Lag::ZERO, &forward), Some(0));
         let of_reverse = GroupsAtSource(vec![(&forward, Side::Target), (&own, Side::Source)]);
         assert_eq!(of_reverse.not_current(Lag::ZERO), Some(1));
+    }
+
+    #[test]
+    fn only_a_complete_sync_shows_that_there_are_no_groups() {
+        let now = Instant::now();
+        let loss = |sync: &SyncResult| {
+            let at_source = GroupsAtSource(vec![(sync, Side::Source)]);
+            (at_source.not_current(Lag::ZERO), at_source.age_max(now))
+        };
+        let empty = SyncResult { started_at: Some(now), ..SyncResult::default() };
+        assert_eq!(loss(&empty), (Some(0), Some(Duration::ZERO)));
+        assert_eq!(loss(&SyncResult { awaits_topics: true, ..empty.clone() }), (None, None));
+        let list_error = Some(Error::new(ErrorKind::Unreachable, "timeout"));
+        assert_eq!(loss(&SyncResult { list_error, ..empty }), (None, None));
     }
 
     #[test]

@@ -141,6 +141,11 @@ pub enum RereadReason {
 }
 
 impl SyncResult {
+    /// Whether the last successful sync could find all groups. Otherwise a count of 0 means nothing.
+    pub fn is_complete(&self) -> bool {
+        self.started_at.is_some() && self.list_error.is_none() && !self.awaits_topics
+    }
+
     /// Also finds an unlisted group.
     pub fn group(&self, name: &str) -> Option<&GroupStatus> {
         [&self.groups, &self.unlisted]
@@ -155,7 +160,7 @@ impl SyncResult {
 
     /// The greatest age of the groups with this home. `None` if a group or an age is unknown.
     pub fn age_max(&self, home: Side, now: Instant) -> Option<Duration> {
-        if self.started_at.is_none() || self.list_error.is_some() {
+        if !self.is_complete() {
             return None;
         }
         let mut groups = self.groups.iter().filter(|group| group.home == home && group.follows_home());
