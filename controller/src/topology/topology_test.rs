@@ -10,7 +10,7 @@ use common::route_options::Offsets;
 use super::*;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::stored::TARGETS;
-use crate::state::{Command, Envelope, PartitionFacts, SwitchCommand, TopicFacts};
+use crate::state::{Command, ConfigBaseline, Envelope, PartitionFacts, SwitchCommand, SyncChange, TopicFacts};
 
 pub(crate) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().unwrap()
@@ -127,6 +127,16 @@ impl Table {
         let partition = PartitionFacts { stored_epoch: Default::default(), start: StartPosition::Earliest };
         let finding = Finding::Ready { facts, new_partitions: [(Partition(0), partition)].into(), beyond: None };
         self.report(route, topic, target, finding);
+    }
+
+    pub fn set_baseline(&mut self, route: &str, topic: &str, baseline: ConfigBaseline) {
+        if !self.0.keeps_failover_state() {
+            self.apply(Command::EnableFormat { format: TARGETS });
+        }
+        let route: RouteName = name(route);
+        let incarnation = self.0.routes()[&route].incarnation;
+        let changes = vec![SyncChange::SetBaseline { baseline, topics: BTreeSet::from([name(topic)]) }];
+        self.apply(Command::UpdateSynced { route, incarnation, changes });
     }
 
     pub fn wait(&mut self, route: &str, topic: &str, reason: Reason) {

@@ -203,6 +203,32 @@ fn a_late_start_names_the_compacted_topics_that_it_cuts() {
 }
 
 #[test]
+fn a_late_start_names_the_copy_of_a_topic_that_is_compacted_only_at_the_head_of_its_chain() {
+    let (middle, tail) = shared();
+    let head = KafkaCluster::start("chain-head", Options::default());
+    let topics @ [table, _] = ["chained-table", "chained-events"];
+    for topic in topics {
+        create_with_old_keys(head.bootstrap(), topic, &[]);
+        Admin::new(west()).create_topic(topic, 1, &[]);
+    }
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("nothing", middle, tail, &[]);
+    fleet.ok(&["cluster", "add", "north", "--bootstrap", head.bootstrap()]);
+    fleet.ok(&words("route add head --source north --target west --include chained-.* --manage-topics off"));
+    fleet.wait_until_caught_up(head.bootstrap(), &topics);
+    Admin::new(head.bootstrap()).replace_topic_configs(table, &[COMPACT]);
+
+    let route = "tail --source west --target east --include chained-.* --start latest";
+    wait::until_true("the plan names the table", TIMEOUT, || {
+        topics_with(&plan(&fleet, route), "code", "start-cuts-keys") == BTreeSet::from([table])
+    });
+    fleet.ok(&words(&format!("route add {route}")));
+    wait_for_problems(&fleet, "chained", &[("target-not-compacted", table), ("start-cuts-keys", table)]);
+    let tried = fleet.cli(&words("route switch tail --dry-run -o json"));
+    assert!(tried.stdout.contains("chained-table is a copy of a compacted topic"), "{tried}");
+}
+
+#[test]
 fn hosted_targets_get_all_settings_that_they_accept() {
     let east = shared().1.bootstrap();
     let source = Admin::new(west());

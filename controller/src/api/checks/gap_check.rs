@@ -32,6 +32,13 @@ pub struct GapCheck {
     known_to_lose: BTreeSet<TopicName>,
 }
 
+/// What the table knows about the keys that the start of a route can leave out.
+#[derive(Default)]
+pub struct LateStarts {
+    starts: Starts,
+    copies_of_compacted: BTreeSet<TopicName>,
+}
+
 /// The responses of one cluster, in the order of the topics.
 #[derive(Clone)]
 pub struct Responses {
@@ -58,8 +65,9 @@ impl GapCheck {
         Some(Self { view, topics, known_to_lose })
     }
 
-    pub fn late_starts(&self) -> Starts {
-        late_start::starts_of(&self.view, self.topics.iter().map(|(topic, _)| topic))
+    pub fn late_starts(&self) -> LateStarts {
+        let starts = late_start::starts_of(&self.view, self.topics.iter().map(|(topic, _)| topic));
+        LateStarts { starts, copies_of_compacted: self.view.copies_of_compacted.clone() }
     }
 
     pub fn conditions(&self, source: &Responses, target: &Responses) -> Vec<Condition> {
@@ -121,12 +129,12 @@ impl GapCheck {
 }
 
 impl Responses {
-    pub fn read(admin: &dyn ClusterAdmin, topics: &[TopicName], starts: &Starts) -> Result<Self, Error> {
+    pub fn read(admin: &dyn ClusterAdmin, topics: &[TopicName], late: &LateStarts) -> Result<Self, Error> {
         let configs = admin.topic_configs(topics)?;
         let factors = admin.describe_topics(topics)?.into_iter().map(|topic| topic.ok()?.replication_factor).collect();
         let compacted = topics.iter().zip(&configs).filter(|(_, configs)| configs.as_ref().is_ok_and(is_compacted));
-        let compacted = BTreeSet::from_iter(compacted.map(|(topic, _)| topic));
-        let mut starts = starts.clone();
+        let compacted = BTreeSet::from_iter(compacted.map(|(topic, _)| topic).chain(&late.copies_of_compacted));
+        let mut starts = late.starts.clone();
         starts.retain(|partition, _| compacted.contains(&partition.topic));
         Ok(Self { cuts: late_start::cuts(admin, &starts), configs, factors })
     }

@@ -12,13 +12,12 @@ use common::ids::{RouteName, TopicName};
 use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::Error;
 
-use super::gap_check::{GapCheck, Responses};
+use super::gap_check::{GapCheck, LateStarts, Responses};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership, lookup};
 use crate::condition::{Code, Condition};
 use crate::leader::topics::configs::{listed, not_copied, relaxed};
-use crate::leader::topics::late_start::Starts;
 use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
 use crate::state::{Route, State};
 use crate::topology::Topology;
@@ -56,7 +55,7 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let starts = gaps.as_ref().map(GapCheck::late_starts).unwrap_or_default();
     let (at_source, at_target, counts) = tokio::join!(
         request(api, source, topics.iter().map(|one| one.topic.clone()).collect(), starts),
-        request(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect(), Starts::new()),
+        request(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect(), LateStarts::default()),
         api.probes.send(target, TIMEOUT, |admin| admin.topics())
     );
     let mut conditions = gaps.map(|gaps| gaps.conditions(&at_source, &at_target)).unwrap_or_default();
@@ -91,7 +90,7 @@ fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<Topi
     topics
 }
 
-async fn request(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>, starts: Starts) -> Responses {
+async fn request(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>, starts: LateStarts) -> Responses {
     let count = topics.len();
     let read = move |admin: &dyn ClusterAdmin| Responses::read(admin, &topics, &starts);
     api.probes.send(cluster, TIMEOUT, read).await.unwrap_or_else(|error| Responses::failed(error, count))

@@ -49,9 +49,10 @@ impl Forecast {
         let mut forecast = Self::default();
         forecast.add_missing(target, candidates, &at_source)?;
         forecast.add_existing(target, candidates, &at_source);
-        let compacted = Vec::from_iter(
-            candidates.iter().filter(|one| at_source[one.reporter.topic].as_ref().is_ok_and(is_compacted)),
-        );
+        let needs_all_keys = |topic: &TopicName| {
+            at_source[topic].as_ref().is_ok_and(is_compacted) || view.copies_of_compacted.contains(topic)
+        };
+        let compacted = Vec::from_iter(candidates.iter().filter(|one| needs_all_keys(one.reporter.topic)));
         let mut starts = late_start::starts_of(view, compacted.iter().map(|one| one.reporter.topic));
         starts.extend(compacted.iter().flat_map(|one| one.first_starts()));
         let cuts = late_start::cuts(source, &starts);

@@ -264,7 +264,10 @@ impl Inspector {
         let mut conditions =
             Vec::from_iter(sync.conditions().filter(|one| one.scope.topics.iter().all(matters)).cloned());
         conditions.extend(rolling::compacted(view, sync));
-        for (topic, cut) in self.cuts.get(source.admin(), late_start::starts_of(view, sync.compacted_sources())) {
+        let copies = view.copies_of_compacted.iter();
+        let existing_copies = copies.filter(|topic| names.contains_key(*topic) && ids.contains_key(*topic));
+        let starts = late_start::starts_of(view, sync.compacted_sources().chain(existing_copies));
+        for (topic, cut) in self.cuts.get(source.admin(), starts) {
             conditions.push(late_start::condition(&Reporter { view, is_mirror, topic, name: &names[topic] }, cut));
         }
         for (topic, _) in starting.into_iter().filter(|(topic, _)| !sync.is_compared(topic)) {

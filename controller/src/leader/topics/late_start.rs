@@ -1,22 +1,27 @@
 //! Finds the compacted topics whose first records a start position leaves out. Blocks.
 //!
 //! Old events are what an operator means to skip. An old record of a compacted topic is the current value of its key.
+//! That also holds for its copies along a chain of routes, whatever their own cleanup policy is.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::command;
+use common::config::RouteSettings;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use tokio::time::Instant;
 
+use super::configs::{inheriting, is_compacted};
 use super::create::each;
 use super::gap_report::Reporter;
 use super::observe::partitions_of;
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
+use crate::state::State;
+use crate::topology::{Flow, Topology};
 
 /// A search by time can be slow, and its result changes only when the source deletes records.
 const GOOD_FOR: Duration = Duration::from_secs(60);
@@ -41,6 +46,33 @@ impl CutCache {
         }
         &self.cuts
     }
+}
+
+/// The topics at the source of a route that have the copies of a compacted topic, through any number of routes. Copies
+/// from the route's target do not count, because their keys are there already.
+pub(super) fn copies_of_compacted(state: &State, settings: &RouteSettings) -> BTreeSet<TopicName> {
+    let topology = Topology::of(state);
+    let mut routes = Vec::from_iter(state.routes());
+    routes.retain(|(_, route)| route.recovers.is_none() && route.settings.source != settings.target);
+    if routes.iter().all(|(_, route)| route.settings.target != settings.source) {
+        return BTreeSet::new();
+    }
+    let mut flows = Vec::new();
+    for (name, route) in &routes {
+        for (baseline, topics) in &route.synced.configs {
+            if is_compacted(&inheriting(&baseline.at_source())) {
+                flows.extend(topics.iter().filter_map(|topic| topology.flow(name, topic)));
+            }
+        }
+    }
+    let mut copies = BTreeSet::new();
+    while let Some(Flow { target, has_started, .. }) = flows.pop() {
+        if has_started && copies.insert(target.clone()) {
+            let onward = routes.iter().filter(|(_, route)| route.settings.source == target.cluster);
+            flows.extend(onward.filter_map(|(name, _)| topology.flow(name, &target.topic)));
+        }
+    }
+    copies.into_iter().filter(|copy| copy.cluster == settings.source).map(|copy| copy.topic).collect()
 }
 
 /// The late starts that the table has for these topics, unless they are meant to have fewer records.
@@ -84,8 +116,9 @@ pub(crate) fn condition(reporter: &Reporter<'_>, cut: &Result<(), Error>) -> Con
         let detail = format!("the copy of compacted topic {topic} may lack the keys from before its start: {error}");
         return Condition::unknown(Code::StartCutsKeys, detail).on_route(&view.route).on_topic(topic);
     }
+    let kind = if view.copies_of_compacted.contains(topic) { "a copy of a compacted topic" } else { "compacted" };
     let detail = format!(
-        "topic {topic} is compacted, and its copy starts after its first record, so keys that were last written before \
+        "topic {topic} is {kind}, and its copy starts after its first record, so keys that were last written before \
          the start are not copied"
     );
     let repair = if is_mirror {
@@ -97,4 +130,37 @@ pub(crate) fn condition(reporter: &Reporter<'_>, cut: &Result<(), Error>) -> Con
         format!("if target topic {name} has only these copies, delete it, and when the topic waits: {resume}")
     };
     reporter.failed(Code::StartCutsKeys, detail, format!("{repair}; {}", reporter.if_intended()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::configs::CLEANUP_POLICY;
+    use super::*;
+    use crate::state::ConfigBaseline;
+    use crate::topology::topology_test::{Table, name};
+
+    fn baseline(copied: &str, pending: Option<&str>) -> ConfigBaseline {
+        let policy = |value: &str| (CLEANUP_POLICY.to_owned(), value.to_owned());
+        ConfigBaseline { copied: [policy(copied)].into(), pending: pending.into_iter().map(policy).collect() }
+    }
+
+    /// For a new route between these clusters.
+    fn copies(table: &Table, source: &str, target: &str) -> String {
+        let settings = RouteSettings::new(name(source), name(target), "group".to_owned());
+        let topics = copies_of_compacted(table.state(), &settings);
+        Vec::from_iter(topics.iter().map(TopicName::as_str)).join(" ")
+    }
+
+    #[test]
+    fn the_copies_of_a_compacted_topic_are_found_along_a_chain() {
+        let mut table = Table::copying(&[("ab", "events later table"), ("bc", "events later"), ("cb", "later")]);
+        table.copy("bc", "table", "renamed");
+        table.set_baseline("ab", "events", baseline("delete", None));
+        table.set_baseline("ab", "later", baseline("delete", Some("compact")));
+        table.set_baseline("ab", "table", baseline("compact,delete", None));
+        assert_eq!(copies(&table, "b", "c"), "later table");
+        assert_eq!(copies(&table, "c", "x"), "later renamed");
+        assert_eq!(copies(&table, "a", "c"), "", "nothing feeds the head");
+        assert_eq!(copies(&table, "b", "a"), "", "the head has its keys");
+    }
 }

@@ -8,6 +8,7 @@ use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName, T
 use common::offsets::StartPosition;
 
 use super::intent::shorter_retention;
+use super::late_start::copies_of_compacted;
 use crate::name_matcher::{BadPattern, NameMatcher};
 use crate::state::{Direction, RollingRole, State, Synced, Topic, TopicFacts};
 use crate::topology::origins::Origins;
@@ -67,6 +68,8 @@ pub(crate) struct RouteView {
     pub has_outlived_original: bool,
     /// The partitions that were not copied from their first record.
     pub late_starts: BTreeMap<TopicPartition, StartPosition>,
+    /// The source topics that other routes fill from a compacted topic. Empty unless a topic can have a late start.
+    pub copies_of_compacted: BTreeSet<TopicName>,
     shorter_retention: Result<NameMatcher, BadPattern>,
     /// Those of its source topics that begin with the copies of a deleted topic.
     pub with_deleted_topic: BTreeSet<TopicName>,
@@ -87,6 +90,14 @@ impl RouteView {
         let topology = Topology::of(state);
         let has_other_names = route.sources.iter().any(|(target, source)| target != source);
         let switched_route = route.settings.way_back_of.as_ref().and_then(|other| state.routes().get(other));
+        let late_starts: BTreeMap<_, _> = state
+            .partitions_of_route(name)
+            .filter(|(_, row)| row.start != StartPosition::Earliest)
+            .map(|(id, row)| (TopicPartition::new(id.topic.clone(), id.partition), row.start))
+            .collect();
+        let mut chosen_starts =
+            state.topics_of(name).filter_map(|(_, topic)| topic.start).chain([route.settings.start]);
+        let may_start_late = !late_starts.is_empty() || chosen_starts.any(|start| start != StartPosition::Earliest);
         Some(Self {
             route: name.clone(),
             incarnation,
@@ -137,11 +148,12 @@ impl RouteView {
                 Direction::Forward | Direction::Unknown => None,
             },
             has_outlived_original: route.has_outlived_original,
-            late_starts: state
-                .partitions_of_route(name)
-                .filter(|(_, row)| row.start != StartPosition::Earliest)
-                .map(|(id, row)| (TopicPartition::new(id.topic.clone(), id.partition), row.start))
-                .collect(),
+            late_starts,
+            copies_of_compacted: if may_start_late {
+                copies_of_compacted(state, &route.settings)
+            } else {
+                BTreeSet::new()
+            },
             shorter_retention: shorter_retention(&route.settings.options),
             with_deleted_topic: route
                 .settings
