@@ -228,7 +228,7 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
     let (position, commits) = match *kind {
         RequestKind::Check { acked_offset, commits } => {
             if *may_be_rewound {
-                rules::check_not_reset(committed)?;
+                rules::check_not_rewound(committed, acked_offset)?;
             }
             (acked_offset, commits)
         }

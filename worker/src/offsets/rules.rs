@@ -103,11 +103,13 @@ pub(super) fn position_awaiting_operator(
     }
 }
 
-/// Fails if an operator has set the committed offset, as `topic resume --from-start` does. Only a new claim can continue
-/// from there.
-pub(super) fn check_not_reset(committed: Option<&CommittedOffset>) -> Result<(), Reason> {
+/// Fails if an operator has rewound the committed offset, as `topic resume --from-start` does. Only a new claim can
+/// continue from there. A later offset would skip records, so it is overwritten as usual.
+pub(super) fn check_not_rewound(committed: Option<&CommittedOffset>, acked_offset: Position) -> Result<(), Reason> {
     match committed {
-        Some(CommittedOffset { position, committed_by: CommittedBy::OtherTool, .. }) => {
+        Some(CommittedOffset { position, committed_by: CommittedBy::OtherTool, .. })
+            if position.next_offset <= acked_offset.next_offset =>
+        {
             let text = format!("it was set to {} while the partition was held", position.next_offset);
             Err(Reason::ForeignOffset { text })
         }
@@ -277,6 +279,17 @@ mod tests {
         assert_eq!(kept(Some(committed(60, own.clone()))), 60, "it was taken over before");
         assert_eq!(kept(Some(committed(60, identity(1, 9)))), 40);
         assert_eq!(kept(None), 40);
+    }
+
+    #[test]
+    fn only_an_operators_offset_that_skips_no_record_is_a_rewind() {
+        let acked_offset = Position::at(NextOffset(40));
+        let is_rewind = |offset, committed_by| {
+            let committed = CommittedOffset::new(Position::at(NextOffset(offset)), committed_by);
+            check_not_rewound(Some(&committed), acked_offset).is_err()
+        };
+        assert_eq!([0, 40, 41].map(|offset| is_rewind(offset, CommittedBy::OtherTool)), [true, true, false]);
+        assert!(!is_rewind(0, CommittedBy::Us(identity(1, 9))), "a late commit of an older owner");
     }
 
     #[test]
