@@ -61,10 +61,10 @@ struct Candidate {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Cause {
     Unexplained,
-    /// Only their age could explain it, and that could not be read.
+    /// Only their age could explain it. That could not be read, and nothing suggests that they had expired.
     UnknownAge,
-    /// The size of the target could explain it, and that could not be read.
-    UnknownSize,
+    /// Retention is a likely cause, but their age or the size of the target could not be read.
+    UnconfirmedRetention,
     /// The target keeps less than the source.
     ShorterRetention,
     /// The source is about to delete them too.
@@ -325,7 +325,7 @@ async fn count(
     source_offsets: &Lookup<'_, (TopicPartition, i64), i64>,
     described: &Described<'_>,
 ) -> Result<Option<(Deleted, Cause)>, Error> {
-    let Candidate { partition, offsets, retention, .. } = described.candidate;
+    let Candidate { partition, offsets, retention, starts_expired } = described.candidate;
     let source = Log::new(reader, Side::Source, &partition.source, described.source_start..partition.copied_until);
     let target = Log::new(reader, Side::Target, &partition.target, offsets.clone());
     let counter = Counter {
@@ -341,7 +341,11 @@ async fn count(
     if deleted.records == 0 {
         return Ok(None);
     }
-    Ok(Some((deleted, cause(age, *retention, described.source, &target).await)))
+    let cause = match cause(age, *retention, described.source, &target).await {
+        Cause::UnknownAge if *starts_expired => Cause::UnconfirmedRetention,
+        cause => cause,
+    };
+    Ok(Some((deleted, cause)))
 }
 
 /// Why the target has deleted copies of this age. `retention` is that of the target.
@@ -355,7 +359,7 @@ async fn cause(age: Age, retention: Retention, source: Retention, target: &Log<'
             // A broker deletes a segment only if `retention.bytes` remain. Half of that allows for the estimate.
             Ok(bytes) if bytes >= retention.bytes / 2 => return by_retention(retention.bytes < source.bytes),
             Ok(_) => {}
-            Err(_) => return Cause::UnknownSize,
+            Err(_) => return Cause::UnconfirmedRetention,
         }
     }
     if age == Age::Unknown { Cause::UnknownAge } else { Cause::Unexplained }
@@ -498,8 +502,8 @@ impl Findings {
                     };
                     Condition::failed(Code::CopiesDeleted, detail, remedy).about_topics(&topics)
                 }
-                Cause::UnknownSize => {
-                    let detail = format!("{deleted}; whether its retention.bytes explains that is unknown");
+                Cause::UnconfirmedRetention => {
+                    let detail = format!("{deleted}; whether its retention explains that is unknown");
                     Condition::unknown(Code::CopiesExpired, detail).about_topics(&topics)
                 }
                 Cause::ShorterRetention => {
@@ -544,8 +548,8 @@ mod tests {
         for (age, retention, code, state, text) in [
             (Age::TooYoung, by_time, Code::CopiesDeleted, ConditionState::Failed, "does not explain"),
             (Age::Unknown, by_time, Code::CopiesDeleted, ConditionState::Failed, "expired is unknown"),
-            (Age::TooYoung, by_size, Code::CopiesExpired, ConditionState::Unknown, "retention.bytes"),
-            (Age::Unknown, by_size, Code::CopiesExpired, ConditionState::Unknown, "retention.bytes"),
+            (Age::TooYoung, by_size, Code::CopiesExpired, ConditionState::Unknown, "retention explains"),
+            (Age::Unknown, by_size, Code::CopiesExpired, ConditionState::Unknown, "retention explains"),
             (Age::Expired, by_size, Code::CopiesExpired, ConditionState::Ok, "retention of both"),
         ] {
             let cause = cause(age, retention, retention, &target).now_or_never().unwrap();
