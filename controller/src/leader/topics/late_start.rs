@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use common::command;
 use common::config::RouteSettings;
-use common::ids::{TopicName, TopicPartition};
+use common::ids::{RouteName, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
@@ -20,7 +20,7 @@ use super::gap_report::Reporter;
 use super::observe::partitions_of;
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
-use crate::state::State;
+use crate::state::{Route, State};
 use crate::topology::{Flow, Topology};
 
 /// A search by time can be slow, and its result changes only when the source deletes records.
@@ -52,11 +52,7 @@ impl CutCache {
 /// from the route's target do not count, because their keys are there already.
 pub(super) fn copies_of_compacted(state: &State, settings: &RouteSettings) -> BTreeSet<TopicName> {
     let topology = Topology::of(state);
-    let mut routes = Vec::from_iter(state.routes());
-    routes.retain(|(_, route)| route.recovers.is_none() && route.settings.source != settings.target);
-    if routes.iter().all(|(_, route)| route.settings.target != settings.source) {
-        return BTreeSet::new();
-    }
+    let routes = upstream_routes(state, settings);
     let mut flows = Vec::new();
     for (name, route) in &routes {
         for (baseline, topics) in &route.synced.configs {
@@ -73,6 +69,21 @@ pub(super) fn copies_of_compacted(state: &State, settings: &RouteSettings) -> BT
         }
     }
     copies.into_iter().filter(|copy| copy.cluster == settings.source).map(|copy| copy.topic).collect()
+}
+
+/// The routes through which records can reach the source of a route, except from its own target.
+fn upstream_routes<'a>(state: &'a State, settings: &RouteSettings) -> Vec<(&'a RouteName, &'a Route)> {
+    let mut others = Vec::from_iter(state.routes());
+    others.retain(|(_, route)| route.recovers.is_none() && route.settings.source != settings.target);
+    let mut upstream = Vec::new();
+    let mut clusters = vec![settings.source.clone()];
+    while let Some(cluster) = clusters.pop() {
+        for (name, route) in others.extract_if(.., |(_, route)| route.settings.target == cluster) {
+            clusters.push(route.settings.source.clone());
+            upstream.push((name, route));
+        }
+    }
+    upstream
 }
 
 /// The late starts that the table has for these topics, unless they are meant to have fewer records.
