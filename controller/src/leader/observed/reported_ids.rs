@@ -59,6 +59,11 @@ impl ReportedIds {
         found.map(|((_, topic, _), ids)| (topic.clone(), ids.passed_keys.clone())).collect()
     }
 
+    /// Forgets the copies of a lost target topic without an id.
+    pub fn forget(&self, key: &Key) {
+        self.0.lock().remove(key);
+    }
+
     /// Forgets the topics that have left the table, or have another target topic.
     pub fn prune(&self, state: &State) {
         self.0.lock().retain(|(route, topic, id), _| {

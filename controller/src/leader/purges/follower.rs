@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::config::Engine;
 use common::identity::{CommittedBy, CommittedOffset};
-use common::ids::{Partition, RouteName, TopicName, TopicPartition};
+use common::ids::{Epoch, Partition, RouteName, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::reason::Side;
 use common::route_options::OnPurge;
@@ -40,6 +40,8 @@ pub(super) struct Follower {
     /// The purges that need no further request until a log start offset moves, with their conditions.
     settled: BTreeMap<TranslationRequest, Option<Condition>>,
     purged: Purged,
+    /// `View::copy_epochs` of the last round.
+    copy_epochs: BTreeMap<TopicName, Epoch>,
 }
 
 /// A source partition that has deleted its first records.
@@ -75,6 +77,7 @@ impl Follower {
         clusters: &[Cluster; 2],
         cancellation: &Cancellation,
     ) -> Result<Vec<Condition>, Error> {
+        self.forget_lost_copies(&view.copy_epochs);
         self.read_settings(view, clusters)?;
         let purges = self.read_purges(view, clusters)?;
         let mut conditions = match view.settings.options.on_purge {
@@ -84,6 +87,18 @@ impl Follower {
         conditions.sort_by(|one, other| one.scope.topics.cmp(&other.scope.topics));
         conditions.dedup_by(|one, other| one.scope.topics == other.scope.topics);
         Ok(conditions)
+    }
+
+    /// A new copy in a target topic without an id can have the producer id of the lost one, and other target offsets.
+    fn forget_lost_copies(&mut self, copy_epochs: &BTreeMap<TopicName, Epoch>) {
+        let is_lost =
+            |topic: &TopicName| self.copy_epochs.get(topic).is_some_and(|known| copy_epochs.get(topic) != Some(known));
+        if copy_epochs.keys().any(is_lost) {
+            self.translator = Translator::default();
+            self.settled.clear();
+            self.purged.retain(|partition, _| !is_lost(&partition.topic));
+        }
+        self.copy_epochs.clone_from(copy_epochs);
     }
 
     fn read_settings(&mut self, view: &View, [source, target]: &[Cluster; 2]) -> Result<(), Error> {
@@ -342,4 +357,24 @@ fn delete(
 
 fn keeps_all(configs: &TopicConfigs) -> bool {
     !is_compacted(configs) && configs.value("retention.ms") == Some("-1") && configs.retention_bytes().is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::TopicId;
+
+    use super::*;
+    use crate::state::state_test::topic;
+
+    #[test]
+    fn a_copy_from_the_start_ends_only_the_purges_of_its_topic() {
+        let partitions = [0, 1].map(|number| TopicPartition::new(topic(number), Partition(0)));
+        let first = Epoch::default();
+        let mut follower = Follower::default();
+        follower.forget_lost_copies(&BTreeMap::from([(topic(0), first), (topic(1), first)]));
+        follower.purged.extend(partitions.clone().map(|partition| (partition, ((TopicId::NONE, TopicId::NONE), 100))));
+
+        follower.forget_lost_copies(&BTreeMap::from([(topic(0), first.next()), (topic(1), first)]));
+        assert_eq!(Vec::from_iter(follower.purged.keys()), [&partitions[1]]);
+    }
 }

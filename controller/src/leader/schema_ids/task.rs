@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use common::blocking::call;
-use common::ids::{Partition, Revision, RouteName, TopicName, TopicPartition};
+use common::ids::{Epoch, Partition, Revision, RouteName, TopicName, TopicPartition};
 use common::route_options::Schemas;
 use common::schema_id::PAIRS_MAX;
 use kafka::client::schemas::TopicPair;
@@ -95,6 +95,8 @@ struct Steps {
 struct WatchedTopic {
     target: TopicName,
     facts: TopicFacts,
+    /// See `State::copy_epoch`.
+    copy_epoch: Option<Epoch>,
     /// For a reverse route: where its copies begin. The records before them are originals.
     first_copies: Option<BTreeMap<Partition, i64>>,
     /// Whether the source has the topic that was copied.
@@ -179,15 +181,19 @@ impl SchemaIdsTask {
         let mut before = std::mem::take(&mut self.topics);
         for (name, row) in state.topics_of(&self.route).filter(|(_, row)| !row.leaving) {
             let Some(facts) = row.facts else { continue };
-            let known = before.remove(name).filter(|topic| topic.facts.ids() == facts.ids());
-            let mut topic = known.unwrap_or_else(|| WatchedTopic::new(row.target.clone(), facts));
+            let key = (self.route.clone(), name.clone(), facts.target_topic_id);
+            let copy_epoch = state.copy_epoch(&self.route, name, facts);
+            let mut known = before.remove(name).filter(|topic| topic.facts.ids() == facts.ids());
+            if known.take_if(|topic| topic.copy_epoch != copy_epoch).is_some() {
+                self.observations.reported_ids.forget(&key);
+            }
+            let mut topic = known.unwrap_or_else(|| WatchedTopic::new(row.target.clone(), facts, copy_epoch));
             topic.facts = facts;
             topic.first_copies = route.settings.way_back_of.is_some().then(|| row.first_copies.clone());
             topic.has_source = !row.is_source_missing() && !row.is_source_recreated();
             if state.keeps_target_state() {
                 topic.sampled.ids.clone_from(&row.schema_ids);
             }
-            let key = (self.route.clone(), name.clone(), facts.target_topic_id);
             let may_have = |pair, partition, until| topic.sampled.may_have(pair, partition, until);
             let reported = self.observations.reported_ids.remaining(&key, may_have);
             topic.has_new_ids |= reported.keys().any(|pair| !topic.sampled.reported.contains_key(pair));
@@ -402,10 +408,11 @@ fn judge_topic(
 }
 
 impl WatchedTopic {
-    fn new(target: TopicName, facts: TopicFacts) -> Self {
+    fn new(target: TopicName, facts: TopicFacts, copy_epoch: Option<Epoch>) -> Self {
         Self {
             target,
             facts,
+            copy_epoch,
             first_copies: None,
             has_source: true,
             sampled: SampledTopic::default(),
