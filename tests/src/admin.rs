@@ -88,7 +88,16 @@ impl Admin {
             let existing = self.topics();
             topics.iter().all(|topic| existing.contains_key(topic))
         });
-        self.offsets(topics.last().expect("there are topics"), 0, false);
+        let mut request = TopicPartitionList::new();
+        for topic in topics {
+            request.add_partition_offset(topic, 0, Offset::End).expect("a valid offset");
+        }
+        // The broker creates the logs of one request in any order. `offsets` says why each attempt has its own client.
+        wait::until_true("the broker serves all topics", deadline, || {
+            let client: BaseConsumer = client_config(&self.bootstrap).create().expect("create a consumer");
+            let response = client.offsets_for_times(request.clone(), CALL_DEADLINE);
+            response.is_ok_and(|ends| ends.elements().iter().all(|end| matches!(end.offset(), Offset::Offset(_))))
+        });
     }
 
     /// Deletes a topic and waits until the cluster no longer lists it.
