@@ -150,6 +150,10 @@ const MEANINGS: &[Meaning] = &[
     says("copying-waits", "retention.bytes", lacks_room_for_markers),
     says("hold", "does not allow delete.retention.ms", refuses_setting).may(&[Uncopied]),
     says(ANY_CODE, "does not allow delete.retention.ms", refuses_setting),
+    // The deleted target topic cannot be created again, so it cannot get the offsets of a group.
+    says("group-sync-failed", "Unknown topic", |choices, report| {
+        choices.has(RecreateTarget) && refuses_setting(choices, report)
+    }),
     failed("limit-not-followed", lacks_room_for_markers),
     // Purged and deleted topics.
     failed("target-grows", |choices, report| {
