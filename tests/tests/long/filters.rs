@@ -39,7 +39,9 @@ fn a_million_records_in_a_row_are_dropped_through_kills_and_a_change() {
     fleet.wait_for_table("the offset is committed without a copy", TIMEOUT, |table| {
         table.rows.values().any(|row| row.stored_offset == Some(1_000_100))
     });
-    assert_eq!(fleet.json(&["route", "describe", topic.name])["lag"], 0);
+    wait::until_true("the new owner reports lag 0", TIMEOUT, || {
+        fleet.json(&["route", "describe", topic.name])["lag"] == 0
+    });
     assert!(fleet.workers[0].output().lines().count() < 100, "dropped records are logged: {}", fleet.tail());
     topic.write(&["eu"], 100);
     topic.expect(is_of("eu"));
