@@ -132,12 +132,15 @@ fn read_from(
 /// Asserts the same with Java's consumer, for the topics that match a pattern and have so many records.
 #[track_caller]
 pub fn assert_identical_for_java(source: &str, target: &str, pattern: &str, records: usize) {
+    let count = records.to_string();
+    // The timeout includes the time to join the group, so it cannot mark the end. `assert_identical` finds further records.
+    let limits = ["--max-messages", &count, "--timeout-ms", "60000"];
     let read = |bootstrap: &str, level: &str| {
         let shown =
             ["print.partition=true", "print.offset=true", "print.key=true"].map(|it| ["--formatter-property", it]);
         let flags =
             ["--bootstrap-server", bootstrap, "--include", pattern, "--from-beginning", "--isolation-level", level];
-        let flags = [&flags[..], shown.as_flattened(), &["--timeout-ms", "15000"]].concat();
+        let flags = [&flags[..], shown.as_flattened(), &limits].concat();
         let output = kafka_tools::run("org.apache.kafka.tools.consumer.ConsoleConsumer", &flags);
         let mut lines: Vec<String> =
             output.lines().filter(|line| line.starts_with("Partition:")).map(str::to_owned).collect();
