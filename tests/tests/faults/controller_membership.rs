@@ -18,6 +18,7 @@ use replisome_tests::wait;
 /// Partitions of the copied topic. Each of the two workers has half of them.
 const PARTITIONS: i32 = 8;
 const ROWS: usize = 8;
+const EVEN_COUNTS: [(&str, usize); 2] = [("w1", ROWS / 2), ("w2", ROWS / 2)];
 
 /// A fleet that copies a topic under steady load.
 struct Scene {
@@ -33,7 +34,7 @@ impl Scene {
         let flow = Flow::start(source, target, &[route], PARTITIONS, usual_pace());
         let fleet = Fleet::start(controllers, 2);
         fleet.add_route(route, source, target, &["--include", route]);
-        let before = fleet.wait_for_counts(&[("w1", ROWS / 2), ("w2", ROWS / 2)]);
+        let before = fleet.wait_for_counts(&EVEN_COUNTS);
         flow.wait_for_first();
         Self { fleet, flow, route, before }
     }
@@ -228,7 +229,8 @@ fn a_restored_fleet_continues_from_its_backup_and_fences_its_old_controllers() {
     restored.start();
     assert_eq!(scene.fleet.leader(), 0);
     assert_eq!((topics(&scene.fleet), &scene.fleet.json(&["status"])["fleet"]), (set(&["kept", route]), &known));
-    let after = scene.fleet.wait_until_copying(ROWS);
+    // The worker that registers first can get all partitions. Half of them move when the other one joins.
+    let after = scene.fleet.wait_for_counts(&EVEN_COUNTS);
     for (place, row) in &after.rows {
         assert!(row.owner.epoch > scene.before.rows[place].owner.epoch, "{place:?}: {row:?}");
         assert_ne!(
