@@ -13,7 +13,8 @@ use crate::admin::{self, Admin, CALL_DEADLINE};
 use crate::fleet::{Fleet, TIMEOUT};
 use crate::kafka_cluster::KafkaCluster;
 use crate::produce::{NewRecord, Producer};
-use crate::{contents, kafka_tools, wait};
+use crate::scratch::Scratch;
+use crate::{child, contents, kafka_tools, wait};
 
 const LEVELS: [&str; 2] = ["read_committed", "read_uncommitted"];
 /// Settings with which the log cleaner removes markers within seconds.
@@ -132,21 +133,7 @@ fn read_from(
 /// Asserts the same with Java's consumer, for the topics that match a pattern and have so many records.
 #[track_caller]
 pub fn assert_identical_for_java(source: &str, target: &str, pattern: &str, records: usize) {
-    let count = records.to_string();
-    // The timeout includes the time to join the group, so it cannot mark the end. `assert_identical` finds further records.
-    let limits = ["--max-messages", &count, "--timeout-ms", "60000"];
-    let read = |bootstrap: &str, level: &str| {
-        let shown =
-            ["print.partition=true", "print.offset=true", "print.key=true"].map(|it| ["--formatter-property", it]);
-        let flags =
-            ["--bootstrap-server", bootstrap, "--include", pattern, "--from-beginning", "--isolation-level", level];
-        let flags = [&flags[..], shown.as_flattened(), &limits].concat();
-        let output = kafka_tools::run("org.apache.kafka.tools.consumer.ConsoleConsumer", &flags);
-        let mut lines: Vec<String> =
-            output.lines().filter(|line| line.starts_with("Partition:")).map(str::to_owned).collect();
-        lines.sort();
-        lines
-    };
+    let read = |bootstrap: &str, level: &str| read_with_java(bootstrap, pattern, level, records);
     let expected = read(source, LEVELS[0]);
     assert_eq!(expected.len(), records);
     for level in LEVELS {
@@ -158,4 +145,37 @@ pub fn assert_identical_for_java(source: &str, target: &str, pattern: &str, reco
             expected.iter().zip(&found).find(|(a, b)| a != b)
         );
     }
+}
+
+/// Returns one line for each record, sorted. Waits for `records_min` of them, and then until no further one arrives.
+/// The consumer's own timeout cannot mark the end, because it includes the time to join the group.
+#[track_caller]
+fn read_with_java(bootstrap: &str, pattern: &str, level: &str, records_min: usize) -> Vec<String> {
+    const QUIET_PERIOD: Duration = Duration::from_secs(3);
+    let scratch = Scratch::new("console-consumer");
+    let mut command = kafka_tools::command("org.apache.kafka.tools.consumer.ConsoleConsumer");
+    command.args(["--bootstrap-server", bootstrap, "--include", pattern, "--from-beginning"]);
+    command.args(["--isolation-level", level]);
+    for property in ["print.partition=true", "print.offset=true", "print.key=true"] {
+        command.args(["--formatter-property", property]);
+    }
+    command.stdout(scratch.log("stdout.log")).stderr(scratch.log("stderr.log"));
+    let mut consumer = child::spawn(command).expect("start java");
+    let printed = || {
+        let output = fs::read(scratch.path().join("stdout.log")).expect("read the consumer's output");
+        let output = String::from_utf8_lossy(&output);
+        Vec::from_iter(output.lines().filter(|line| line.starts_with("Partition:")).map(str::to_owned))
+    };
+    let mut lines = wait::until(&format!("Java's consumer reads {records_min} records, {level}"), 2 * TIMEOUT, || {
+        let count = printed().len();
+        if count < records_min {
+            return None;
+        }
+        wait::pass(QUIET_PERIOD);
+        Some(printed()).filter(|lines| lines.len() == count)
+    });
+    assert!(consumer.try_wait().is_none(), "Java's consumer has failed");
+    consumer.kill();
+    lines.sort();
+    lines
 }
