@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::config::Engine;
 use common::identity::{CommittedBy, CommittedOffset};
-use common::ids::{Epoch, Partition, RouteName, TopicName, TopicPartition};
+use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::reason::Side;
 use common::route_options::OnPurge;
@@ -40,8 +40,8 @@ pub(super) struct Follower {
     /// The purges that need no further request until a log start offset moves, with their conditions.
     settled: BTreeMap<TranslationRequest, Option<Condition>>,
     purged: Purged,
-    /// `View::copy_epochs` of the last round.
-    copy_epochs: BTreeMap<TopicName, Epoch>,
+    /// The epochs of the last committed offsets, for the partitions whose target topic has no id.
+    owner_epochs: BTreeMap<TopicPartition, Epoch>,
 }
 
 /// A source partition that has deleted its first records.
@@ -77,7 +77,6 @@ impl Follower {
         clusters: &[Cluster; 2],
         cancellation: &Cancellation,
     ) -> Result<Vec<Condition>, Error> {
-        self.forget_lost_copies(&view.copy_epochs);
         self.read_settings(view, clusters)?;
         let purges = self.read_purges(view, clusters)?;
         let mut conditions = match view.settings.options.on_purge {
@@ -87,18 +86,6 @@ impl Follower {
         conditions.sort_by(|one, other| one.scope.topics.cmp(&other.scope.topics));
         conditions.dedup_by(|one, other| one.scope.topics == other.scope.topics);
         Ok(conditions)
-    }
-
-    /// A new copy in a target topic without an id can have the producer id of the lost one, and other target offsets.
-    fn forget_lost_copies(&mut self, copy_epochs: &BTreeMap<TopicName, Epoch>) {
-        let is_lost =
-            |topic: &TopicName| self.copy_epochs.get(topic).is_some_and(|known| copy_epochs.get(topic) != Some(known));
-        if copy_epochs.keys().any(is_lost) {
-            self.translator = Translator::default();
-            self.settled.clear();
-            self.purged.retain(|partition, _| !is_lost(&partition.topic));
-        }
-        self.copy_epochs.clone_from(copy_epochs);
     }
 
     fn read_settings(&mut self, view: &View, [source, target]: &[Cluster; 2]) -> Result<(), Error> {
@@ -141,6 +128,7 @@ impl Follower {
             return Ok(Vec::new());
         }
         let mut progress = BTreeMap::new();
+        let mut owner_epochs = BTreeMap::new();
         for (partition, offset) in source.offsets_of_route(&view.settings.group)?.iter() {
             let committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
             if let CommittedOffset {
@@ -151,8 +139,12 @@ impl Follower {
             {
                 progress
                     .insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
+                if by.target_topic_id == TopicId::NONE {
+                    owner_epochs.insert(partition.clone(), by.owner.epoch);
+                }
             }
         }
+        self.update_owners(owner_epochs);
         self.translator.update(&progress);
         let at_target =
             |source: &TopicPartition| TopicPartition::new(view.topics[&source.topic].target.clone(), source.partition);
@@ -168,6 +160,20 @@ impl Follower {
             Some(Purge { starts, offset_syncs: progress.get(source).map(|progress| progress.offset_syncs) })
         });
         Ok(purges.collect())
+    }
+
+    /// Forgets what is known from earlier owners. If a target topic has no id, a new owner may have started a new copy
+    /// in it, with the same producer id and other target offsets. Old offset syncs would then delete too far.
+    fn update_owners(&mut self, owner_epochs: BTreeMap<TopicPartition, Epoch>) {
+        let has_changed = |partition: &TopicPartition| {
+            self.owner_epochs.get(partition).is_some_and(|known| owner_epochs.get(partition) != Some(known))
+        };
+        if self.owner_epochs.keys().any(has_changed) {
+            self.translator = Translator::default();
+            self.settled.clear();
+            self.purged.retain(|partition, _| !has_changed(partition));
+        }
+        self.owner_epochs = owner_epochs;
     }
 
     /// Finds the topics whose target keeps the records of regular purges, without reading any record.
@@ -361,20 +367,19 @@ fn keeps_all(configs: &TopicConfigs) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use common::ids::TopicId;
-
     use super::*;
     use crate::state::state_test::topic;
 
     #[test]
-    fn a_copy_from_the_start_ends_only_the_purges_of_its_topic() {
-        let partitions = [0, 1].map(|number| TopicPartition::new(topic(number), Partition(0)));
+    fn a_new_owner_or_a_deleted_offset_ends_only_the_purge_of_its_partition() {
+        let partitions = [0, 1, 2].map(|number| TopicPartition::new(topic(0), Partition(number)));
         let first = Epoch::default();
         let mut follower = Follower::default();
-        follower.forget_lost_copies(&BTreeMap::from([(topic(0), first), (topic(1), first)]));
+        follower.update_owners(partitions.clone().map(|partition| (partition, first)).into());
         follower.purged.extend(partitions.clone().map(|partition| (partition, ((TopicId::NONE, TopicId::NONE), 100))));
 
-        follower.forget_lost_copies(&BTreeMap::from([(topic(0), first.next()), (topic(1), first)]));
-        assert_eq!(Vec::from_iter(follower.purged.keys()), [&partitions[1]]);
+        let [moved, unchanged, _deleted] = partitions;
+        follower.update_owners(BTreeMap::from([(moved, first.next()), (unchanged.clone(), first)]));
+        assert_eq!(Vec::from_iter(follower.purged.keys()), [&unchanged]);
     }
 }

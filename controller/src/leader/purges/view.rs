@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClusterConfig, RouteSettings};
-use common::ids::{Epoch, RouteName, RoutePartition, TopicName, TopicPartition};
+use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 
 use super::ownership::Originals;
 use crate::leader::base::each_route::Incarnation;
@@ -21,8 +21,6 @@ pub(super) struct View {
     /// For a reverse route: what the switched route has copied of each target partition.
     pub originals: BTreeMap<TopicPartition, Originals>,
     pub batch_filters: Filters,
-    /// See `State::copy_epoch`. It includes the topics that are not running.
-    pub copy_epochs: BTreeMap<TopicName, Epoch>,
 }
 
 impl View {
@@ -41,9 +39,6 @@ impl View {
             let switched = settings.way_back_of.iter().flat_map(|route| state.partitions_of(route, &topic.target));
             originals.extend(switched.filter_map(|(id, _)| Some((id.source(), copied_offsets(state, id, topic)?))));
         }
-        let copy_epochs = state
-            .topics_of(name)
-            .filter_map(|(source, topic)| Some((source.clone(), state.copy_epoch(name, source, topic.facts?)?)));
         Some(Self {
             route: name.clone(),
             settings,
@@ -51,7 +46,6 @@ impl View {
             shared,
             originals,
             batch_filters: state.batch_filters_of(name),
-            copy_epochs: copy_epochs.collect(),
         })
     }
 }
