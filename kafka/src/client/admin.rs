@@ -312,6 +312,11 @@ impl TopicConfigs {
         self.0.get(key)?.value.as_deref()
     }
 
+    /// Whether the log cleaner removes older records of a key.
+    pub fn is_compacted(&self) -> bool {
+        self.value("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
     /// Whether retention and DeleteRecords apply to the topic.
     pub fn deletes(&self) -> bool {
         self.value("cleanup.policy").is_none_or(|policy| policy.contains("delete"))

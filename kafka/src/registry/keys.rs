@@ -32,7 +32,7 @@ impl KeyedTopic {
         for (topic, response) in topics.iter().zip(responses) {
             match response {
                 (Ok(description), Ok(configs)) => {
-                    let is_compacted = configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+                    let is_compacted = configs.is_compacted();
                     found.insert(topic.clone(), Self { is_compacted, partitions: description.partitions });
                 }
                 (Err(error), _) | (_, Err(error)) if error.kind == ErrorKind::UnknownTopic => {}

@@ -16,7 +16,7 @@ use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, OffsetQuery, Topi
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use crate::offsets::limits::{Limits, batch_bytes_max, is_compacted};
+use crate::offsets::limits::{Limits, batch_bytes_max};
 use crate::offsets::request::{Assignment, CachedLimits, Outcome, Request, RequestKind, SourceRange};
 
 /// How long the settings of a target topic are used, unless a lane requests current ones.
@@ -220,10 +220,11 @@ pub(super) fn read_source_compaction(source: &dyn ClusterAdmin, jobs: &mut [Job]
     for job in pending(jobs).filter(may_compare) {
         match &found[&job.source.topic] {
             Err(error) if error.is_retryable() => job.outcome = Some(unreachable(Side::Source, error)),
+            // Settings that stay hidden do not stop the copy. The leader reports them as `settings-hidden`.
             Err(_) => {}
             Ok(configs) => {
                 if let Some(cached) = &mut job.request.history.limits {
-                    cached.limits.source_compacted = is_compacted(configs);
+                    cached.limits.source_compacted = configs.is_compacted();
                 }
             }
         }

@@ -60,7 +60,7 @@ impl Limits {
         let window = |key| if is_log_append_time { i64::MAX } else { number(key).unwrap_or(difference) };
         Self {
             batch_bytes_max: batch_bytes_max(configs),
-            compacted: is_compacted(configs),
+            compacted: configs.is_compacted(),
             retention_bytes: configs.retention_bytes(),
             source_batch_bytes_max: None,
             source_compacted: false,
@@ -106,11 +106,6 @@ impl Limits {
         }
         None
     }
-}
-
-/// Whether `cleanup.policy` contains `compact`.
-pub fn is_compacted(configs: &TopicConfigs) -> bool {
-    configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
 
 /// The maximum batch size of a topic with these settings, in bytes.

@@ -14,9 +14,8 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
 use controller::compare::readable_offsets;
-use controller::leader::topics::configs::is_compacted;
 use kafka::client::Clients;
-use kafka::client::admin::ClusterAdmin;
+use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
 use kafka::clients::KafkaClients;
@@ -175,7 +174,7 @@ impl Target<'_> {
         Ok(named
             .into_iter()
             .zip(configs)
-            .filter(|(_, configs)| configs.as_ref().is_ok_and(is_compacted))
+            .filter(|(_, configs)| configs.as_ref().is_ok_and(TopicConfigs::is_compacted))
             .map(|(topic, _)| topic)
             .collect())
     }

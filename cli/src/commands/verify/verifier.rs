@@ -16,7 +16,6 @@ use common::record_rules::RuleHistory;
 use common::route_options::Schemas;
 use controller::compare::keys::read_other_sources;
 use controller::compare::{CopiedPartition, time_lookup};
-use controller::leader::topics::configs::is_compacted;
 use futures_util::future::join_all;
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
@@ -167,7 +166,7 @@ impl<'a> Verifier<'a> {
                 target => target.map_err(|error| on(&plan.target, error))?,
             };
             let settings =
-                Rc::new(TopicSettings { is_compacted: is_compacted(&source) || is_compacted(&target), source, target });
+                Rc::new(TopicSettings { is_compacted: source.is_compacted() || target.is_compacted(), source, target });
             for (partition, is_position_known) in of_topic {
                 let mut job = Job {
                     index: jobs.len(),

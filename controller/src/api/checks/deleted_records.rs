@@ -29,7 +29,6 @@ use crate::compare::{CopiedPartition, Log, RouteCopies};
 use crate::condition::{Code, Condition, ConditionState, remember};
 use crate::leader::now_ms;
 use crate::leader::purges::Purged;
-use crate::leader::topics::configs::is_compacted;
 
 /// Reading ends after this time, so that its results arrive within `TIMEOUT`.
 const STEP_MAX: Duration = Duration::from_millis(3_250);
@@ -392,7 +391,7 @@ impl Retention {
         Self {
             ms: configs.retention_ms().unwrap_or(i64::MAX),
             bytes: configs.retention_bytes().and_then(|bytes| bytes.try_into().ok()).unwrap_or(i64::MAX),
-            is_compacted: is_compacted(configs),
+            is_compacted: configs.is_compacted(),
         }
     }
 

@@ -11,7 +11,7 @@ use crate::api::base::Leadership;
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::topics::comparison::Comparison;
 use crate::leader::topics::config_sync::changed;
-use crate::leader::topics::configs::{inheriting, is_compacted};
+use crate::leader::topics::configs::inheriting;
 use crate::leader::topics::gap_report::{Reporter, cleared};
 use crate::leader::topics::intent::{History, Intent, Widening};
 use crate::leader::topics::late_start::{self, Cuts, Starts};
@@ -132,7 +132,8 @@ impl Responses {
     pub fn read(admin: &dyn ClusterAdmin, topics: &[TopicName], late: &LateStarts) -> Result<Self, Error> {
         let configs = admin.topic_configs(topics)?;
         let factors = admin.describe_topics(topics)?.into_iter().map(|topic| topic.ok()?.replication_factor).collect();
-        let compacted = topics.iter().zip(&configs).filter(|(_, configs)| configs.as_ref().is_ok_and(is_compacted));
+        let compacted =
+            topics.iter().zip(&configs).filter(|(_, configs)| configs.as_ref().is_ok_and(TopicConfigs::is_compacted));
         let compacted = BTreeSet::from_iter(compacted.map(|(topic, _)| topic).chain(&late.copies_of_compacted));
         let mut starts = late.starts.clone();
         starts.retain(|partition, _| compacted.contains(&partition.topic));

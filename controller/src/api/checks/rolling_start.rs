@@ -14,7 +14,6 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
-use crate::leader::topics::configs::is_compacted;
 use crate::state::stored::TARGETS;
 use crate::state::{Presence, State, SwitchPlan};
 use crate::switch::Neighbours;
@@ -146,7 +145,7 @@ async fn describe(
             found.push(ClusterTopic {
                 cluster: name.clone(),
                 description: description?,
-                is_compacted: is_compacted(&configs?),
+                is_compacted: configs?.is_compacted(),
             });
         }
         Ok(found)

@@ -22,7 +22,6 @@ use super::view::{View, running_topics};
 use super::{Purged, conditions};
 use crate::condition::Condition;
 use crate::leader::clusters::Cluster;
-use crate::leader::topics::configs::is_compacted;
 use crate::leader::topics::selection::describe;
 use crate::leader::translation::translate::{CopyProgress, SearchContext, TranslationRequest, Translator};
 use crate::state::State;
@@ -362,7 +361,7 @@ fn delete(
 }
 
 fn keeps_all(configs: &TopicConfigs) -> bool {
-    !is_compacted(configs) && configs.value("retention.ms") == Some("-1") && configs.retention_bytes().is_none()
+    !configs.is_compacted() && configs.value("retention.ms") == Some("-1") && configs.retention_bytes().is_none()
 }
 
 #[cfg(test)]

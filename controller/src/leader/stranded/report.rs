@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use crate::compare::transactions::OpenTransaction;
 use crate::leader::base::latest::Latest;
-use crate::leader::topics::configs::is_compacted;
 
 pub type Reports = Latest<Report>;
 
@@ -58,7 +57,7 @@ impl Cleanup {
                 .retention_bytes()
                 .and_then(|bytes| bytes.try_into().ok())
                 .filter(|bytes| *bytes < i64::MAX),
-            is_compacted: is_compacted(configs),
+            is_compacted: configs.is_compacted(),
         }
     }
 

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::finding::Finding;
 use super::window::Window;
-use crate::leader::topics::configs::is_compacted;
 use crate::state::{TombstoneCheck, TopicFacts};
 
 /// Kafka's default, for a broker that does not tell the setting.
@@ -81,7 +80,7 @@ impl WatchedTopic {
 
     pub fn on_settings(&mut self, configs: &TopicConfigs, now: Instant) {
         let retention_ms = configs.value("delete.retention.ms").and_then(|value| value.parse().ok());
-        self.retention = is_compacted(configs).then(|| retention_ms.map_or(DEFAULT_RETENTION, Duration::from_millis));
+        self.retention = configs.is_compacted().then(|| retention_ms.map_or(DEFAULT_RETENTION, Duration::from_millis));
         self.settings_read_at = Some(now);
     }
 

@@ -13,7 +13,7 @@ use kafka::client::admin::TopicConfigs;
 
 use super::configs::{
     CLEANUP_POLICY, CREATE_TIME, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, TIMESTAMP_BEFORE,
-    TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, comparable, is_compacted, limit,
+    TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, comparable, limit,
 };
 use super::intent::Intent;
 use crate::condition::Code;
@@ -63,10 +63,10 @@ impl<'a> Comparison<'a> {
         let mut values = BTreeMap::new();
         if let Some(gap) = self.gaps().into_iter().find(|gap| gap.key == CLEANUP_POLICY && may_close(gap)) {
             let takes_policy = contents == Contents::Empty && !self.intent.is_shared;
-            if takes_policy || is_compacted(self.target) {
+            if takes_policy || self.target.is_compacted() {
                 values.insert(CLEANUP_POLICY.to_owned(), gap.needed.to_owned());
             }
-            if !takes_policy && is_compacted(self.target) && !self.target.deletes() {
+            if !takes_policy && self.target.is_compacted() && !self.target.deletes() {
                 values.extend([RETENTION_MS, RETENTION_BYTES].map(|key| (key.to_owned(), NO_RETENTION.to_owned())));
             }
         }
@@ -114,7 +114,7 @@ impl<'a> Comparison<'a> {
 
     fn policy_gap(self) -> Option<Gap<'a>> {
         let policy = self.target.value(CLEANUP_POLICY).and(self.source.value(CLEANUP_POLICY))?;
-        match (is_compacted(self.source), is_compacted(self.target)) {
+        match (self.source.is_compacted(), self.target.is_compacted()) {
             (false, true) => Some(Gap { code: Code::TargetKeepsLess, key: CLEANUP_POLICY, needed: "delete" }),
             (true, false) if !self.intent.is_shared => {
                 Some(Gap { code: Code::TargetNotCompacted, key: CLEANUP_POLICY, needed: policy })
@@ -133,7 +133,7 @@ impl<'a> Comparison<'a> {
             let bytes = if intent.is_shared { Some(NO_RETENTION) } else { retention(RETENTION_BYTES) };
             needs.push((RETENTION_BYTES, bytes));
         }
-        if is_compacted(target) && is_compacted(source) {
+        if target.is_compacted() && source.is_compacted() {
             needs.extend(["delete.retention.ms", "min.compaction.lag.ms"].map(|key| (key, source.value(key))));
         }
         needs.into_iter().filter_map(|(key, needed)| self.if_below(Code::TargetKeepsLess, key, needed?)).collect()

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 
 use super::alter::{self, Alteration, is_transient, may_pass};
 use super::comparison::{Comparison, Contents, Gap};
-use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, comparable, is_compacted, listed, not_copied};
+use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, comparable, listed, not_copied};
 use super::create::each;
 use super::gap_report::Reporter;
 use super::intent::{Intent, Widening};
@@ -393,8 +393,8 @@ impl Known {
         self.baseline.copied.extend(not_copied(source));
         self.refused = errors.keys().cloned().collect();
         self.note_attempt(&Vec::from_iter(errors.values()));
-        self.is_source_compacted = is_compacted(source);
-        self.cleanup = if is_compacted(source) || is_compacted(target) { Cleanup::Compact } else { Cleanup::Delete };
+        self.is_source_compacted = source.is_compacted();
+        self.cleanup = if source.is_compacted() || target.is_compacted() { Cleanup::Compact } else { Cleanup::Delete };
         self.retention = Some(Retention::of(target));
         self.conditions = Some(rules.reporter.conditions(alteration.comparison(), rules.replicas, errors));
     }

@@ -178,11 +178,6 @@ pub fn inheriting(values: &BTreeMap<String, String>) -> TopicConfigs {
     TopicConfigs(values.iter().map(|(key, value)| (key.clone(), config(value))).collect())
 }
 
-/// Whether a topic drops older records of a key.
-pub fn is_compacted(topic: &TopicConfigs) -> bool {
-    topic.value(CLEANUP_POLICY).is_some_and(|value| policies(value).contains("compact"))
-}
-
 /// Whether a setting has an effect under these cleanup policies.
 fn matters(key: &str, policies: &BTreeSet<&str>) -> bool {
     match key {

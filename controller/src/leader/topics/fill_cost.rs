@@ -7,11 +7,10 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
 use kafka::batch::MARKER_BYTES;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
 use kafka::error::Error;
 
 use super::config_sync::settings;
-use super::configs::is_compacted;
 use super::offsets::offsets;
 use super::selection::describe;
 use super::view::RouteView;
@@ -101,7 +100,10 @@ pub(super) fn rows(
             configs.1[&topics[topic]].as_ref().ok().or(here).and_then(|configs| configs.value("cleanup.policy"));
         (
             topic.clone(),
-            sums.rows(here.is_some_and(is_compacted), policy.is_none_or(|policy| policy.contains("delete"))),
+            sums.rows(
+                here.is_some_and(TopicConfigs::is_compacted),
+                policy.is_none_or(|policy| policy.contains("delete")),
+            ),
         )
     });
     Ok(rows.collect())

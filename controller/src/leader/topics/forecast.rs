@@ -10,7 +10,7 @@ use kafka::error::Error;
 
 use super::comparison::{Comparison, Contents};
 use super::config_sync::settings;
-use super::configs::{is_compacted, listed};
+use super::configs::listed;
 use super::create::Missing;
 use super::gap_report::{Reporter, both_values, cleared};
 use super::intent::{History, Intent, Widening};
@@ -50,7 +50,7 @@ impl Forecast {
         forecast.add_missing(target, candidates, &at_source)?;
         forecast.add_existing(target, candidates, &at_source);
         let needs_all_keys = |topic: &TopicName| {
-            at_source[topic].as_ref().is_ok_and(is_compacted) || view.copies_of_compacted.contains(topic)
+            at_source[topic].as_ref().is_ok_and(TopicConfigs::is_compacted) || view.copies_of_compacted.contains(topic)
         };
         let compacted = Vec::from_iter(candidates.iter().filter(|one| needs_all_keys(one.reporter.topic)));
         let mut starts = late_start::starts_of(view, compacted.iter().map(|one| one.reporter.topic));

@@ -14,7 +14,7 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use tokio::time::Instant;
 
-use super::configs::{inheriting, is_compacted};
+use super::configs::inheriting;
 use super::create::each;
 use super::gap_report::Reporter;
 use super::observe::partitions_of;
@@ -56,7 +56,7 @@ pub(super) fn copies_of_compacted(state: &State, settings: &RouteSettings) -> BT
     let mut flows = Vec::new();
     for (name, route) in &routes {
         for (baseline, topics) in &route.synced.configs {
-            if is_compacted(&inheriting(&baseline.at_source())) {
+            if inheriting(&baseline.at_source()).is_compacted() {
                 flows.extend(topics.iter().filter_map(|topic| topology.flow(name, topic)));
             }
         }

@@ -13,7 +13,7 @@ use kafka::error::Error;
 use tokio::time::Instant;
 
 use super::config_sync::settings;
-use super::configs::{is_compacted, select};
+use super::configs::select;
 use super::marker_survey::{Deadline, Retention, Subject, Survey, Surveyor, TopicSurvey};
 use super::selection::Selected;
 use super::view::RouteView;
@@ -56,7 +56,7 @@ pub(crate) fn reports(
         };
         let target_partitions = at_target.get(&name).copied().unwrap_or(0);
         let subject = Subject { partitions: at_source[&topic], topic, target: name, target_partitions, retention };
-        let is_compacted = is_compacted(&configs);
+        let is_compacted = configs.is_compacted();
         reports.push(MarkerReport { subject, survey: Survey::default(), is_compacted, error: None });
     }
     // Those first that can lose records.

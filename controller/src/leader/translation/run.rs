@@ -14,8 +14,6 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::reader::{Lookup, Reader};
 use kafka::error::{Error, ErrorKind};
 
-use crate::leader::topics::configs::is_compacted;
-
 /// Half of it is for cached responses.
 pub(crate) const MEMORY_MAX: usize = 32 << 20;
 /// After this many bytes, a run is overdue.
@@ -54,7 +52,7 @@ impl<'a> Run<'a> {
             }),
             is_compacted: Lookup::new(reader, move |topics: &[TopicName]| {
                 let results = target.topic_configs(topics)?.into_iter();
-                Ok(results.map(|result| result.map(|configs| is_compacted(&configs))).collect())
+                Ok(results.map(|result| result.map(|configs| configs.is_compacted())).collect())
             }),
             deadline,
             fetched_bytes_before: reader.fetched_bytes(),
