@@ -124,6 +124,8 @@ impl Follower {
         let starts = starts.filter_map(|(partition, start)| Some((partition, start.ok()?.0)));
         let purged = Vec::from_iter(starts.filter(|(_, start)| *start > 0));
         if purged.is_empty() {
+            // The committed offsets are not read, so a new owner would go unnoticed.
+            self.update_owners(BTreeMap::new());
             return Ok(Vec::new());
         }
         let mut progress = BTreeMap::new();
