@@ -167,6 +167,7 @@ fn read_with_java(bootstrap: &str, pattern: &str, level: &str, records_min: usiz
         Vec::from_iter(output.lines().filter(|line| line.starts_with("Partition:")).map(str::to_owned))
     };
     let mut lines = wait::until(&format!("Java's consumer reads {records_min} records, {level}"), 2 * TIMEOUT, || {
+        assert!(consumer.try_wait().is_none(), "Java's consumer has failed");
         let count = printed().len();
         if count < records_min {
             return None;
@@ -174,7 +175,7 @@ fn read_with_java(bootstrap: &str, pattern: &str, level: &str, records_min: usiz
         wait::pass(QUIET_PERIOD);
         Some(printed()).filter(|lines| lines.len() == count)
     });
-    assert!(consumer.try_wait().is_none(), "Java's consumer has failed");
+    assert!(consumer.try_wait().is_none(), "Java's consumer has failed during the quiet period");
     consumer.kill();
     lines.sort();
     lines
