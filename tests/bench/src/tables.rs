@@ -156,6 +156,7 @@ pub fn figures(figures: &[Figure]) -> String {
     let rows = figures.iter().map(|figure| {
         let (value, unit) = match figure.unit.as_str() {
             "B" if figure.value >= 1e6 => (figure.value / 1e6, "MB"),
+            "per second" if figure.value >= 1e6 => (figure.value / 1e6, "million per second"),
             unit => (figure.value, unit),
         };
         let decimals = if value.fract() == 0.0 { 0 } else { decimals(value) };
@@ -211,8 +212,14 @@ mod tests {
     }
 
     #[test]
-    fn figures_are_rounded_and_large_sizes_are_in_megabytes() {
-        let table = figures(&[Figure::new("a", "x", 0.2712, "cores"), Figure::new("b", "x", 270_400_000.0, "B")]);
-        assert_eq!(Vec::from_iter(table.lines().skip(2)), ["| a | x | 0.27 cores |", "| b | x | 270 MB |"]);
+    fn figures_are_rounded_and_large_ones_get_a_larger_unit() {
+        for (value, unit, expected) in [
+            (0.2712, "cores", "0.27 cores"),
+            (270_400_000.0, "B", "270 MB"),
+            (3_771_891.0, "per second", "3.77 million per second"),
+        ] {
+            let table = figures(&[Figure::new("a", "x", value, unit)]);
+            assert_eq!(Vec::from_iter(table.lines().skip(2)), [format!("| a | x | {expected} |")]);
+        }
     }
 }
