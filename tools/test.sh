@@ -98,7 +98,8 @@ long_on_shared_cores() {
   # The simulation plants a bug only on request.
   build_section "build the simulation" within 15m \
     tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome-sim
-  simulation_section "planted bugs" within 25m "$simulation" --bugs
+  # One search shows that the simulation still finds each bug. `make bugs` also measures how quickly.
+  simulation_section "planted bugs" within 12m "$simulation" --bugs --searches 1
   simulation_section "simulation" within 12m "$simulation" --seed "$seed" --seeds 100 --twice-each 20
   simulation_section "simulated switches" within 10m "$simulation" --seed $((2000000 + seed)) --seeds 300 --twice-each 20
   simulation_section "simulated rolling switches" within 12m "$simulation" --seed $((3000000 + seed)) --seeds 100 --twice-each 20

@@ -10,8 +10,8 @@ use common::bug::Bug;
 use crate::batch::Batch;
 use crate::scenario::{ROLLING_FROM, SWITCH_FROM};
 
-/// The first seed of each search for a bug.
-const STARTS: [u64; 5] = [1, 1_001, 2_001, 3_001, 4_001];
+/// The distance between the first seeds of two searches for a bug.
+const SEARCH_DISTANCE: u64 = 1_000;
 /// The maximum number of seeds per search.
 const SEEDS_MAX: u64 = 100;
 /// The simulation has no consumer groups and no schema registries.
@@ -20,19 +20,20 @@ const NOT_SIMULATED: [Bug; 2] = [Bug::GroupAhead, Bug::BareSchemaId];
 /// The results for one bug.
 struct Hunt {
     bug: Bug,
+    searches: u8,
     /// The violated invariant and the number of seeds, per search.
     finds: Vec<(String, u64)>,
 }
 
 /// Searches for each bug whose name starts with `prefix` and prints a table. Fails if a search finds nothing.
-pub fn run(prefix: &str, jobs: usize) -> ExitCode {
+pub fn run(prefix: &str, searches: u8, jobs: usize) -> ExitCode {
     let bugs: Vec<Bug> =
         Bug::ALL.iter().filter(|bug| bug.name().starts_with(prefix) && !NOT_SIMULATED.contains(bug)).copied().collect();
     let next = AtomicUsize::new(0);
     let hunt = || {
         let mut hunts = Vec::new();
         while let Some(bug) = bugs.get(next.fetch_add(1, Ordering::Relaxed)) {
-            hunts.push(Hunt::of(*bug));
+            hunts.push(Hunt::of(*bug, searches));
         }
         hunts
     };
@@ -47,31 +48,31 @@ pub fn run(prefix: &str, jobs: usize) -> ExitCode {
 }
 
 impl Hunt {
-    fn of(bug: Bug) -> Self {
+    fn of(bug: Bug, searches: u8) -> Self {
         let scenario_from = match bug {
             Bug::SwitchAtCurrentEnd | Bug::SwitchUnconfirmed => SWITCH_FROM,
             Bug::UntaggedSuccessor => ROLLING_FROM,
             _ => 0,
         };
-        let find = |start: u64| {
-            let first = scenario_from + start;
+        let find = |search: u64| {
+            let first = scenario_from + search * SEARCH_DISTANCE + 1;
             let batch = Batch { first, seeds: SEEDS_MAX, jobs: 1, twice_each: None, stops: true, bug: Some(bug) };
             batch.first_violation().map(|(seed, invariant)| (invariant, seed - first + 1))
         };
-        let hunt = Self { bug, finds: STARTS.into_iter().filter_map(find).collect() };
+        let hunt = Self { bug, searches, finds: (0..searches.into()).filter_map(find).collect() };
         eprintln!("{}", hunt.row());
         hunt
     }
 
     fn is_always_found(&self) -> bool {
-        self.finds.len() == STARTS.len()
+        self.finds.len() == usize::from(self.searches)
     }
 
     fn row(&self) -> String {
         let mut seeds: Vec<u64> = self.finds.iter().map(|(_, seeds)| *seeds).collect();
         let list = seeds.iter().map(u64::to_string).collect::<Vec<_>>().join(" ");
         seeds.sort_unstable();
-        let median = seeds.get(STARTS.len() / 2).filter(|_| self.is_always_found());
+        let median = seeds.get(seeds.len() / 2).filter(|_| self.is_always_found());
         let median = median.map_or_else(|| "not always found".to_owned(), u64::to_string);
         let mut invariants = BTreeMap::<&str, usize>::new();
         self.finds.iter().for_each(|(invariant, _)| *invariants.entry(invariant).or_default() += 1);

@@ -60,6 +60,10 @@ struct Args {
     #[cfg(feature = "bugs")]
     #[arg(long, value_name = "PREFIX", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["seeds", "seed"])]
     bugs: Option<String>,
+    /// Search so many times for each planted bug, each time with other seeds
+    #[cfg(feature = "bugs")]
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..), requires = "bugs")]
+    searches: u8,
     /// Print all events to stderr
     #[arg(long, conflicts_with = "seeds")]
     trace: bool,
@@ -73,7 +77,7 @@ fn main() -> ExitCode {
     let jobs = args.jobs.or_else(|| available_parallelism().ok()).map_or(1, NonZeroUsize::get);
     #[cfg(feature = "bugs")]
     if let Some(prefix) = &args.bugs {
-        return bugs::run(prefix, jobs);
+        return bugs::run(prefix, args.searches, jobs);
     }
     if let Some(seeds) = args.seeds {
         let Args { seed: first, twice_each, stop: stops, .. } = args;
