@@ -156,11 +156,15 @@ pub fn figures(figures: &[Figure]) -> String {
     let rows = figures.iter().map(|figure| {
         let (value, unit) = match figure.unit.as_str() {
             "B" if figure.value >= 1e6 => (figure.value / 1e6, "MB"),
+            "B" if figure.value >= 1e3 => (figure.value / 1e3, "kB"),
+            "B/s" if figure.value >= 1e3 => (figure.value / 1e3, "kB/s"),
+            "times" => (figure.value, ""),
             "per second" if figure.value >= 1e6 => (figure.value / 1e6, "million per second"),
             unit => (figure.value, unit),
         };
         let decimals = if value.fract() == 0.0 { 0 } else { decimals(value) };
-        [figure.what.clone(), figure.of.clone(), format!("{value:.decimals$} {unit}")]
+        let result = format!("{value:.decimals$} {unit}");
+        [figure.what.clone(), figure.of.clone(), result.trim_end().to_owned()]
     });
     markdown(["measurement", "with", "result"], rows)
 }
@@ -216,6 +220,10 @@ mod tests {
         for (value, unit, expected) in [
             (0.2712, "cores", "0.27 cores"),
             (270_400_000.0, "B", "270 MB"),
+            (106_754.0, "B", "107 kB"),
+            (355.0, "B", "355 B"),
+            (18_665.0, "B/s", "18.7 kB/s"),
+            (1.0, "times", "1"),
             (3_771_891.0, "per second", "3.77 million per second"),
         ] {
             let table = figures(&[Figure::new("a", "x", value, unit)]);
