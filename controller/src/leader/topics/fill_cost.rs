@@ -15,9 +15,9 @@ use super::offsets::offsets;
 use super::selection::describe;
 use super::view::RouteView;
 
-/// Offsets per second of one broker (`docs/benchmarks.md`).
-const FILLERS_PER_SECOND: u64 = 10_000_000;
-const MARKERS_PER_SECOND: u64 = 40_000;
+/// Offsets per second of one broker, rounded down (`docs/benchmarks.md`).
+const FILLERS_PER_SECOND: u64 = 3_500_000;
+const MARKERS_PER_SECOND: u64 = 30_000;
 
 /// Rows about a topic: an action and its detail.
 pub(super) type Rows = BTreeMap<TopicName, Vec<(&'static str, String)>>;
