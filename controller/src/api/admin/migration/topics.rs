@@ -11,6 +11,7 @@ use proto::v1;
 use crate::api::base::view::{Observed, PartitionState};
 use crate::leader::observed::writes::Writes;
 use crate::leader::stranded::Report;
+use crate::leader::topics::configs::inheriting;
 use crate::leader::{LeaderHandle, now_ms};
 use crate::state::{ConfigBaseline, HandedTopic, Route, State};
 use crate::state_topics::is_repartition;
@@ -132,9 +133,7 @@ fn is_active(last_ms: Option<i64>, now_ms: i64) -> bool {
 
 /// By the settings of source topics that the table has.
 fn compacted(route: &Route) -> BTreeSet<&TopicName> {
-    let compacts = |baseline: &ConfigBaseline| {
-        baseline.at_source().get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
-    };
+    let compacts = |baseline: &ConfigBaseline| inheriting(&baseline.at_source()).is_compacted();
     route.synced.configs.iter().filter(|(baseline, _)| compacts(baseline)).flat_map(|(_, topics)| topics).collect()
 }
 
