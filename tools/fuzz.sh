@@ -23,7 +23,7 @@ fuzz() {
     tables) inputs+=(cli/tests/commands/released) ;;
   esac
   mkdir -p "$out/$1"
-  if REPLISOME_FUZZ=$1 "$out/replisome-fuzz" -seed="${REPLISOME_SEED:-1}" -max_total_time="$seconds" -max_len=8192 \
+  if REPLISOME_FUZZ=$1 "$out/replisome-fuzz" -seed="${REPLISOME_TEST_SEED:-1}" -max_total_time="$seconds" -max_len=8192 \
     -timeout=120 -artifact_prefix="$out/$1-" "${inputs[@]}" >"$log" 2>&1; then
     echo "$1: $(tail -n 1 "$log"), $(grep -o 'cov: [0-9]*' "$log" | tail -n 1)"
   else
