@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::LeaderConfig;
 use super::fleet_test::{Fleet, SlowLog, clusters, hello, id, lead, lead_over, route, settings, topic};
-use crate::state::{AssignmentState, Cause, Command, Effect, EventKind, Move, Rejection, State, Step};
+use crate::state::{AssignmentState, Cause, Command, Effect, EventKind, Move, Presence, Rejection, State, Step};
 
 /// The next snapshot. Skips renewals.
 async fn next_snapshot(link: &mut LeaderLink) -> std::sync::Arc<Snapshot> {
@@ -298,7 +298,27 @@ async fn the_session_of_an_idle_leaving_worker_ends_at_once() {
     drop(link);
     fleet.until(move |state| !state.sessions().contains_key(&session)).await;
     assert!(left.elapsed() < LeaderConfig::default().reconnect_grace, "{:?}", left.elapsed());
-    assert!(matches!(fleet.handle.state().partitions()[&id("a", 0)].assignment, AssignmentState::Unassigned(_)));
+    assert!(fleet.handle.state().partitions()[&id("a", 0)].assignment.was_left_open());
+}
+
+fn presence(fleet: &Fleet, worker: &str) -> Presence {
+    fleet.handle.state().workers()[&WorkerId::new(worker).unwrap()].presence
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_worker_that_exits_before_its_drain_is_committed_is_not_lost() {
+    let log = SlowLog::new();
+    let fleet = lead_over(log.clone(), clusters(&[]), settings()).await;
+    let mut link = fleet.dialer.dial().await.unwrap();
+    let session = SessionId::from_number(5);
+    link.send(Up::Hello(hello("w", session))).await.unwrap();
+    let applied = next_snapshot(&mut link).await.version;
+    *log.takes.lock() = Duration::from_millis(100);
+    link.send(Up::Draining).await.unwrap();
+    link.send(Up::Inventory(Inventory { applied, ..Inventory::default() })).await.unwrap();
+    drop(link);
+    fleet.until(move |state| !state.sessions().contains_key(&session)).await;
+    assert_eq!(presence(&fleet, "w"), Presence::Left);
 }
 
 /// The next snapshot with this number of grants.
@@ -372,6 +392,7 @@ async fn partitions_of_workers_that_leave_together_are_spread_evenly() {
     fleet.until(|state| state.sessions().len() == 2).await;
     fleet.until_all_assigned(12).await;
     assert_eq!(others.each_ref().map(|worker| fleet.owned_by(worker)), [6, 6]);
+    assert_eq!(["leaves-0", "leaves-1"].map(|worker| presence(&fleet, worker)), [Presence::Left; 2]);
 }
 
 #[tokio::test(start_paused = true)]

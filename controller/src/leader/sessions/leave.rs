@@ -1,8 +1,10 @@
-//! Ends the session of a worker that shut down cleanly: it drained, announced its end and closed the connection.
+//! Drains and ends the session of a worker that shuts down cleanly: it announces its shutdown, releases its partitions
+//! and closes the connection.
 
 use std::collections::BTreeSet;
 
 use common::ids::SessionId;
+use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 
 use super::leases::moves_of;
@@ -10,33 +12,50 @@ use crate::leader::assignment::reconcile::{count_moves, propose_releases, releas
 use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
 use crate::leader::base::tasks::End;
-use crate::state::command::Release;
-use crate::state::{Cause, Command, Move};
+use crate::metrics::MOVES_TOTAL;
+use crate::state::{Cause, Command, Effect, Move, Outcome};
 
-/// Ends the session without waiting. The worker may have disconnected before its releases were recorded, so the table
-/// may still show them as pending. It is sufficient that the worker runs nothing. The log entry that ends the session
-/// also assigns its partitions, unless other workers leave at the same time. In that case the next plan assigns the
-/// partitions of all of them together.
+/// Makes a session release all its partitions, unless the table has recorded that already.
+pub(super) async fn drain(context: &Context, session: SessionId) -> Result<(), End> {
+    let is_needed = context.log.read().sessions().get(&session).is_some_and(|session| !session.draining);
+    if !is_needed {
+        return Ok(());
+    }
+    let outcome = context.propose_or_log(Command::DrainSession { session }).await?;
+    if let Some(Outcome { effect: Effect::Batch { applied, .. }, .. }) = outcome {
+        metrics::counter!(MOVES_TOTAL, "reason" => Cause::Drain.name()).increment(applied as u64);
+    }
+    Ok(())
+}
+
+/// Ends the session without waiting. The worker may have disconnected before its drain or its releases were committed,
+/// and would count as lost without them, so they are proposed here. The log entry that ends the session also assigns its
+/// partitions, unless other workers leave at the same time. In that case the next plan assigns the partitions of all of
+/// them together.
+///
+/// A release that the worker has not confirmed is not proposed. The worker may never have claimed that partition, so an
+/// earlier owner may still write it, and it must count as lost.
 pub(super) async fn leave(context: &Context, leaving: &Mutex<()>, session: SessionId) -> Result<(), End> {
     if !has_left(context, session) {
         return Ok(());
     }
     let alone = leaving.try_lock();
-    let (released, moves) = if alone.is_ok() { handover(context, session).await } else { Default::default() };
+    let moves = if alone.is_ok() { plan_moves(context, session).await } else { Vec::new() };
     if !has_left(context, session) {
         return Ok(());
     }
-    let mut released = entries(released, |_| 1);
-    let last = released.pop().unwrap_or_default();
-    for entry in released {
-        propose_releases(context, entry).await?;
-    }
+    let releases = entries(released_by(context, session), |_| 1);
     let reason = "it released all partitions and shut down".to_owned();
     let end = Command::ExpireSession { session, reason: reason.clone(), moves: moves.clone() };
-    // Both are queued one after the other, so usually one log entry contains first the releases and then the end of the
-    // session.
-    let (given_back, ended) = tokio::join!(biased; propose_releases(context, last), context.propose_or_log(end));
-    given_back?;
+    // The commands are queued in this order, so usually one log entry contains all of them.
+    let (drained, released, ended) = tokio::join!(
+        biased;
+        drain(context, session),
+        try_join_all(releases.into_iter().map(|entry| propose_releases(context, entry))),
+        context.propose_or_log(end)
+    );
+    drained?;
+    released?;
     // If the outcome is unknown, the session becomes overdue after its grace period.
     if let Some(outcome) = ended? {
         count_moves(&moves, Some(&outcome));
@@ -49,14 +68,14 @@ fn has_left(context: &Context, session: SessionId) -> bool {
     context.registry.runs_nothing(session) && !context.registry.is_attached(session)
 }
 
-/// The releases that the table does not contain yet, and the moves of all partitions of the session.
-async fn handover(context: &Context, session: SessionId) -> (Vec<Release>, Vec<Move>) {
+/// The moves of all partitions of the session.
+async fn plan_moves(context: &Context, session: SessionId) -> Vec<Move> {
     let of = context.clone();
     let mut work = context.table_work();
-    let observe = move || {
+    let plan = move || {
         let mut moves = moves_of(&of, session, &BTreeSet::from([session])).unwrap_or_default();
         moves.iter_mut().filter(|step| step.cause == Cause::SessionLost).for_each(|step| step.cause = Cause::Released);
-        (released_by(&of, session), moves)
+        moves
     };
-    work.run(observe).await
+    work.run(plan).await
 }

@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::leave::leave;
+use super::leave::{drain, leave};
 use super::worker_events::{self, WorkerEvents};
 use crate::leader::base::command_log::ProposeError;
 use crate::leader::base::context::{Context, now_ms};
@@ -19,8 +19,8 @@ use crate::leader::base::net::Net;
 use crate::leader::base::tasks::{End, Tasks};
 use crate::leader::observed::Observations;
 use crate::leader::observed::quick_returns::{RETURNS_MAX, Return};
-use crate::metrics::{MOVES_TOTAL, QUICK_RETURNS_TOTAL};
-use crate::state::{Cause, Command, Effect, EventKind, NewEvent, Outcome, Rejection, Route, State};
+use crate::metrics::QUICK_RETURNS_TOTAL;
+use crate::state::{Command, EventKind, NewEvent, Rejection, Route, State};
 
 /// What the connections share.
 struct Server {
@@ -140,7 +140,8 @@ async fn listen(
             }
             Up::Draining => {
                 leaves = true;
-                draining.set(Some(drain(context, server, session)).into());
+                server.observations.previous_assignments.note(&context.log.read(), session, Instant::now());
+                draining.set(Some(drain(context, session)).into());
             }
         }
     }
@@ -162,16 +163,6 @@ fn share_names(state: &State, running: &mut [Running]) {
             running.partition = partition.clone();
         }
     }
-}
-
-/// Makes a session release all its partitions.
-async fn drain(context: &Context, server: &Server, session: SessionId) -> Result<(), End> {
-    server.observations.previous_assignments.note(&context.log.read(), session, Instant::now());
-    let outcome = context.propose_or_log(Command::DrainSession { session }).await?;
-    if let Some(Outcome { effect: Effect::Batch { applied, .. }, .. }) = outcome {
-        metrics::counter!(MOVES_TOTAL, "reason" => Cause::Drain.name()).increment(applied as u64);
-    }
-    Ok(())
 }
 
 /// Why a session is not registered.
