@@ -35,10 +35,11 @@ impl Observed {
         let (described, _) = describe(source.admin(), names.into_iter())?;
         let mut all = Vec::new();
         let mut partitions = Vec::new();
-        for known in by_handover {
+        for (handover, known) in view.route.handovers.iter().zip(by_handover) {
+            let ignores_late_partitions = view.ignores_late_partitions(handover);
             let mut topics = BTreeMap::new();
             for (name, topic) in known {
-                let topic = described[&name].clone().map(|found| identified(topic, found));
+                let topic = described[&name].clone().map(|found| identified(topic, found, ignores_late_partitions));
                 if let Ok(topic @ HandedTopic { is_missing: false, .. }) = &topic {
                     partitions.extend(partitions_of(&name).take(topic.cursors.len()));
                 }
@@ -63,7 +64,7 @@ impl Observed {
 }
 
 /// Adapts the cursors to the topic that the source has now.
-fn identified(mut topic: HandedTopic, found: Option<TopicDescription>) -> HandedTopic {
+fn identified(mut topic: HandedTopic, found: Option<TopicDescription>, ignores_late_partitions: bool) -> HandedTopic {
     let is_gone = found.as_ref().is_none_or(|found| topic.source_topic_id.contradicts(found.id));
     if is_gone && !topic.cursors.is_empty() && (topic.records() > 0 || !topic.is_confirmed()) {
         topic.loss = Some(Loss::TopicDeleted);
@@ -77,9 +78,16 @@ fn identified(mut topic: HandedTopic, found: Option<TopicDescription>) -> Handed
         topic.cursors.clear();
     }
     topic.source_topic_id = found.id;
-    // Kafka never shrinks a topic, so a response with fewer partitions is outdated.
-    topic.cursors.resize_with(topic.cursors.len().max(found.partitions as usize), Cursor::unknown);
+    add_cursors(&mut topic, found.partitions, ignores_late_partitions);
     topic
+}
+
+/// Adds a cursor for each partition that has none. See `View::ignores_late_partitions`.
+fn add_cursors(topic: &mut HandedTopic, partitions: u32, ignores_late_partitions: bool) {
+    let has_count_ended = ignores_late_partitions && topic.cursors.iter().any(|cursor| cursor.end.is_some());
+    let cursor = if has_count_ended { Cursor { end: Some(0), ..Cursor::default() } } else { Cursor::unknown() };
+    // Kafka never shrinks a topic, so a response with fewer partitions is outdated.
+    topic.cursors.resize(topic.cursors.len().max(partitions as usize), cursor);
 }
 
 /// Whether there is a recovery, and it has committed the offsets behind all its records.
@@ -108,4 +116,24 @@ pub(super) fn committed(cluster: &Cluster, group: &str) -> Result<Committed, Err
     Ok(offsets
         .map(|(partition, it)| (partition, CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)))
         .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_partition_is_counted_unless_it_is_late_and_ignored() {
+        let ended_at = |end| Cursor { end: Some(end), ..Cursor::default() };
+        for (case, known, ignores_late_partitions, expected) in [
+            ("before the first count", Cursor::unknown(), true, Cursor::unknown()),
+            ("late and ignored", ended_at(7), true, ended_at(0)),
+            ("late and not ignored", ended_at(7), false, Cursor::unknown()),
+        ] {
+            let mut topic = HandedTopic::new(TopicName::new("a").unwrap(), TopicId::NONE);
+            topic.cursors.push(known.clone());
+            add_cursors(&mut topic, 2, ignores_late_partitions);
+            assert_eq!(topic.cursors, [known, expected], "{case}");
+        }
+    }
 }

@@ -20,6 +20,8 @@ pub(super) struct View {
     topics: BTreeSet<TopicName>,
     origins: Origins,
     direction: Direction,
+    /// Whether the data format stores `Handover::is_failover`.
+    knows_failovers: bool,
 }
 
 pub(super) struct Reverse {
@@ -66,6 +68,7 @@ impl View {
             topics: state.topics_of(name).map(|(topic, _)| topic.clone()).collect(),
             origins: Origins::of(state),
             direction: state.direction(route),
+            knows_failovers: state.keeps_target_state(),
         })
     }
 
@@ -73,6 +76,14 @@ impl View {
         self.recovery
             .as_ref()
             .is_some_and(|recovery| recovery.handover == handover.id && recovery.topics.contains(topic))
+    }
+
+    /// Whether a partition that appears after the first count is left out, because the copies of the engine `records` in
+    /// it would look like stranded records. After a failover it is counted: it may be older than it seems, if a starting
+    /// broker had outdated metadata.
+    pub fn ignores_late_partitions(&self, handover: &Handover) -> bool {
+        let is_planned = self.knows_failovers && !handover.is_failover;
+        is_planned && self.reverses.get(&handover.reverse).is_some_and(|reverse| reverse.engine == Engine::Records)
     }
 
     /// The topics of a handover, and the further topics of the source that the route would have copied.
