@@ -246,6 +246,28 @@ fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
 }
 
 #[test]
+fn the_engine_records_counts_nothing_in_a_partition_that_is_added_after_a_planned_switch() {
+    let [grown, new] = ["added-grown", "added-new"];
+    let at_west = Admin::new(west());
+    at_west.create_topic(grown, 1, &[]);
+    fill(west(), grown, 1, 10, 0);
+    let sites = Sites::start(&[grown], &["--include", "added-.*", "--engine", "records"]);
+    sites.fleet.ok(&["route", "switch", "r"]);
+    assert_eq!(sites.count(), 0);
+
+    // No scan sees the partition before its records, which look like copies of the reverse route.
+    sites.west.set_down(true);
+    at_west.grow_topic(grown, 2);
+    fill(west(), grown, 2, 3, 0);
+    // These records are stranded, so their count shows that a scan has run.
+    at_west.create_topic(new, 1, &[]);
+    fill(west(), new, 1, 7, 0);
+    sites.west.set_down(false);
+    wait::until_true("a scan has run", TIMEOUT, || sites.count() > 0);
+    assert_eq!(sites.count(), 7, "{}", sites.problems());
+}
+
+#[test]
 fn an_open_transaction_delays_only_the_records_behind_it_and_stops_the_switch_back() {
     let topics @ [blocked, plain, table] = ["unended-blocked", "unended-plain", "unended-table"];
     let at_west = Admin::new(west());
