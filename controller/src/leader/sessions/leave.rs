@@ -13,6 +13,7 @@ use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
 use crate::leader::base::tasks::End;
 use crate::metrics::MOVES_TOTAL;
+use crate::state::command::Release;
 use crate::state::{Cause, Command, Effect, Move, Outcome};
 
 /// Makes a session release all its partitions, unless the table has recorded that already.
@@ -41,10 +42,10 @@ pub(super) async fn leave(context: &Context, leaving: &Mutex<()>, session: Sessi
     }
     let alone = leaving.try_lock();
     let moves = if alone.is_ok() { plan_moves(context, session).await } else { Vec::new() };
+    let releases = entries(confirmed_releases(context, session).await, |_| 1);
     if !has_left(context, session) {
         return Ok(());
     }
-    let releases = entries(released_by(context, session), |_| 1);
     let reason = "it released all partitions and shut down".to_owned();
     let end = Command::ExpireSession { session, reason: reason.clone(), moves: moves.clone() };
     // The commands are queued in this order, so usually one log entry contains all of them.
@@ -66,6 +67,11 @@ pub(super) async fn leave(context: &Context, leaving: &Mutex<()>, session: Sessi
 
 fn has_left(context: &Context, session: SessionId) -> bool {
     context.registry.runs_nothing(session) && !context.registry.is_attached(session)
+}
+
+async fn confirmed_releases(context: &Context, session: SessionId) -> Vec<Release> {
+    let of = context.clone();
+    context.table_work().run(move || released_by(&of, session)).await
 }
 
 /// The moves of all partitions of the session.
