@@ -11,10 +11,24 @@ use super::leases::moves_of;
 use crate::leader::assignment::reconcile::{count_moves, propose_releases, released_by};
 use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
+use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
 use crate::metrics::MOVES_TOTAL;
 use crate::state::command::Release;
 use crate::state::{Cause, Command, Effect, Move, Outcome};
+
+/// What the workers that shut down share. Hundreds may do so at once.
+pub(super) struct Leaving {
+    /// Held while the partitions of one worker are planned. The others do not plan.
+    planning: Mutex<()>,
+    work: TableWork,
+}
+
+impl Leaving {
+    pub fn new(context: &Context) -> Self {
+        Self { planning: Mutex::default(), work: context.table_work() }
+    }
+}
 
 /// Makes a session release all its partitions, unless the table has recorded that already.
 pub(super) async fn drain(context: &Context, session: SessionId) -> Result<(), End> {
@@ -36,13 +50,13 @@ pub(super) async fn drain(context: &Context, session: SessionId) -> Result<(), E
 ///
 /// A release that the worker has not confirmed is not proposed. The worker may never have claimed that partition, so an
 /// earlier owner may still write it, and it must count as lost.
-pub(super) async fn leave(context: &Context, leaving: &Mutex<()>, session: SessionId) -> Result<(), End> {
+pub(super) async fn leave(context: &Context, leaving: &Leaving, session: SessionId) -> Result<(), End> {
     if !has_left(context, session) {
         return Ok(());
     }
-    let alone = leaving.try_lock();
+    let alone = leaving.planning.try_lock();
     let moves = if alone.is_ok() { plan_moves(context, session).await } else { Vec::new() };
-    let releases = entries(confirmed_releases(context, session).await, |_| 1);
+    let releases = entries(confirmed_releases(context, leaving, session).await, |_| 1);
     if !has_left(context, session) {
         return Ok(());
     }
@@ -69,9 +83,10 @@ fn has_left(context: &Context, session: SessionId) -> bool {
     context.registry.runs_nothing(session) && !context.registry.is_attached(session)
 }
 
-async fn confirmed_releases(context: &Context, session: SessionId) -> Vec<Release> {
+async fn confirmed_releases(context: &Context, leaving: &Leaving, session: SessionId) -> Vec<Release> {
     let of = context.clone();
-    context.table_work().run(move || released_by(&of, session)).await
+    let mut work = leaving.work.clone();
+    work.run(move || released_by(&of, session)).await
 }
 
 /// The moves of all partitions of the session.

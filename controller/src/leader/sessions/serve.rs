@@ -7,11 +7,11 @@ use common::assignment::{Down, Heartbeat, Hello, PROTOCOL, Refusal, RefusalKind,
 use common::ids::{RouteName, SessionId, WorkerId};
 use common::net::WorkerLink;
 use futures_util::future::OptionFuture;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::leave::{drain, leave};
+use super::leave::{Leaving, drain, leave};
 use super::worker_events::{self, WorkerEvents};
 use crate::leader::base::command_log::ProposeError;
 use crate::leader::base::context::{Context, now_ms};
@@ -26,13 +26,12 @@ use crate::state::{Command, EventKind, NewEvent, Rejection, Route, State};
 struct Server {
     observations: Arc<Observations>,
     events: Arc<WorkerEvents>,
-    /// Held while the partitions of a worker that shuts down are planned. If hundreds shut down at once, only one plans.
-    leaving: Mutex<()>,
+    leaving: Leaving,
 }
 
 /// Accepts connections and serves each one in its own task.
 pub(crate) async fn accept(context: Context, observations: Arc<Observations>, mut net: Box<dyn Net>) -> Option<End> {
-    let server = Arc::new(Server { observations, events: Arc::default(), leaving: Mutex::default() });
+    let server = Arc::new(Server { observations, events: Arc::default(), leaving: Leaving::new(&context) });
     let mut connections = Tasks::default();
     connections.spawn(worker_events::run(context.clone(), server.events.clone()));
     loop {
