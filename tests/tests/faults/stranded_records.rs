@@ -246,24 +246,24 @@ fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
 }
 
 #[test]
-fn the_engine_records_counts_nothing_in_a_partition_that_is_added_after_a_planned_switch() {
-    let [grown, new] = ["added-grown", "added-new"];
+fn a_partition_that_is_added_after_a_planned_switch_is_counted_unless_the_engine_records_writes_it() {
+    let topic = "added-after-switch";
     let at_west = Admin::new(west());
-    at_west.create_topic(grown, 1, &[]);
-    fill(west(), grown, 1, 10, 0);
-    let sites = Sites::start(&[grown], &["--include", "added-.*", "--engine", "records"]);
+    at_west.create_topic(topic, 1, &[]);
+    fill(west(), topic, 1, 10, 0);
+    let sites = Sites::start(&[topic], &["--include", topic, "--engine", "records"]);
     sites.fleet.ok(&["route", "switch", "r"]);
     assert_eq!(sites.count(), 0);
 
-    // No scan sees the partition before its records, which look like copies of the reverse route.
-    sites.west.set_down(true);
-    at_west.grow_topic(grown, 2);
-    fill(west(), grown, 2, 3, 0);
-    // These records are stranded, so their count shows that a scan has run.
-    at_west.create_topic(new, 1, &[]);
-    fill(west(), new, 1, 7, 0);
-    sites.west.set_down(false);
-    wait::until_true("a scan has run", TIMEOUT, || sites.count() > 0);
+    Admin::new(east()).grow_topic(topic, 2);
+    fill(east(), topic, 2, 3, 0);
+    let copies = || at_west.ends(&[topic]).get(&(topic.to_owned(), 1)).copied();
+    wait::until_true("the reverse route has written partition 1", TIMEOUT, || copies() == Some(3));
+
+    // Only the old source has partition 2, so its records cannot be copies.
+    at_west.grow_topic(topic, 3);
+    fill(west(), topic, 3, 7, 0);
+    wait::until_true("partition 2 is counted", TIMEOUT, || sites.count() >= 7);
     assert_eq!(sites.count(), 7, "{}", sites.problems());
 }
 

@@ -36,10 +36,10 @@ impl Observed {
         let mut all = Vec::new();
         let mut partitions = Vec::new();
         for (handover, known) in view.route.handovers.iter().zip(by_handover) {
-            let ignores_late_partitions = view.ignores_late_partitions(handover);
             let mut topics = BTreeMap::new();
             for (name, topic) in known {
-                let topic = described[&name].clone().map(|found| identified(topic, found, ignores_late_partitions));
+                let ignored_below = view.ignores_late_partitions_below(handover, &name);
+                let topic = described[&name].clone().map(|found| identified(topic, found, ignored_below));
                 if let Ok(topic @ HandedTopic { is_missing: false, .. }) = &topic {
                     partitions.extend(partitions_of(&name).take(topic.cursors.len()));
                 }
@@ -64,7 +64,7 @@ impl Observed {
 }
 
 /// Adapts the cursors to the topic that the source has now.
-fn identified(mut topic: HandedTopic, found: Option<TopicDescription>, ignores_late_partitions: bool) -> HandedTopic {
+fn identified(mut topic: HandedTopic, found: Option<TopicDescription>, ignored_below: u32) -> HandedTopic {
     let is_gone = found.as_ref().is_none_or(|found| topic.source_topic_id.contradicts(found.id));
     if is_gone && !topic.cursors.is_empty() && (topic.records() > 0 || !topic.is_confirmed()) {
         topic.loss = Some(Loss::TopicDeleted);
@@ -78,16 +78,25 @@ fn identified(mut topic: HandedTopic, found: Option<TopicDescription>, ignores_l
         topic.cursors.clear();
     }
     topic.source_topic_id = found.id;
-    add_cursors(&mut topic, found.partitions, ignores_late_partitions);
+    add_cursors(&mut topic, found.partitions, ignored_below);
     topic
 }
 
-/// Adds a cursor for each partition that has none. See `View::ignores_late_partitions`.
-fn add_cursors(topic: &mut HandedTopic, partitions: u32, ignores_late_partitions: bool) {
-    let has_count_ended = ignores_late_partitions && topic.cursors.iter().any(|cursor| cursor.end.is_some());
-    let cursor = if has_count_ended { Cursor { end: Some(0), ..Cursor::default() } } else { Cursor::unknown() };
+/// Adds a cursor for each partition that has none, and ends those of ignored partitions. See
+/// `View::ignores_late_partitions_below`.
+fn add_cursors(topic: &mut HandedTopic, partitions: u32, ignored_below: u32) {
+    let cursors = &mut topic.cursors;
+    let has_count_ended = cursors.iter().any(|cursor| cursor.end.is_some());
+    let ignored_below = if has_count_ended { ignored_below.min(partitions) as usize } else { 0 };
     // Kafka never shrinks a topic, so a response with fewer partitions is outdated.
-    topic.cursors.resize(topic.cursors.len().max(partitions as usize), cursor);
+    cursors.resize_with(cursors.len().max(ignored_below), Cursor::default);
+    cursors.resize_with(cursors.len().max(partitions as usize), Cursor::unknown);
+    // An earlier scan may have found the partition empty, before the reverse route had it.
+    for cursor in &mut cursors[..ignored_below] {
+        if cursor.unconfirmed.is_none() && cursor.scanned == 0 {
+            cursor.end.get_or_insert(0);
+        }
+    }
 }
 
 /// Whether there is a recovery, and it has committed the offsets behind all its records.
@@ -123,17 +132,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_partition_is_counted_unless_it_is_late_and_ignored() {
+    fn a_partition_is_counted_unless_it_is_late_and_ignored() {
         let ended_at = |end| Cursor { end: Some(end), ..Cursor::default() };
-        for (case, known, ignores_late_partitions, expected) in [
-            ("before the first count", Cursor::unknown(), true, Cursor::unknown()),
-            ("late and ignored", ended_at(7), true, ended_at(0)),
-            ("late and not ignored", ended_at(7), false, Cursor::unknown()),
+        let scanned_to = |scanned| Cursor { scanned, ..Cursor::default() };
+        for (case, known, ignored_below, expected) in [
+            ("before the first count", vec![Cursor::unknown()], 2, Cursor::unknown()),
+            ("late and ignored", vec![ended_at(7)], 2, ended_at(0)),
+            ("the reverse route has more partitions", vec![ended_at(7)], 3, ended_at(0)),
+            ("the reverse route lacks it", vec![ended_at(7)], 1, Cursor::unknown()),
+            ("found empty before", vec![ended_at(7), scanned_to(0)], 2, ended_at(0)),
+            ("found with records before", vec![ended_at(7), scanned_to(3)], 2, scanned_to(3)),
+            ("not confirmed yet", vec![ended_at(7), Cursor::unknown()], 2, Cursor::unknown()),
         ] {
             let mut topic = HandedTopic::new(TopicName::new("a").unwrap(), TopicId::NONE);
-            topic.cursors.push(known.clone());
-            add_cursors(&mut topic, 2, ignores_late_partitions);
-            assert_eq!(topic.cursors, [known, expected], "{case}");
+            let first = known[0].clone();
+            topic.cursors = known;
+            add_cursors(&mut topic, 2, ignored_below);
+            assert_eq!(topic.cursors, [first, expected], "{case}");
         }
     }
 }

@@ -29,6 +29,8 @@ pub(super) struct Reverse {
     pub engine: Engine,
     /// Its source topic for each topic of the old source.
     pub sources: BTreeMap<TopicName, TopicName>,
+    /// How many partitions of each topic of the old source it writes.
+    partitions: BTreeMap<TopicName, u32>,
 }
 
 pub(super) struct Recovery {
@@ -43,7 +45,14 @@ impl View {
         let route = state.routes().get(name).filter(|route| route.handovers_changed().is_some())?;
         let reverse = |handover: &Handover| {
             let Route { settings, sources, .. } = state.routes().get(&handover.reverse)?;
-            let reverse = Reverse { group: settings.group.clone(), engine: settings.engine, sources: sources.clone() };
+            let topics = state.topics_of(&handover.reverse);
+            let partitions = topics.filter_map(|(_, topic)| Some((topic.target.clone(), topic.facts?.partitions)));
+            let reverse = Reverse {
+                group: settings.group.clone(),
+                engine: settings.engine,
+                sources: sources.clone(),
+                partitions: partitions.collect(),
+            };
             Some((handover.reverse.clone(), reverse))
         };
         let recovery = state.recovery_of(name).and_then(|(name, row)| {
@@ -78,12 +87,17 @@ impl View {
             .is_some_and(|recovery| recovery.handover == handover.id && recovery.topics.contains(topic))
     }
 
-    /// Whether a partition that appears after the first count is left out, because the copies of the engine `records` in
-    /// it would look like stranded records. After a failover it is counted: it may be older than it seems, if a starting
-    /// broker had outdated metadata.
-    pub fn ignores_late_partitions(&self, handover: &Handover) -> bool {
+    /// A partition that appears after the first count is left out if its number is below this one. The reverse route
+    /// writes it with the engine `records`, whose copies would look like stranded records. After a failover it is counted:
+    /// it may be older than it seems, if a starting broker had outdated metadata.
+    pub fn ignores_late_partitions_below(&self, handover: &Handover, topic: &TopicName) -> u32 {
         let is_planned = self.knows_failovers && !handover.is_failover;
-        is_planned && self.reverses.get(&handover.reverse).is_some_and(|reverse| reverse.engine == Engine::Records)
+        match self.reverses.get(&handover.reverse) {
+            Some(Reverse { engine: Engine::Records, partitions, .. }) if is_planned => {
+                partitions.get(topic).copied().unwrap_or(0)
+            }
+            _ => 0,
+        }
     }
 
     /// The topics of a handover, and the further topics of the source that the route would have copied.
