@@ -57,7 +57,8 @@ pub enum Harm {
     OtherClock,
     Skipped(Consumer),
     Repeated(Consumer),
-    /// It gets a record again which follows an unread one of a producer at another site. No offset separates the two.
+    /// It gets a record again which has crossed one of a producer at another site, so that the two sites have them in
+    /// different orders.
     Interleaved(Consumer),
     /// A group gets a stranded record that the owners have processed from the recovered topic.
     GotRecovered(Consumer),
@@ -132,6 +133,8 @@ pub struct Model {
     recovered: BTreeSet<RecordId>,
     /// What a consumer has missed or repeated at an earlier move. A later one may pass it.
     passable: BTreeSet<(Consumer, RecordId)>,
+    /// A record that a move has made a consumer repeat, and an unread one that preceded it there.
+    crossed: BTreeSet<(Consumer, RecordId, RecordId)>,
     harms: Harms,
 }
 
@@ -282,7 +285,12 @@ impl Model {
         let mut found = Vec::new();
         for (&id, write) in self.journal.iter().filter(|(_, write)| origins.contains(&write.origin)) {
             if let Some(index) = ahead.iter().position(|other| other.record.id == id) {
-                found.extend(self.harm_of_reading(consumer, write, &ahead[..index]).map(|harm| (harm, id)));
+                let unread = self.concurrent_unread(consumer, write, &ahead[..index]);
+                let harm = self.harm_of_reading(consumer, id, !unread.is_empty());
+                if harm == Some(Harm::Interleaved(consumer)) {
+                    self.crossed.extend(unread.into_iter().map(|unread| (consumer, id, unread)));
+                }
+                found.extend(harm.map(|harm| (harm, id)));
                 continue;
             }
             let is_present = log.iter().any(|record| record.id == id);
@@ -307,22 +315,26 @@ impl Model {
         found
     }
 
-    /// The consumer gets this record after the `earlier` ones.
-    fn harm_of_reading(&self, consumer: Consumer, write: &Write, earlier: &[&Write]) -> Option<Harm> {
-        let Record { id, partition, .. } = write.record;
+    /// Those of the `earlier` records in this one's partition that are unread, and from a producer at another site.
+    fn concurrent_unread(&self, consumer: Consumer, write: &Write, earlier: &[&Write]) -> Vec<RecordId> {
+        let concurrent = earlier.iter().filter(|other| {
+            other.site != write.site && other.run != write.run && other.record.partition == write.record.partition
+        });
+        concurrent.map(|other| other.record.id).filter(|id| !self.consumed.contains(&(consumer, *id))).collect()
+    }
+
+    fn harm_of_reading(&self, consumer: Consumer, id: RecordId, follows_unread: bool) -> Option<Harm> {
         if consumer != Consumer::External && self.recovered.contains(&id) {
             return Some(Harm::GotRecovered(consumer));
         }
         if !self.consumed.contains(&(consumer, id)) {
             return self.is_purged(id).then_some(Harm::GotPurged(consumer));
         }
-        let is_interleaved = earlier.iter().any(|other| {
-            let is_concurrent = other.site != write.site && other.run != write.run;
-            is_concurrent
-                && other.record.partition == partition
-                && !self.consumed.contains(&(consumer, other.record.id))
+        // The translation back would start with the other record. A group that returns keeps a greater offset instead.
+        let has_crossed_unread = self.crossed.iter().any(|&(of, repeated, unread)| {
+            of == consumer && unread == id && !self.consumed.contains(&(consumer, repeated))
         });
-        Some(if is_interleaved { Harm::Interleaved(consumer) } else { Harm::Repeated(consumer) })
+        Some(if follows_unread || has_crossed_unread { Harm::Interleaved(consumer) } else { Harm::Repeated(consumer) })
     }
 
     /// Whether a consumer would neither skip nor repeat a record of this log, in the partitions with an offset.

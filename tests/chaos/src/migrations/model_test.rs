@@ -197,6 +197,25 @@ fn two_writers_excuse_only_the_repeats_after_an_unread_record() {
 }
 
 #[test]
+fn a_group_that_returns_to_its_earlier_offset_may_repeat_only_a_record_that_has_crossed() {
+    let check = |read_at_east: &[RecordId]| {
+        let mut model = with_second_site(1);
+        for id in 0..4 {
+            model.on_consumed(Mover, id);
+        }
+        move_to(&mut model, East, 3, &[0, 1, 2, 4, 3]);
+        for id in read_at_east {
+            model.on_consumed(Mover, *id);
+        }
+        model.on_write(Write { site: East, run: 1, ..write(5) });
+        model.on_consumed(Mover, 5);
+        move_to(&mut model, West, 4, &[0, 1, 2, 3, 4, 5])
+    };
+    assert_eq!(check(&[4]), [(Harm::Interleaved(Mover), 4), (Harm::Repeated(Mover), 5)]);
+    assert_eq!(check(&[4, 3]), [(Harm::Repeated(Mover), 4), (Harm::Repeated(Mover), 5)]);
+}
+
+#[test]
 fn a_rollback_must_not_skip_what_was_in_flight_at_the_move() {
     let mut model = written(Topic::default());
     assert_eq!(move_to(&mut model, East, 0, &[]), []);
