@@ -31,6 +31,7 @@ const STEP_OFFSETS: i64 = 100;
 pub struct Application<'a> {
     sites: &'a Sites<'a>,
     producers: Threads<Journal>,
+    transactional_producers: Threads<Journal>,
     groups: Vec<Threads<Group>>,
     /// Complete when the producers and groups are stopped.
     pub stay: Stay,
@@ -84,16 +85,18 @@ impl<'a> Application<'a> {
     pub fn start(sites: &'a Sites<'a>, side: Side, random: &mut Random) -> Self {
         sites.timeline.note("application", format_args!("starts at {}", side.cluster_name()));
         let mut producers = Threads::default();
+        let mut transactional_producers = Threads::default();
         for (topic, codec) in topics().into_iter().zip(CODECS.into_iter().cycle()) {
             let bootstrap = sites.bootstrap(side).to_owned();
             let mut random = Random::new(random.next_u64());
-            producers.spawn(move |goes_on| produce(&bootstrap, &topic, codec, &mut random, goes_on));
+            let threads = if is_transactional(&topic) { &mut transactional_producers } else { &mut producers };
+            threads.spawn(move |goes_on| produce(&bootstrap, &topic, codec, &mut random, goes_on));
         }
         let clusters = [side, side.other()].map(|side| sites.bootstrap(side));
         let groups =
             ROUTES.map(|route| groups::start(clusters, route, topics_of(route).each_ref().map(String::as_str), random));
         let stay = Stay { side, journal: Journal::new(), groups: Vec::new(), continued_at: Vec::new() };
-        Self { sites, producers, groups: groups.into(), stay }
+        Self { sites, producers, transactional_producers, groups: groups.into(), stay }
     }
 
     pub fn wait_for_records(&self) {
@@ -169,7 +172,19 @@ impl<'a> Application<'a> {
 
     /// Without a broker, this waits for the timeouts of their last requests.
     pub fn stop_producers(&mut self) {
-        self.stay.journal.extend(mem::take(&mut self.producers).stop().into_iter().flatten());
+        for threads in [&mut self.transactional_producers, &mut self.producers] {
+            self.stay.journal.extend(mem::take(threads).stop().into_iter().flatten());
+        }
+    }
+
+    /// Returns when their last transactions have markers. A broker that is killed before it has written one can skip it
+    /// after its restart. That transaction would hang, with records that are acknowledged but never readable.
+    pub fn stop_transactional_producers(&mut self) {
+        self.stay.journal.extend(mem::take(&mut self.transactional_producers).stop().into_iter().flatten());
+        for topic in topics().iter().filter(|topic| is_transactional(topic)) {
+            // The coordinator initialises a producer only when the previous transaction of its id is complete.
+            Producer::transactional(self.sites.bootstrap(self.stay.side), topic);
+        }
     }
 
     pub fn note_continued_groups(&mut self) {

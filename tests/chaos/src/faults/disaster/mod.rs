@@ -82,7 +82,11 @@ impl Disaster {
         at_west.wait_for_records();
         at_west.open_transactions();
         at_west.stop_groups();
-        let outage = west.lose(self.site);
+        let outage = west.cut_off();
+        if self.site == Loss::Killed {
+            at_west.stop_transactional_producers();
+            west.kill();
+        }
         drop(delay);
 
         if self.has_majority {

@@ -106,7 +106,7 @@ impl West<'_> {
         })
     }
 
-    pub fn lose(&self, loss: Loss) -> Applied {
+    pub fn cut_off(&self) -> Applied {
         let outage = Network::get().apply(Rule {
             from: addresses(self.members()).chain([network::SOURCE]).collect(),
             to: addresses(self.others()).chain([network::TARGET, network::OWN]).collect(),
@@ -115,14 +115,15 @@ impl West<'_> {
         });
         let names = Vec::from_iter(self.members().map(|member| member.name.as_str())).join(", ");
         self.note(&format!("west is cut off, with {names}"));
-        if loss == Loss::Killed {
-            for member in self.members() {
-                member.kill();
-            }
-            self.cluster().kill();
-            self.note("they and the broker are killed");
-        }
         outage
+    }
+
+    pub fn kill(&self) {
+        for member in self.members() {
+            member.kill();
+        }
+        self.cluster().kill();
+        self.note("they and the broker are killed");
     }
 
     /// Returns when all members are part of the fleet again.
