@@ -84,9 +84,19 @@ pub fn registration_obstacle(
     has_copy: bool,
 ) -> Result<Option<String>, Error> {
     let target = &registries.target;
-    let subject = if has_copy { SCRATCH_SUBJECT } else { report.first_pending_subject().unwrap_or(SCRATCH_SUBJECT) };
-    let mode = visible_mode(target, subject)?.filter(|mode| mode != READWRITE);
+    let subject = if has_copy { None } else { report.first_pending_subject() };
+    let mode = refusing_mode(target, subject)?;
     Ok(mode.map(|mode| format!("{target} takes no new schemas in mode {mode}, so their records wait")))
+}
+
+/// The mode of a subject, or else that of new subjects, unless it is READWRITE. The scratch subject does not show the
+/// latter, because the trial of another route can have it in IMPORT mode.
+pub(super) fn refusing_mode(target: &Registry, subject: Option<&str>) -> Result<Option<String>, Error> {
+    let mode = match subject {
+        Some(subject) => visible_mode(target, subject)?,
+        None => if_visible(target.default_mode())?.flatten(),
+    };
+    Ok(mode.filter(|mode| mode != READWRITE))
 }
 
 /// Ends the IMPORT mode of the subjects of these target topics, and of the shared ones in the route's last report.
@@ -255,7 +265,11 @@ fn is_importing(target: &Registry, subject: &str) -> Result<bool, Error> {
 
 /// `None` if the registry has no modes, or hides them from this user. `translate` needs neither.
 pub(super) fn visible_mode(registry: &Registry, subject: &str) -> Result<Option<String>, Error> {
-    match effective_mode(registry, subject) {
+    if_visible(effective_mode(registry, subject))
+}
+
+fn if_visible<T>(mode: Result<T, Error>) -> Result<Option<T>, Error> {
+    match mode {
         Err(error) if is_outage(&error) => Err(error),
         result => Ok(result.ok()),
     }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::client::Registry;
-use super::modes::{IMPORT, ImportSupport, READWRITE, begin_import, end_import};
+use super::modes::{IMPORT, ImportSupport, READWRITE, SCRATCH_SUBJECT, begin_import, end_import, refusing_mode};
 use crate::client::schemas::{RegistryTransport, Response};
 use crate::error::{Error, ErrorKind};
 
@@ -103,6 +103,14 @@ fn a_context_does_not_inherit_the_mode_of_the_default_one() {
 fn a_refused_mode_has_the_message_of_the_registry() {
     let error = begin_import(&start(Kind::Immutable, READWRITE).0, "orders").unwrap_err();
     assert!(error.kind == ErrorKind::Unsupported && error.text.contains("modes are fixed"), "{error}");
+}
+
+#[test]
+fn the_trial_of_another_route_does_not_change_the_mode_of_new_subjects() {
+    let (registry, _) = start(Kind::Confluent, READWRITE);
+    assert_eq!(begin_import(&registry, SCRATCH_SUBJECT), Ok(true));
+    assert_eq!(refusing_mode(&registry, None), Ok(None));
+    assert_eq!(refusing_mode(&start(Kind::Confluent, IMPORT).0, None), Ok(Some(IMPORT.to_owned())));
 }
 
 #[test]
