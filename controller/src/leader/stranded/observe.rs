@@ -91,7 +91,7 @@ fn add_cursors(topic: &mut HandedTopic, partitions: u32, ignored_below: u32) {
     // Kafka never shrinks a topic, so a response with fewer partitions is outdated.
     cursors.resize_with(cursors.len().max(ignored_below), Cursor::default);
     cursors.resize_with(cursors.len().max(partitions as usize), Cursor::unknown);
-    // An earlier scan may have found the partition empty, before the reverse route had it.
+    // An earlier scan may have added the cursor before the reverse route had the partition.
     for cursor in &mut cursors[..ignored_below] {
         if cursor.unconfirmed.is_none() && cursor.scanned == 0 {
             cursor.end.get_or_insert(0);

@@ -29,7 +29,7 @@ pub(super) struct Reverse {
     pub engine: Engine,
     /// Its source topic for each topic of the old source.
     pub sources: BTreeMap<TopicName, TopicName>,
-    /// How many partitions of each topic of the old source it writes.
+    /// How many partitions it has of each topic of the old source.
     partitions: BTreeMap<TopicName, u32>,
 }
 
@@ -88,8 +88,8 @@ impl View {
     }
 
     /// A partition that appears after the first count is left out if its number is below this one. The reverse route
-    /// writes it with the engine `records`, whose copies would look like stranded records. After a failover it is counted:
-    /// it may be older than it seems, if a starting broker had outdated metadata.
+    /// writes it with the engine `records`, whose copies would look like stranded records. After a failover it is
+    /// counted: it may be older than it seems, if a starting broker had outdated metadata.
     pub fn ignores_late_partitions_below(&self, handover: &Handover, topic: &TopicName) -> u32 {
         let is_planned = self.knows_failovers && !handover.is_failover;
         match self.reverses.get(&handover.reverse) {
