@@ -62,17 +62,24 @@ faults() {
 # The time limit of each of the following sections is about three times its duration on two cores, because some machines
 # need 1.7 times as long, and a first run also downloads programs.
 long() {
+  start_long
   long_on_idle_cores
   long_on_shared_cores
 }
 
-# CI does not assert these limits on time, so they are the most likely to fail, and come first.
-long_on_idle_cores() {
+# The generated migrations find the most faults of the product, and each fix repeats all sections. So they come first.
+start_long() {
   REPLISOME_BIN=$target/optimized/replisome
   build_section "build" within 60m tools/cargo.sh test --no-run "${without_kafka[@]}" --test quick --test faults --test long
   build_section "optimised build" within 30m tools/optimized.sh
   build_section "build chaos" within 15m tools/cargo.sh build --bin replisome-chaos
   provide_previous_release
+  chaos_section "generated migrations" within 60m \
+    "$chaos" migrations --seed "$short_migrations" --rounds $((300 - short_migrations))
+}
+
+# CI does not assert these limits on time, so they come before the other tests.
+long_on_idle_cores() {
   section "limits on time without Kafka" within 10m run_timed "${without_kafka[@]}"
   section_reading tests/tests/quick "limits on time of the main jobs" within 20m run_timed --test quick
   section_reading tests/tests/faults "limits on time of the faults" within 45m run_timed --test faults
@@ -86,8 +93,6 @@ long_on_idle_cores() {
 long_on_shared_cores() {
   local simulation=$target/debug/replisome-sim
   local faults_and_long="tests/tests/faults tests/tests/long"
-  chaos_section "generated migrations" within 60m \
-    "$chaos" migrations --seed "$short_migrations" --rounds $((300 - short_migrations))
   section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 60m \
     run_group other "$RUST_TEST_THREADS" quick faults
   section_reading "$faults_and_long" "slow broker outages" within 20m run_group broker_outages "$threads_with_outages" faults long
@@ -147,6 +152,7 @@ release() {
   fi
   resume_sections "$target/release-check" '*.md' docs/images 'tools/dist-test*' \
     tests/{bench,chaos,fuzz,scale,sim} tests/tests/{quick,faults,long}
+  start_long
   long_on_idle_cores
   # Most of the remaining tests wait for brokers. With this policy, the build gets only the time that they leave.
   start_in_background "$target/release-check/dist.log" env -u REPLISOME_CHECK_INVARIANTS chrt --idle 0 tools/dist.sh
