@@ -265,6 +265,19 @@ fn a_partition_that_is_added_after_a_planned_switch_is_counted_unless_the_engine
     fill(west(), topic, 3, 7, 0);
     wait::until_true("partition 2 is counted", TIMEOUT, || sites.count() >= 7);
     assert_eq!(sites.count(), 7, "{}", sites.problems());
+
+    // An open transaction delays the count of partition 3 until the reverse route has that partition too.
+    at_west.grow_topic(topic, 4);
+    let producer = Producer::transactional(west(), topic);
+    producer.begin();
+    producer.send_all(topic, &[numbered(3, 0), numbered(3, 1)]);
+    let is_blocked = || sites.list().to_string().contains("open transaction at offset 0");
+    wait::until_true("a scan has found the transaction", TIMEOUT, is_blocked);
+    Admin::new(east()).grow_topic(topic, 4);
+    sites.fleet.wait_for_table("r-back has partition 3", TIMEOUT, |table| table.of_route("r-back").rows.len() == 4);
+    producer.commit();
+    wait::until_true("partition 3 is counted", TIMEOUT, || sites.count() >= 9);
+    assert_eq!(sites.count(), 9, "{}", sites.problems());
 }
 
 #[test]

@@ -38,7 +38,8 @@ impl Observed {
         for (handover, known) in view.route.handovers.iter().zip(by_handover) {
             let mut topics = BTreeMap::new();
             for (name, topic) in known {
-                let ignored_below = view.ignores_late_partitions_below(handover, &name);
+                let ignored_below =
+                    if view.ignores_late_partitions(handover) { view.reverse_partitions(handover, &name) } else { 0 };
                 let topic = described[&name].clone().map(|found| identified(topic, found, ignored_below));
                 if let Ok(topic @ HandedTopic { is_missing: false, .. }) = &topic {
                     partitions.extend(partitions_of(&name).take(topic.cursors.len()));
@@ -83,7 +84,7 @@ fn identified(mut topic: HandedTopic, found: Option<TopicDescription>, ignored_b
 }
 
 /// Adds a cursor for each partition that has none, and ends those of ignored partitions. See
-/// `View::ignores_late_partitions_below`.
+/// `View::ignores_late_partitions`.
 fn add_cursors(topic: &mut HandedTopic, partitions: u32, ignored_below: u32) {
     let cursors = &mut topic.cursors;
     let has_count_ended = cursors.iter().any(|cursor| cursor.end.is_some());
@@ -93,7 +94,8 @@ fn add_cursors(topic: &mut HandedTopic, partitions: u32, ignored_below: u32) {
     cursors.resize_with(cursors.len().max(partitions as usize), Cursor::unknown);
     // An earlier scan may have added the cursor before the reverse route had the partition.
     for cursor in &mut cursors[..ignored_below] {
-        if cursor.unconfirmed.is_none() && cursor.scanned == 0 {
+        let was_empty = cursor.unconfirmed.is_none() && cursor.scanned == 0 && !cursor.is_upper_bound;
+        if was_empty {
             cursor.end.get_or_insert(0);
         }
     }
@@ -135,6 +137,7 @@ mod tests {
     fn a_partition_is_counted_unless_it_is_late_and_ignored() {
         let ended_at = |end| Cursor { end: Some(end), ..Cursor::default() };
         let scanned_to = |scanned| Cursor { scanned, ..Cursor::default() };
+        let delayed = Cursor { is_upper_bound: true, ..Cursor::default() };
         for (case, known, ignored_below, expected) in [
             ("before the first count", vec![Cursor::unknown()], 2, Cursor::unknown()),
             ("late and ignored", vec![ended_at(7)], 2, ended_at(0)),
@@ -142,6 +145,7 @@ mod tests {
             ("the reverse route lacks it", vec![ended_at(7)], 1, Cursor::unknown()),
             ("found empty before", vec![ended_at(7), scanned_to(0)], 2, ended_at(0)),
             ("found with records before", vec![ended_at(7), scanned_to(3)], 2, scanned_to(3)),
+            ("found with unreadable records before", vec![ended_at(7), delayed.clone()], 2, delayed),
             ("not confirmed yet", vec![ended_at(7), Cursor::unknown()], 2, Cursor::unknown()),
         ] {
             let mut topic = HandedTopic::new(TopicName::new("a").unwrap(), TopicId::NONE);

@@ -260,6 +260,15 @@ impl<'a> PartitionScan<'a> {
         let mut cursor = std::mem::take(&mut self.cursor);
         self.result = self.advance(&mut cursor).await;
         self.cursor = cursor;
+        // Copies may follow these records before they are counted. `add_cursors` must not take the partition for empty.
+        if self.scan.view.ignores_late_partitions(self.handover) && self.is_first_count_delayed() {
+            self.cursor.is_upper_bound = true;
+        }
+    }
+
+    /// Whether an open transaction or an error has kept a cursor without an end before the partition's first record.
+    fn is_first_count_delayed(&self) -> bool {
+        matches!(self.cursor, Cursor { unconfirmed: None, scanned: 0, end: None, .. }) && self.unread_offsets() > 0
     }
 
     fn is_interrupted(&self) -> bool {

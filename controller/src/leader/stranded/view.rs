@@ -87,17 +87,18 @@ impl View {
             .is_some_and(|recovery| recovery.handover == handover.id && recovery.topics.contains(topic))
     }
 
-    /// A partition that appears after the first count is left out if its number is below this one. The reverse route
-    /// writes it with the engine `records`, whose copies would look like stranded records. After a failover it is
-    /// counted: it may be older than it seems, if a starting broker had outdated metadata.
-    pub fn ignores_late_partitions_below(&self, handover: &Handover, topic: &TopicName) -> u32 {
+    /// Whether a partition that appears after the first count is left out if the reverse route writes it, because the
+    /// copies of the engine `records` would look like stranded records. After a failover it is counted: it may be older
+    /// than it seems, if a starting broker had outdated metadata.
+    pub fn ignores_late_partitions(&self, handover: &Handover) -> bool {
         let is_planned = self.knows_failovers && !handover.is_failover;
-        match self.reverses.get(&handover.reverse) {
-            Some(Reverse { engine: Engine::Records, partitions, .. }) if is_planned => {
-                partitions.get(topic).copied().unwrap_or(0)
-            }
-            _ => 0,
-        }
+        is_planned && self.reverses.get(&handover.reverse).is_some_and(|reverse| reverse.engine == Engine::Records)
+    }
+
+    /// How many partitions of a topic of the old source the reverse route writes.
+    pub fn reverse_partitions(&self, handover: &Handover, topic: &TopicName) -> u32 {
+        let reverse = self.reverses.get(&handover.reverse);
+        reverse.and_then(|reverse| reverse.partitions.get(topic).copied()).unwrap_or(0)
     }
 
     /// The topics of a handover, and the further topics of the source that the route would have copied.
