@@ -28,6 +28,22 @@ impl Leaving {
     pub fn new(context: &Context) -> Self {
         Self { planning: Mutex::default(), work: context.table_work() }
     }
+
+    /// The moves of all partitions of the session.
+    async fn plan_moves(&self, context: &Context, session: SessionId) -> Vec<Move> {
+        let context = context.clone();
+        let plan = move || moves_of(&context, session, &BTreeSet::from([session])).unwrap_or_default();
+        let mut moves = self.work.clone().run(plan).await;
+        for step in moves.iter_mut().filter(|step| step.cause == Cause::SessionLost) {
+            step.cause = Cause::Released;
+        }
+        moves
+    }
+
+    async fn confirmed_releases(&self, context: &Context, session: SessionId) -> Vec<Release> {
+        let context = context.clone();
+        self.work.clone().run(move || released_by(&context, session)).await
+    }
 }
 
 /// Makes a session release all its partitions, unless the table has recorded that already.
@@ -55,8 +71,8 @@ pub(super) async fn leave(context: &Context, leaving: &Leaving, session: Session
         return Ok(());
     }
     let alone = leaving.planning.try_lock();
-    let moves = if alone.is_ok() { plan_moves(context, session).await } else { Vec::new() };
-    let releases = entries(confirmed_releases(context, leaving, session).await, |_| 1);
+    let moves = if alone.is_ok() { leaving.plan_moves(context, session).await } else { Vec::new() };
+    let releases = entries(leaving.confirmed_releases(context, session).await, |_| 1);
     if !has_left(context, session) {
         return Ok(());
     }
@@ -81,22 +97,4 @@ pub(super) async fn leave(context: &Context, leaving: &Leaving, session: Session
 
 fn has_left(context: &Context, session: SessionId) -> bool {
     context.registry.runs_nothing(session) && !context.registry.is_attached(session)
-}
-
-async fn confirmed_releases(context: &Context, leaving: &Leaving, session: SessionId) -> Vec<Release> {
-    let of = context.clone();
-    let mut work = leaving.work.clone();
-    work.run(move || released_by(&of, session)).await
-}
-
-/// The moves of all partitions of the session.
-async fn plan_moves(context: &Context, session: SessionId) -> Vec<Move> {
-    let of = context.clone();
-    let mut work = context.table_work();
-    let plan = move || {
-        let mut moves = moves_of(&of, session, &BTreeSet::from([session])).unwrap_or_default();
-        moves.iter_mut().filter(|step| step.cause == Cause::SessionLost).for_each(|step| step.cause = Cause::Released);
-        moves
-    };
-    work.run(plan).await
 }
