@@ -34,7 +34,7 @@ pub(super) enum ImportSupport {
 /// # Errors
 /// `Unsupported` if it has not.
 pub fn check_import(registries: &Registries) -> Result<(), Error> {
-    registries.target.default_mode()?.ok_or_else(|| no_import_mode(&registries.target))?;
+    required_default_mode(&registries.target)?;
     registries.target.check_context()
 }
 
@@ -45,7 +45,7 @@ pub fn check_import(registries: &Registries) -> Result<(), Error> {
 pub fn try_import(registries: &Registries, report: &Report) -> Result<(), Error> {
     let target = &registries.target;
     if let Some(subject) = report.first_pending_subject() {
-        let is_prepared = is_importing(target, subject)? || effective_mode(target, SCRATCH_SUBJECT)? != READWRITE;
+        let is_prepared = is_importing(target, subject)? || required_default_mode(target)? != READWRITE;
         if is_prepared {
             // An operator has set the modes, so the registry has them.
             return Ok(());
@@ -282,8 +282,12 @@ pub(super) fn has_own_import_mode(target: &Registry, subject: &str) -> Result<bo
 fn effective_mode(target: &Registry, subject: &str) -> Result<String, Error> {
     match target.mode(subject)? {
         Some(mode) => Ok(mode),
-        None => target.default_mode()?.ok_or_else(|| no_import_mode(target)),
+        None => required_default_mode(target),
     }
+}
+
+fn required_default_mode(target: &Registry) -> Result<String, Error> {
+    target.default_mode()?.ok_or_else(|| no_import_mode(target))
 }
 
 fn is_refusal(error: &Error) -> bool {
