@@ -12,6 +12,7 @@ target=$(tools/target-directory.sh)
 export REPLISOME_CHECK_INVARIANTS=1
 export REPLISOME_BIN=$target/debug/replisome
 chaos=$target/debug/replisome-chaos
+simulation=$target/optimized/replisome-sim
 seed=${REPLISOME_TEST_SEED:-1}
 
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
@@ -38,7 +39,7 @@ quick() {
   section "the demo, and the main jobs on real Kafka" run --test quick -- "${slow_variants[@]/#/--skip=}"
 }
 
-# These need an idle machine, so they run only among the timed tests of the long tier.
+# These cannot share the cores with other tests, so they run only among the timed tests of the long tier.
 only_timed=(distant_controllers_catch_up a_million_records_are_read)
 # The fault tier runs so many of the 300 generated migrations, and the long tier the others.
 short_migrations=20
@@ -61,25 +62,49 @@ faults() {
 
 # The time limit of each of the following sections is about three times its duration on two cores, because some machines
 # need 1.7 times as long, and a first run also downloads programs.
-long() {
-  start_long
-  long_on_idle_cores
+long() { # [COMMAND...], which runs in the background after the simulation
+  build_long
+  # The generated migrations find the most faults of the product, and each fix repeats all sections. So they come first.
+  chaos_section "generated migrations" within 60m \
+    "$chaos" migrations --seed "$short_migrations" --rounds $((300 - short_migrations))
+  start_in_background "$target/background.log" long_in_background "$@"
+  long_with_limits_on_time
   long_on_shared_cores
+  build_section "finish the work in the background" finish_background 90m
 }
 
-# The generated migrations find the most faults of the product, and each fix repeats all sections. So they come first.
-start_long() {
+build_long() {
   REPLISOME_BIN=$target/optimized/replisome
   build_section "build" within 60m tools/cargo.sh test --no-run "${without_kafka[@]}" --test quick --test faults --test long
   build_section "optimised build" within 30m tools/optimized.sh
   build_section "build chaos" within 15m tools/cargo.sh build --bin replisome-chaos
+  build_section "build the simulation" within 15m build_simulation
   provide_previous_release
-  chaos_section "generated migrations" within 60m \
-    "$chaos" migrations --seed "$short_migrations" --rounds $((300 - short_migrations))
+}
+
+build_simulation() {
+  # The simulation plants a bug only on request.
+  tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome-sim
+  # There, no other build replaces it.
+  install -D "$target/debug/replisome-sim" "$simulation"
+}
+
+# The other sections mostly wait for brokers. With the idle policy, this work gets only the time that they leave.
+long_in_background() { # [COMMAND...]
+  times=()
+  chrt --idle --pid 0 "$BASHPID"
+  # One search shows that the simulation still finds each bug. `make bugs` also measures how quickly.
+  simulation_section "planted bugs" within 40m "$simulation" --bugs --searches 1
+  simulation_section "simulation" within 40m "$simulation" --seed "$seed" --seeds 100 --twice-each 20
+  simulation_section "simulated switches" within 30m "$simulation" --seed $((2000000 + seed)) --seeds 300 --twice-each 20
+  simulation_section "simulated rolling switches" within 30m "$simulation" --seed $((3000000 + seed)) --seeds 100 --twice-each 20
+  "$@"
+  printf '\n=== the work in the background has ended\n'
+  print_times
 }
 
 # CI does not assert these limits on time, so they come before the other tests.
-long_on_idle_cores() {
+long_with_limits_on_time() {
   section "limits on time without Kafka" within 10m run_timed "${without_kafka[@]}"
   section_reading tests/tests/quick "limits on time of the main jobs" within 20m run_timed --test quick
   section_reading tests/tests/faults "limits on time of the faults" within 45m run_timed --test faults
@@ -91,7 +116,6 @@ long_on_idle_cores() {
 }
 
 long_on_shared_cores() {
-  local simulation=$target/debug/replisome-sim
   local faults_and_long="tests/tests/faults tests/tests/long"
   section_reading "tests/tests/quick tests/tests/faults" "slow variants" within 60m \
     run_group other "$RUST_TEST_THREADS" quick faults
@@ -100,14 +124,6 @@ long_on_shared_cores() {
   section_reading tests/tests/long "tests at scale, and with other programs" within 60m run_group other "$RUST_TEST_THREADS" long
   section_reading "$faults_and_long *.md docs/images" "the commands of the manual" within 30m \
     run_group documents "$RUST_TEST_THREADS" faults long
-  # The simulation plants a bug only on request.
-  build_section "build the simulation" within 15m \
-    tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome-sim
-  # One search shows that the simulation still finds each bug. `make bugs` also measures how quickly.
-  simulation_section "planted bugs" within 12m "$simulation" --bugs --searches 1
-  simulation_section "simulation" within 12m "$simulation" --seed "$seed" --seeds 100 --twice-each 20
-  simulation_section "simulated switches" within 10m "$simulation" --seed $((2000000 + seed)) --seeds 300 --twice-each 20
-  simulation_section "simulated rolling switches" within 12m "$simulation" --seed $((3000000 + seed)) --seeds 100 --twice-each 20
   section_reading tests/fuzz "fuzzing" within 20m tools/fuzz.sh 30
 }
 
@@ -152,12 +168,7 @@ release() {
   fi
   resume_sections "$target/release-check" '*.md' docs/images 'tools/dist-test*' \
     tests/{bench,chaos,fuzz,scale,sim} tests/tests/{quick,faults,long}
-  start_long
-  long_on_idle_cores
-  # Most of the remaining tests wait for brokers. With this policy, the build gets only the time that they leave.
-  start_in_background "$target/release-check/dist.log" env -u REPLISOME_CHECK_INVARIANTS chrt --idle 0 tools/dist.sh
-  long_on_shared_cores
-  build_section "finish the packages" finish_background 60m
+  long build_section "build the packages" env -u REPLISOME_CHECK_INVARIANTS tools/dist.sh
   # The packages must run with their defaults. They contain the documents, too.
   section_reading . "test the packages" within 15m env -u REPLISOME_CHECK_INVARIANTS tools/dist-test.sh
 }
