@@ -267,6 +267,10 @@ impl<E: Engine> Session<'_, E> {
                         }
                         supervisor.apply(&snapshot, Instant::now());
                         reporter.send_inventory(supervisor, link, false).await?;
+                        if confirmation_deadline.is_some() {
+                            // An exit discards queued messages. The renewal shows that the leader has this inventory.
+                            reporter.send_heartbeat(link, host.rss_bytes(), rates, Moment::now()).await?;
+                        }
                     }
                     Down::Renewed(renewal) => {
                         if let Some(sent) = reporter.on_renewal(&renewal) {

@@ -410,6 +410,27 @@ async fn a_worker_exits_after_the_leader_has_recorded_its_releases() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_renewal_before_the_last_inventory_does_not_end_a_shutdown() {
+    let (mut rig, mut link) = copying(FakeEngine::default()).await;
+    let pause = RELEASE_CONFIRMATION_TIMEOUT / 10;
+    rig.shutdown.cancel();
+    runs(&mut link, &[]).await;
+    while let Ok(message) = timeout(pause, link.receive()).await {
+        if let Up::Heartbeat(heartbeat) = message.expect("connected") {
+            link.send(Down::Renewed(renewal(heartbeat.number)));
+        }
+    }
+
+    link.send(snapshot(6, SESSION, &[]));
+    assert_eq!(runs(&mut link, &[]).await.applied.revision, Revision(6));
+    assert!(timeout(pause, &mut rig.session).await.is_err(), "the leader may not have the inventory yet");
+    let Ok(Up::Heartbeat(heartbeat)) = link.receive().await else { panic!("no heartbeat follows the inventory") };
+    link.send(Down::Renewed(renewal(heartbeat.number)));
+    let end = timeout(pause, rig.session).await.expect("the renewal ends the session");
+    assert_eq!(end.expect("no panic"), Ok(SessionEnd::Shutdown));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_worker_exits_after_the_leader_has_responded() {
     let mut rig = rig(FakeEngine::default());
     let mut link = rig.links.recv().await.expect("dialled");
