@@ -109,6 +109,8 @@ const MEANINGS: &[Meaning] = &[
     failed("copies-deleted", |choices, _| choices.has(CutTarget)).states(&[Lost]),
     failed("copies-expired", |choices, _| choices.has(ShorterTarget)),
     failed("verify", |choices, _| choices.has_any(&[CutTarget, ShorterTarget])).may(&[Lost]),
+    failed("unread-records", returns_to_expired_tombstones),
+    says("inexact", "not at the target", returns_to_expired_tombstones),
     failed("stale-keys", has_stranded_tombstones).may(&[StaleKey]),
     failed("stale-keys", misses_tombstones).states(&[StaleKey]),
     says("event", "that the source has deleted", misses_tombstones).may(&[StaleKey]),
@@ -310,6 +312,11 @@ fn compacts_during_fault(choices: &Choices, _: &Report) -> bool {
 
 fn misses_tombstones(choices: &Choices, _: &Report) -> bool {
     choices.has(ShortTombstones)
+}
+
+/// West's cleaner can remove a tombstone that a consumer at east has yet to read.
+fn returns_to_expired_tombstones(choices: &Choices, report: &Report) -> bool {
+    choices.has(ShortTombstones) && report.route == Route::MAIN.reverse()
 }
 
 /// They are at west again after a failback, and were never copied.
