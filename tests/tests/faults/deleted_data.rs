@@ -133,7 +133,8 @@ fn retention_explains_deleted_copies_although_a_younger_record_precedes_the_star
     let timestamp = Some(millis_ago(Duration::from_secs(7_200)));
     let old = Vec::from_iter(values(1..5, "old").into_iter().map(|record| NewRecord { timestamp, ..record }));
     producer.send_all(topic, &old);
-    fleet.ok(&["route", "wait", topic]);
+    // The dry run counts up to the reported offset. `route wait` ends at the commit, which can precede the report.
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
     let target = Admin::new(east.bootstrap());
     wait::until_true("retention has deleted the copies", TIMEOUT, || target.offsets(topic, 0, false).0 == 4);
     let tried = fleet.ok(&["route", "switch", topic, "--dry-run"]);
