@@ -322,7 +322,7 @@ impl<E: Engine> Session<'_, E> {
                     supervisor.release_all(Instant::now());
                 }
                 () = until(confirmation_deadline) => {}
-                () = until(drain_deadline) => {
+                () = until(drain_deadline), if confirmation_deadline.is_none() => {
                     return Err(Disconnect::Fatal(RunError::NotReleased(engine.statuses().len())));
                 }
             }

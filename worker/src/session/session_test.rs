@@ -395,6 +395,20 @@ async fn a_slow_release_continues_with_heartbeats_and_times_out() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_release_just_before_the_timeout_is_no_failure() {
+    let (rig, mut link) = copying(FakeEngine { slow_release: true, ..FakeEngine::default() }).await;
+    rig.shutdown.cancel();
+    let release_at = Instant::now() + DRAIN_TIMEOUT - RELEASE_CONFIRMATION_TIMEOUT / 2;
+    while let Ok(message) = tokio::time::timeout_at(release_at, link.receive()).await {
+        if let Up::Heartbeat(heartbeat) = message.expect("connected") {
+            link.send(Down::Renewed(renewal(heartbeat.number)));
+        }
+    }
+    rig.engine.release(&partition(0));
+    assert_eq!(rig.session.await.expect("no panic"), Ok(SessionEnd::Shutdown));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_worker_exits_after_the_leader_has_recorded_its_releases() {
     let (rig, mut link) = copying(FakeEngine::default()).await;
     rig.shutdown.cancel();
