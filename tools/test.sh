@@ -89,7 +89,7 @@ build_simulation() {
   install -D "$target/debug/replisome-sim" "$simulation"
 }
 
-# The other sections mostly wait for brokers. With the idle policy, this work gets only the time that they leave.
+# With the idle policy, this work gets only the time that the other sections leave.
 long_in_background() { # [COMMAND...]
   times=()
   chrt --idle --pid 0 "$BASHPID"
