@@ -221,6 +221,48 @@ fn a_target_that_lost_its_latest_records_gets_them_again() {
     }
 }
 
+fn last_producer(world: &BatchWorld) -> i64 {
+    world.target.records("t", 0).pop().and_then(|record| record.number).expect("it was copied in a batch").producer
+}
+
+#[test]
+fn copies_that_were_lost_with_records_of_others_get_a_new_producer_id() {
+    let mut world = copied_world();
+    world.target.append_text("t", 0, "key", "of another producer", 900_000);
+    fill(&world, 0, 50..60);
+    world.run_until("the records after it are copied", |world| world.is_copied(0));
+    let producer = last_producer(&world);
+    world.process = None;
+    world.target.truncate("t", 0, 50);
+    fill(&world, 0, 60..70);
+    world.start(1);
+    finish(&mut world);
+    world.check_once(0);
+    assert_ne!(last_producer(&world), producer);
+}
+
+#[test]
+fn lost_copies_keep_their_producer_id_only_if_the_source_has_all_originals() {
+    for (compacted, source_start, keeps_producer) in
+        [(None, 0, true), (Some(0), 0, false), (Some(25), 0, false), (Some(49), 0, false), (None, 20, false)]
+    {
+        let mut world = copied_world();
+        let producer = last_producer(&world);
+        world.process = None;
+        world.target.truncate("t", 0, 0);
+        fill(&world, 0, 50..100);
+        world.source.delete_records("t", 0, source_start);
+        if let Some(offset) = compacted {
+            world.source.compact_away("t", 0, offset);
+        }
+        world.start(1);
+        world.run_until("everything is copied", |world| world.is_copied(0));
+        let case = format!("compacted {compacted:?}, source start {source_start}");
+        assert_eq!(world.target.records("t", 0).len(), world.source.records("t", 0).len(), "{case}");
+        assert_eq!(last_producer(&world) == producer, keeps_producer, "{case}");
+    }
+}
+
 #[test]
 fn a_target_that_loses_records_while_nothing_is_written_gets_them_again() {
     let mut world = copied_world();

@@ -594,6 +594,11 @@ impl Partition {
         let next_offset = reader.position.next_offset.0;
         let Fetched { log_start_offset, last_stable_offset, .. } = fetched;
         self.source_end = Some(last_stable_offset);
+        self.recovery.on_source_fetched(next_offset, &fetched);
+        let keeps_offsets = self.identical.is_some() && self.diverged_from().is_none();
+        if self.recovery.may_shift_lost_copies() && !keeps_offsets {
+            self.writer.retire_producer();
+        }
         if self.recovery.were_copied(next_offset..log_start_offset) {
             self.on_source_deleted(next_offset..log_start_offset, now);
             return;

@@ -15,11 +15,12 @@ use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, Position};
 use common::origin_tag::OriginTag;
 use kafka::batch::ProducerSequence;
-use kafka::client::batches::Written;
+use kafka::client::batches::{Fetched, Written};
 use tokio::time::Instant;
 use tracing::Level;
 
 use super::digest::RecordsToSkip;
+use super::lost_copies::LostCopies;
 use super::placement::Placement;
 use super::reader::Reader;
 use super::search::{Search, SearchResult, UnreplicatedTail};
@@ -44,6 +45,8 @@ pub(super) struct Recovery {
     /// The tag for new producer ids.
     tag: Option<OriginTag>,
     last_search: LastSearch,
+    /// It outlasts later searches, which find no loss any more.
+    lost_copies: Option<LostCopies>,
     on_duplicate: OnDuplicate,
     /// Why records are copied again, until that is reported.
     recopy_reason: Option<String>,
@@ -109,7 +112,9 @@ impl Recovery {
 
     /// Creates a search for a partition with translated offsets.
     pub(super) fn search(&self) -> Search {
-        let awaits_replicas = self.awaits_replicas || self.refused_sequence().is_some();
+        // A successor id would repeat a batch that is still above the high watermark.
+        let may_change_producer = self.refused_sequence().is_some() || self.lost_copies().is_some();
+        let awaits_replicas = self.awaits_replicas || may_change_producer;
         let tail = match self.tag {
             _ if !awaits_replicas => UnreplicatedTail::Ignore,
             Some(_) => UnreplicatedTail::Probe,
@@ -171,6 +176,9 @@ impl Recovery {
         if restarts_sequence {
             return self.copy_again("the target does not show which records it has", report);
         }
+        if lost_records > 0 {
+            self.note_lost_copies(lost_records, end);
+        }
         self.offset_syncs.rewind_to(sync);
         // With identical offsets, a search can return a newer offset sync than it started from.
         if (sync.sequence, sync.target) > (newest.sequence, newest.target) {
@@ -205,6 +213,23 @@ impl Recovery {
             .then(|| RecordsToSkip::new(records_after_sync, digest));
         let reader = Reader::new(position, skip);
         ResumePoint { next_sequence, needs_new_producer: is_exhausted || is_refused, reader }
+    }
+
+    fn note_lost_copies(&mut self, records: u64, target_end: i64) {
+        let newest = self.offset_syncs.newest();
+        let earlier = self.lost_copies();
+        let has_lost_other_records = newest.target - target_end > records.cast_signed();
+        self.lost_copies = Some(LostCopies {
+            producer: self.offset_syncs.producer,
+            source_end: earlier.map_or(newest.source, |earlier| earlier.source_end.max(newest.source)),
+            may_shift: has_lost_other_records || earlier.is_some_and(|earlier| earlier.may_shift),
+        });
+    }
+
+    /// Those that may still require a successor of the current producer id.
+    fn lost_copies(&self) -> Option<LostCopies> {
+        let lost = self.lost_copies.filter(|lost| lost.producer == self.offset_syncs.producer)?;
+        (lost.may_shift || self.offset_syncs.newest().source < lost.source_end).then_some(lost)
     }
 
     /// Continues without a search, because the principal lacks Read on the target topic. Delivery is then
@@ -295,6 +320,16 @@ impl Recovery {
 
 /// While the source is read.
 impl Recovery {
+    pub(super) fn on_source_fetched(&mut self, fetch_offset: i64, fetched: &Fetched) {
+        if let Some(lost) = &mut self.lost_copies {
+            lost.may_shift |= lost.may_lack_originals(fetch_offset, fetched);
+        }
+    }
+
+    pub(super) fn may_shift_lost_copies(&self) -> bool {
+        self.lost_copies().is_some_and(|lost| lost.may_shift)
+    }
+
     /// Whether this range of source offsets is not empty, and was below the acked offset at the last search.
     pub(super) fn were_copied(&self, offsets: Range<i64>) -> bool {
         !offsets.is_empty() && offsets.end <= self.last_search.acked_offset
