@@ -4,7 +4,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{records, wait_for_state, write_ledger};
-use replisome_tests::kafka_cluster::shared;
+use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::produce::Producer;
 use replisome_tests::{contents, wait};
 
@@ -139,4 +139,42 @@ fn identical_offsets_follow_a_purge_past_markers() {
     fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
     fleet.ok(&["verify", "--route", "cleared"]);
     fleet.wait_for_codes(&[]);
+}
+
+#[test]
+fn purges_and_groups_do_not_follow_the_offsets_of_lost_copies() {
+    let west = shared().0;
+    let east = KafkaCluster::start("relocated", Options::default());
+    let source = Admin::new(west.bootstrap());
+    let producer = Producer::new(west.bootstrap());
+    let topics @ [lost, intact] = ["relocated-lost", "relocated-intact"];
+    let group = "relocated";
+    for topic in topics {
+        source.create_topic(topic, 1, &[]);
+        producer.send_all(topic, &records("first", 100));
+    }
+    let mut fleet = Fleet::start(1, 1);
+    fleet.add_route("r", west, &east, &["--include", "relocated-.*", "--groups", group, "--on-purge", "delete"]);
+    fleet.ok(&["route", "wait", "r"]);
+    // After a group sync and a purge, the leader has the offset syncs of both topics.
+    source.commit(group, lost, 0, 0, "");
+    wait_for_state(&fleet, &[group.to_owned()], "synced");
+    source.delete_records(intact, 0, 10);
+    wait_for_log(&Admin::new(east.bootstrap()), intact, (10, 100));
+
+    fleet.workers[0].stop(TIMEOUT);
+    east.kill();
+    east.lose_latest(lost, 0, east.stored_bytes(lost, 0));
+    source.delete_records(lost, 0, 50);
+    producer.send_all(lost, &records("second", 200));
+    east.start_again();
+    fleet.workers[0].start();
+    fleet.ok(&["route", "wait", "r"]);
+
+    let target = Admin::new(east.bootstrap());
+    source.commit(group, lost, 0, 120, "");
+    source.delete_records(lost, 0, 80);
+    wait_for_log(&target, lost, (30, 250));
+    assert_equal(&contents::read(west.bootstrap(), lost), &contents::read(east.bootstrap(), lost));
+    wait::until_true("the group skips no record", TIMEOUT, || target.committed(group, lost)[&0].offset == 70);
 }

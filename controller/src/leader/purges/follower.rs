@@ -11,11 +11,11 @@ use common::reason::Side;
 use common::route_options::OnPurge;
 use kafka::batch::Batch;
 use kafka::client::admin::TopicConfigs;
-use kafka::client::reader::{Cancellation, IsolationLevel};
+use kafka::client::reader::{Cancellation, IsolationLevel, Reader};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::ownership::Ownership;
+use super::ownership::{Ownership, last_offset_within};
 use super::prefix::{self, Obstacle, Prefix, TIMEOUT};
 use super::recurrence::Recurrence;
 use super::view::{View, running_topics};
@@ -247,16 +247,14 @@ impl Follower {
         }
 
         let deletions = Vec::from_iter(purges.iter().filter_map(|purge| self.plan(view, purge)));
-        for Deletion { purge, end, .. } in &deletions {
-            if *end > purge.starts.target_start
-                && let Some(facts) = view.topics[&purge.starts.source.topic].facts
-            {
-                self.purged.insert(purge.starts.source.clone(), (facts.ids(), *end));
-            }
-        }
         let prefixes = delete(view, clusters, &deletions, cancellation)?;
         for Deletion { purge, end, is_final, .. } in deletions {
             let Some(prefix) = prefixes.get(&purge.starts.target) else { continue };
+            let is_confirmed =
+                prefix.end > purge.starts.target_start || matches!(prefix.obstacle, Some(Obstacle::OtherBatch));
+            if is_confirmed && let Some(facts) = view.topics[&purge.starts.source.topic].facts {
+                self.purged.insert(purge.starts.source.clone(), (facts.ids(), end));
+            }
             let condition = match &prefix.obstacle {
                 None if prefix.end < end => continue,
                 Some(Obstacle::Failed(error)) => {
@@ -286,7 +284,10 @@ impl Follower {
         let trusted = translation.filter(|translation| translation.missing == 0).map(|translation| translation.offset);
         let mut exclusive =
             Vec::from_iter(view.originals.get(target).and_then(|originals| originals.deletable(*source_offset)));
-        exclusive.extend(self.translator.exclusive_ranges(source));
+        let end = trusted.max(self.translator.lower_bound(&purge.starts)).unwrap_or(*target_start);
+        let synced = self.translator.exclusive_ranges(source);
+        let last_copy = last_offset_within(&synced, *target_start..end).filter(|_| !offset_syncs.hides_sequences);
+        exclusive.extend(synced);
         if offset_syncs.diverged.is_some_and(DivergedRange::is_empty) {
             // These existing records were compared with the source.
             exclusive.insert(0, offset_syncs.identical_from()..offset_syncs.first().source);
@@ -295,7 +296,8 @@ impl Follower {
         let earlier_copies = if is_shared { 0..0 } else { purge.first_copy(view)?..offset_syncs.first().target };
         Some(Deletion {
             purge,
-            end: trusted.max(self.translator.lower_bound(&purge.starts)).unwrap_or(*target_start),
+            end,
+            last_copy,
             is_final: translation.is_some() && self.translator.has_copied(source, *source_offset),
             ownership: Ownership { producer: offset_syncs.producer, earlier_copies, exclusive },
         })
@@ -317,6 +319,8 @@ struct Deletion<'a> {
     purge: &'a Purge,
     /// The source has no record whose copy is before this target offset.
     end: i64,
+    /// The last offset before `end` that has the current producer id, according to the offset syncs.
+    last_copy: Option<i64>,
     /// False if a later round can find a greater offset for the same purge.
     is_final: bool,
     ownership: Ownership,
@@ -341,6 +345,7 @@ fn delete(
         prefix::read(&reader, cancellation, Side::Target, &unknown.collect(), |partition, Batch { header, .. }| {
             deletions[partition].ownership.owns_batch(header.producer, header.base_offset..header.next_offset())
         });
+    prefixes.extend(unconfirmed(&reader, &deletions, cancellation));
     // Requests name topics, so the ids are checked after all reads.
     let names = BTreeSet::from_iter(deletions.values().map(|deletion| &deletion.purge.starts.source.topic));
     let at_source = describe(source.admin(), names.iter().copied())?.0;
@@ -360,6 +365,28 @@ fn delete(
         prefixes.entry(partition).and_modify(|prefix| prefix.obstacle = Some(Obstacle::Failed(error)));
     }
     Ok(prefixes)
+}
+
+/// Returns an empty prefix for each partition whose last copy is not found. If the target has lost copies, other records
+/// can have their offsets before a commit shows that. A log loses only its end, so one copy confirms all earlier ones.
+fn unconfirmed(
+    reader: &Reader,
+    deletions: &BTreeMap<&TopicPartition, &Deletion<'_>>,
+    cancellation: &Cancellation,
+) -> BTreeMap<TopicPartition, Prefix> {
+    let last_copies = BTreeMap::from_iter(deletions.values().filter_map(|Deletion { purge, last_copy, .. }| {
+        last_copy.map(|offset| (purge.starts.target.clone(), offset..offset + 1))
+    }));
+    let mut prefixes = prefix::read(reader, cancellation, Side::Target, &last_copies, |partition, batch| {
+        batch.header.producer == deletions[partition].ownership.producer
+    });
+    prefixes.retain(|partition, prefix| prefix.end < last_copies[partition].end);
+    for (partition, prefix) in &mut prefixes {
+        prefix.end = deletions[partition].purge.starts.target_start;
+        // The worker reports the loss, and its next commit ends the wait.
+        prefix.obstacle.take_if(|obstacle| matches!(obstacle, Obstacle::OtherBatch));
+    }
+    prefixes
 }
 
 fn keeps_all(configs: &TopicConfigs) -> bool {

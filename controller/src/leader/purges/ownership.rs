@@ -41,9 +41,21 @@ impl Ownership {
     }
 }
 
+/// The greatest of these offsets that one of the ranges contains.
+pub(super) fn last_offset_within(ranges: &[Range<i64>], offsets: Range<i64>) -> Option<i64> {
+    ranges.iter().filter_map(|range| (range.start.max(offsets.start)..range.end.min(offsets.end)).next_back()).max()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_offset_is_in_a_range_and_among_the_offsets() {
+        let ranges = [5..10, 20..20, 30..40];
+        let found = [0..5, 0..8, 0..30, 10..30, 0..50].map(|offsets| last_offset_within(&ranges, offsets));
+        assert_eq!(found, [None, Some(7), Some(9), None, Some(39)]);
+    }
 
     #[test]
     fn originals_stay_until_the_source_has_purged_all_reordered_records() {
