@@ -8,6 +8,7 @@ use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::reason::Side;
+use common::record_rules::RuleHistory;
 use common::route_options::OnPurge;
 use kafka::batch::Batch;
 use kafka::client::admin::TopicConfigs;
@@ -39,9 +40,11 @@ pub(super) struct Follower {
     /// The purges that need no further request until a log start offset moves, with their conditions.
     settled: BTreeMap<TranslationRequest, Option<Condition>>,
     purged: Purged,
-    /// The epochs of the last committed offsets, for the partitions whose target topic has no id.
-    owner_epochs: BTreeMap<TopicPartition, Epoch>,
+    owners: Owners,
 }
+
+/// The owner's epoch and its rules in the last committed offset of each partition.
+type Owners = BTreeMap<TopicPartition, (Epoch, RuleHistory)>;
 
 /// A source partition that has deleted its first records.
 struct Purge {
@@ -129,7 +132,7 @@ impl Follower {
             return Ok(Vec::new());
         }
         let mut progress = BTreeMap::new();
-        let mut owner_epochs = BTreeMap::new();
+        let mut owners = BTreeMap::new();
         for (partition, offset) in source.offsets_of_route(&view.settings.group)?.iter() {
             let committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
             if let CommittedOffset {
@@ -138,14 +141,12 @@ impl Follower {
                 && let Some(facts) = view.topics.get(&partition.topic).and_then(|topic| topic.facts)
                 && facts.ids() == (by.source_topic_id, by.target_topic_id)
             {
+                owners.insert(partition.clone(), (by.owner.epoch, rules.clone()));
                 progress
                     .insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
-                if by.target_topic_id == TopicId::NONE {
-                    owner_epochs.insert(partition.clone(), by.owner.epoch);
-                }
             }
         }
-        self.update_owners(owner_epochs);
+        self.update_owners(owners);
         self.translator.update(&progress);
         let at_target =
             |source: &TopicPartition| TopicPartition::new(view.topics[&source.topic].target.clone(), source.partition);
@@ -163,18 +164,18 @@ impl Follower {
         Ok(purges.collect())
     }
 
-    /// Forgets what is known from earlier owners. If a target topic has no id, a new owner may have started a new copy
-    /// in it, with the same producer id and other target offsets. Old offset syncs would then delete too far.
-    fn update_owners(&mut self, owner_epochs: BTreeMap<TopicPartition, Epoch>) {
-        let has_changed = |partition: &TopicPartition| {
-            self.owner_epochs.get(partition).is_some_and(|known| owner_epochs.get(partition) != Some(known))
-        };
-        if self.owner_epochs.keys().any(has_changed) {
-            self.translator = Translator::default();
-            self.settled.clear();
-            self.purged.retain(|partition, _| !has_changed(partition));
+    /// Forgets the offset syncs of earlier owners and rules. After such a change, lost copies can return with the same
+    /// producer id at lower target offsets. Old offset syncs would then delete too far.
+    fn update_owners(&mut self, owners: Owners) {
+        let mut changed = std::mem::replace(&mut self.owners, owners);
+        changed.retain(|partition, known| self.owners.get(partition) != Some(known));
+        for partition in changed.keys() {
+            self.translator.forget(partition);
         }
-        self.owner_epochs = owner_epochs;
+        self.settled.retain(|starts, _| !changed.contains_key(&starts.source));
+        // A target topic without an id may be a new one.
+        self.purged
+            .retain(|partition, ((_, target_id), _)| *target_id != TopicId::NONE || !changed.contains_key(partition));
     }
 
     /// Finds the topics whose target keeps the records of regular purges, without reading any record.
@@ -402,12 +403,22 @@ mod tests {
     fn a_new_owner_or_a_deleted_offset_ends_only_the_purge_of_its_partition() {
         let partitions = [0, 1, 2].map(|number| TopicPartition::new(topic(0), Partition(number)));
         let first = Epoch::default();
+        let owner = |epoch| (epoch, RuleHistory::default());
         let mut follower = Follower::default();
-        follower.update_owners(partitions.clone().map(|partition| (partition, first)).into());
+        follower.update_owners(partitions.clone().map(|partition| (partition, owner(first))).into());
         follower.purged.extend(partitions.clone().map(|partition| (partition, ((TopicId::NONE, TopicId::NONE), 100))));
+        let progress = || CopyProgress {
+            next_offset: 0,
+            offset_syncs: OffsetSyncs::begin("t", 0, 0),
+            rules: RuleHistory::default(),
+        };
+        follower.translator.update(&partitions.clone().map(|partition| (partition, progress())).into());
 
         let [moved, unchanged, _deleted] = partitions;
-        follower.update_owners(BTreeMap::from([(moved, first.next()), (unchanged.clone(), first)]));
+        follower
+            .update_owners(BTreeMap::from([(moved.clone(), owner(first.next())), (unchanged.clone(), owner(first))]));
         assert_eq!(Vec::from_iter(follower.purged.keys()), [&unchanged]);
+        assert!(follower.translator.first_sync(&moved).is_none());
+        assert!(follower.translator.first_sync(&unchanged).is_some());
     }
 }

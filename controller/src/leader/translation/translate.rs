@@ -191,6 +191,11 @@ impl Translator {
         self.results.retain(|key, _| valid_partitions.contains(&key.partition));
     }
 
+    /// Drops the offset syncs of a partition. The next update drops its results.
+    pub fn forget(&mut self, source: &TopicPartition) {
+        self.offset_maps.remove(source);
+    }
+
     /// Whether everything before this source offset is copied.
     pub fn has_copied(&self, source: &TopicPartition, source_offset: i64) -> bool {
         self.offset_maps.get(source).is_some_and(|offset_map| offset_map.has_copied(source_offset))
