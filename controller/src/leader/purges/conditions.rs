@@ -40,6 +40,15 @@ pub(super) fn blocked(view: &View, starts: &TranslationRequest, offsets: Range<i
     Condition::failed(Code::PurgeBlocked, detail, remedy).on_route(&view.route).on_topic(&starts.source.topic)
 }
 
+pub(super) fn unconfirmed(view: &View, starts: &TranslationRequest) -> Condition {
+    let detail = format!(
+        "purged records of target partition {} are not deleted yet: their copies cannot be confirmed, because the \
+         target responds too slowly or has lost records",
+        starts.target
+    );
+    Condition::unknown(Code::PurgeBlocked, detail).on_route(&view.route).on_topic(&starts.source.topic)
+}
+
 pub(super) fn refused(view: &View, starts: &TranslationRequest, error: &Error) -> Condition {
     let detail = format!("purged records of target partition {} are not deleted: {error}", starts.target);
     let condition = if error.is_retryable() {

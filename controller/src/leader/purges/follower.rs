@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::ownership::{Ownership, last_offset_within};
 use super::prefix::{self, Obstacle, Prefix, TIMEOUT};
 use super::recurrence::Recurrence;
+use super::stalls::Stalls;
 use super::view::{View, running_topics};
 use super::{Purged, conditions};
 use crate::condition::Condition;
@@ -39,6 +40,7 @@ pub(super) struct Follower {
     recurrence: Recurrence,
     /// The purges that need no further request until a log start offset moves, with their conditions.
     settled: BTreeMap<TranslationRequest, Option<Condition>>,
+    stalls: Stalls,
     purged: Purged,
     owners: Owners,
 }
@@ -249,6 +251,7 @@ impl Follower {
 
         let deletions = Vec::from_iter(purges.iter().filter_map(|purge| self.plan(view, purge)));
         let prefixes = delete(view, clusters, &deletions, cancellation)?;
+        let mut stalled = Vec::new();
         for Deletion { purge, end, is_final, .. } in deletions {
             let Some(prefix) = prefixes.get(&purge.starts.target) else { continue };
             let is_confirmed =
@@ -257,7 +260,12 @@ impl Follower {
                 self.purged.insert(purge.starts.source.clone(), (facts.ids(), end));
             }
             let condition = match &prefix.obstacle {
-                None if prefix.end < end => continue,
+                None if prefix.end < end => {
+                    if prefix.end <= purge.starts.target_start {
+                        stalled.push(&purge.starts);
+                    }
+                    continue;
+                }
                 Some(Obstacle::Failed(error)) => {
                     found.push(conditions::refused(view, &purge.starts, error));
                     continue;
@@ -273,6 +281,9 @@ impl Follower {
                 self.settled.insert(TranslationRequest { target_start, ..purge.starts.clone() }, condition);
             }
         }
+        self.stalls.note_round(stalled.iter().map(|starts| &starts.source));
+        stalled.retain(|starts| self.stalls.is_overdue(&starts.source));
+        found.extend(stalled.into_iter().map(|starts| conditions::unconfirmed(view, starts)));
         Ok(found)
     }
 

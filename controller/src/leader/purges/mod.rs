@@ -16,6 +16,7 @@ mod follower;
 mod ownership;
 mod prefix;
 mod recurrence;
+mod stalls;
 pub(crate) mod strays;
 mod view;
 
