@@ -263,6 +263,53 @@ fn lost_copies_keep_their_producer_id_only_if_the_source_has_all_originals() {
     }
 }
 
+/// Both clusters have lost the last 10 of 50 records, so the next batch gets a successor id.
+fn world_before_successor() -> BatchWorld {
+    let mut world = copied_world();
+    world.process = None;
+    world.target.truncate("t", 0, 40);
+    for offset in 40..50 {
+        world.source.compact_away("t", 0, offset);
+    }
+    world.start(1);
+    world.run_for(Duration::from_secs(5));
+    world
+}
+
+#[test]
+fn copies_that_are_lost_just_before_a_change_of_the_producer_id_are_copied_again() {
+    for (foreign_records, fails_first_write) in [(0, false), (15, false), (0, true), (15, true)] {
+        let mut world = world_before_successor();
+        world.target.truncate("t", 0, 30);
+        for _ in 0..foreign_records {
+            world.target.append_text("t", 0, "key", "of another producer", 900_000);
+        }
+        world.target.refuse_all_producers("t", 0, fails_first_write);
+        fill(&world, 0, 50..60);
+        world.run_for(Duration::from_secs(2));
+        world.target.refuse_all_producers("t", 0, false);
+        world.run_until("everything is copied", |world| world.is_copied(0));
+
+        let source = world.source.records("t", 0);
+        let target = world.target.records("t", 0);
+        // A batch that has shown the loss comes before these, and so arrives twice.
+        let copies = target.last_chunk::<20>().expect("the target has kept 30 records");
+        let case = format!("{foreign_records} foreign records, failed first write: {fails_first_write}");
+        for (copy, original) in copies.iter().zip(&source[30..]) {
+            assert!(copy.same_content(original), "{case}: found {copy:?}, expected {original:?}");
+        }
+    }
+}
+
+#[test]
+fn a_record_of_others_just_before_a_change_of_the_producer_id_repeats_no_copy() {
+    let mut world = world_before_successor();
+    world.target.append_text("t", 0, "key", "of another producer", 900_000);
+    fill(&world, 0, 50..60);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+    assert_eq!(world.target.records("t", 0).len(), 51);
+}
+
 #[test]
 fn a_target_that_loses_records_while_nothing_is_written_gets_them_again() {
     let mut world = copied_world();

@@ -12,7 +12,7 @@ use kafka::client::batches::Fetched;
 pub(super) struct LostCopies {
     pub producer: i64,
     /// The source offset after their originals.
-    pub source_end: i64,
+    pub originals_end: i64,
     /// Whether some may get lower target offsets than before.
     pub may_shift: bool,
 }
@@ -20,12 +20,12 @@ pub(super) struct LostCopies {
 impl LostCopies {
     /// Whether the response to a Fetch of the source has a gap among the originals.
     pub(super) fn may_lack_originals(self, fetch_offset: i64, fetched: &Fetched) -> bool {
-        if fetch_offset < fetched.log_start_offset.min(self.source_end) {
+        if fetch_offset < fetched.log_start_offset.min(self.originals_end) {
             return true;
         }
         let mut batches = fetched.batches.clone();
         let mut next_offset = fetch_offset;
-        while next_offset < self.source_end
+        while next_offset < self.originals_end
             && let Some(Ok(Batch { header, .. })) = Batch::take(&mut batches)
         {
             if header.base_offset > next_offset || !header.is_gapless() {

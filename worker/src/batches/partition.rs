@@ -450,6 +450,7 @@ fn target_position(offset: i64) -> FetchPosition {
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
+        self.recovery.restore_predecessor();
         let search = match &self.identical {
             Some(identical) => {
                 let diverged = identical.gaps.status().diverged;
@@ -595,8 +596,7 @@ impl Partition {
         let Fetched { log_start_offset, last_stable_offset, .. } = fetched;
         self.source_end = Some(last_stable_offset);
         self.recovery.on_source_fetched(next_offset, &fetched);
-        let keeps_offsets = self.identical.is_some() && self.diverged_from().is_none();
-        if self.recovery.may_shift_lost_copies() && !keeps_offsets {
+        if self.may_shift_lost_copies() {
             self.writer.retire_producer();
         }
         if self.recovery.were_copied(next_offset..log_start_offset) {
@@ -641,6 +641,11 @@ impl Partition {
             return;
         }
         self.enqueue(read, NextOffset(next_offset), cx);
+    }
+
+    fn may_shift_lost_copies(&self) -> bool {
+        let keeps_offsets = self.identical.is_some() && self.diverged_from().is_none();
+        self.recovery.may_shift_lost_copies() && !keeps_offsets
     }
 
     fn on_offset_out_of_range(&mut self, next_offset: i64, fetched: &Fetched) {
@@ -725,6 +730,9 @@ impl Partition {
         self.writer.producer_expiry =
             if self.hides_sequences() { Some(Duration::ZERO) } else { self.claim.producer_expiry() };
         if let Some(producer) = self.writer.switch_producer_if_retired() {
+            if self.may_shift_lost_copies() {
+                self.recovery.keep_predecessor();
+            }
             self.recovery.on_producer_switched(producer);
         }
         // Each batch whose producer id is hidden would come back through the opposite route.

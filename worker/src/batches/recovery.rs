@@ -47,6 +47,9 @@ pub(super) struct Recovery {
     last_search: LastSearch,
     /// It outlasts later searches, which find no loss any more.
     lost_copies: Option<LostCopies>,
+    /// The offset syncs of the producer id that has lost copies, until its successor has a batch acknowledged. A log that
+    /// was truncated once more accepts that batch, and only these offset syncs show what is missing.
+    predecessor: Option<Box<OffsetSyncs>>,
     on_duplicate: OnDuplicate,
     /// Why records are copied again, until that is reported.
     recopy_reason: Option<String>,
@@ -108,6 +111,17 @@ pub(super) struct ResumePoint {
 impl Recovery {
     pub(super) fn new(offset_syncs: OffsetSyncs, tag: Option<OriginTag>) -> Self {
         Self { offset_syncs, tag, ..Self::default() }
+    }
+
+    /// Makes the next search start at the offset syncs of `predecessor`. It also finds the batches of the successor.
+    pub(super) fn restore_predecessor(&mut self) {
+        // A successor that the target keeps refusing must stay the current id, so that it is replaced in turn.
+        let is_refused = self.refusals.is_some_and(|refusals| refusals.count >= REFUSALS_WHILE_BUSY_MAX);
+        if let Some(predecessor) = self.predecessor.take()
+            && !is_refused
+        {
+            self.offset_syncs = *predecessor;
+        }
     }
 
     /// Creates a search for a partition with translated offsets.
@@ -221,7 +235,7 @@ impl Recovery {
         let has_lost_other_records = newest.target - target_end > records.cast_signed();
         self.lost_copies = Some(LostCopies {
             producer: self.offset_syncs.producer,
-            source_end: earlier.map_or(newest.source, |earlier| earlier.source_end.max(newest.source)),
+            originals_end: earlier.map_or(newest.source, |earlier| earlier.originals_end.max(newest.source)),
             may_shift: has_lost_other_records || earlier.is_some_and(|earlier| earlier.may_shift),
         });
     }
@@ -229,7 +243,7 @@ impl Recovery {
     /// Those that may still require a successor of the current producer id.
     fn lost_copies(&self) -> Option<LostCopies> {
         let lost = self.lost_copies.filter(|lost| lost.producer == self.offset_syncs.producer)?;
-        (lost.may_shift || self.offset_syncs.newest().source < lost.source_end).then_some(lost)
+        (lost.may_shift || self.offset_syncs.newest().source < lost.originals_end).then_some(lost)
     }
 
     /// Continues without a search, because the principal lacks Read on the target topic. Delivery is then
@@ -301,6 +315,7 @@ impl Recovery {
     /// Makes the next search start at earlier offset syncs.
     pub(super) fn restore(&mut self, offset_syncs: OffsetSyncs) {
         self.offset_syncs = offset_syncs;
+        self.predecessor = None;
     }
 
     /// Whether `copy_again` was called since the last acknowledgement.
@@ -397,17 +412,21 @@ impl Recovery {
         self.on_duplicate == OnDuplicate::ReadBack
     }
 
-    /// Whether a successful Produce response needs a search. Either the batch was a duplicate, or its offset is below
-    /// acknowledged records, which means that the target has lost them.
+    /// Whether a successful Produce response needs a search. Either the batch was a duplicate, or its offset shows that
+    /// the target may have lost acknowledged records.
     pub(super) fn needs_search(&self, written: Written) -> bool {
         let newest = self.offset_syncs.newest();
         let is_unexpected_duplicate = written.is_repeated && self.on_duplicate == OnDuplicate::Search;
         let is_below_acked_records = newest.sequence > 0 && written.offset < newest.target;
-        is_unexpected_duplicate || is_below_acked_records
+        // Other producers can have filled a truncated log, so a higher offset proves nothing for a new producer id.
+        let known_end = newest.target.max(self.last_search.target_end);
+        let is_predecessor_unconfirmed = self.predecessor.is_some() && written.offset != known_end;
+        is_unexpected_duplicate || is_below_acked_records || is_predecessor_unconfirmed
     }
 
     pub(super) fn on_acked(&mut self, sync: OffsetSync, producer: i64) {
         self.advance_to(sync, producer);
+        self.predecessor = None;
         self.recopies = 0;
         self.refusals = None;
         self.awaits_replicas = false;
@@ -434,6 +453,12 @@ impl Recovery {
 
     pub(super) fn on_exhausted(&mut self, next_sequence: ProducerSequence) {
         self.exhausted_at = Some(next_sequence);
+    }
+
+    /// Called before the producer id changes because of lost copies.
+    pub(super) fn keep_predecessor(&mut self) {
+        let has_copies = self.offset_syncs.newest().sequence > 0;
+        self.predecessor = has_copies.then(|| Box::new(self.offset_syncs));
     }
 
     pub(super) fn on_producer_switched(&mut self, producer: i64) {
