@@ -302,12 +302,32 @@ fn copies_that_are_lost_just_before_a_change_of_the_producer_id_are_copied_again
 }
 
 #[test]
-fn a_record_of_others_just_before_a_change_of_the_producer_id_repeats_no_copy() {
+fn a_record_of_others_just_before_a_change_of_the_producer_id_neither_repeats_nor_loses_a_copy() {
     let mut world = world_before_successor();
     world.target.append_text("t", 0, "key", "of another producer", 900_000);
     fill(&world, 0, 50..60);
     world.run_until("everything is copied", |world| world.is_copied(0));
     assert_eq!(world.target.records("t", 0).len(), 51);
+
+    world.target.truncate("t", 0, 41);
+    fill(&world, 0, 60..70);
+    world.run_until("the later records are copied", |world| world.is_copied(0));
+    let target = world.target.records("t", 0);
+    for original in world.source.records("t", 0) {
+        assert!(target.iter().any(|copy| copy.same_content(&original)), "the target lacks {original:?}");
+    }
+}
+
+#[test]
+fn a_successor_id_that_a_search_finds_is_not_replaced() {
+    let mut world = world_before_successor();
+    world.target.append_text("t", 0, "key", "of another producer", 900_000);
+    fill(&world, 0, 50..51);
+    world.run_until("the first batch is copied", |world| world.is_copied(0));
+    let successor = last_producer(&world);
+    fill(&world, 0, 51..60);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+    assert_eq!(last_producer(&world), successor);
 }
 
 #[test]

@@ -596,7 +596,7 @@ impl Partition {
         let Fetched { log_start_offset, last_stable_offset, .. } = fetched;
         self.source_end = Some(last_stable_offset);
         self.recovery.on_source_fetched(next_offset, &fetched);
-        if self.may_shift_lost_copies() {
+        if self.may_shift_lost_copies() && !self.has_found_successor() {
             self.writer.retire_producer();
         }
         if self.recovery.were_copied(next_offset..log_start_offset) {
@@ -648,6 +648,11 @@ impl Partition {
         self.recovery.may_shift_lost_copies() && !keeps_offsets
     }
 
+    /// Whether the records that the reader skips end with a successor of the producer id.
+    fn has_found_successor(&self) -> bool {
+        self.writer.next_sequence().producer != self.recovery.offset_syncs().producer
+    }
+
     fn on_offset_out_of_range(&mut self, next_offset: i64, fetched: &Fetched) {
         let text = format!(
             "{} has offsets {} to {}, not {next_offset}",
@@ -678,7 +683,7 @@ impl Partition {
         if let Some(position) = skipped_to {
             from = position.next_offset;
             let before = self.recovery.offset_syncs().newest();
-            let has_found_successor = self.writer.next_sequence().producer != self.recovery.offset_syncs().producer;
+            let has_found_successor = self.has_found_successor();
             self.recovery.on_skipped(from.0, self.writer.next_sequence());
             let after = self.recovery.offset_syncs().newest();
             self.notify_gaps(Observation::RecordsSkipped { from: before, to: after }, now);
@@ -730,7 +735,8 @@ impl Partition {
         self.writer.producer_expiry =
             if self.hides_sequences() { Some(Duration::ZERO) } else { self.claim.producer_expiry() };
         if let Some(producer) = self.writer.switch_producer_if_retired() {
-            if self.may_shift_lost_copies() {
+            // Without sequences, a search from the predecessor would not recognise the successor's batch.
+            if self.may_shift_lost_copies() && !self.hides_sequences() {
                 self.recovery.keep_predecessor();
             }
             self.recovery.on_producer_switched(producer);

@@ -80,6 +80,8 @@ struct LastSearch {
     target_end: i64,
     /// The target offset after our last batch. Batches of other producers can follow.
     own_end_offset: i64,
+    /// How many of our records the target has after the matching offset sync.
+    records_after_sync: u64,
     /// The acked offset at the time of the search.
     acked_offset: i64,
     /// How many of the last records before `acked_offset` the target has lost.
@@ -174,6 +176,7 @@ impl Recovery {
             source: sync.source,
             target_end: end,
             own_end_offset,
+            records_after_sync,
             acked_offset: acked_offset.next_offset.0,
             lost_records,
         };
@@ -266,6 +269,7 @@ impl Recovery {
             source,
             target_end: target,
             own_end_offset: target,
+            records_after_sync: 0,
             acked_offset: acked_offset.next_offset.0,
             lost_records: 0,
         };
@@ -370,6 +374,12 @@ impl Recovery {
 
     /// Called when the reader has skipped all records that the search found. They end at the offset `source`.
     pub(super) fn on_skipped(&mut self, source: i64, next_sequence: ProducerSequence) {
+        let are_all_from_successor = next_sequence.producer != self.offset_syncs.producer
+            && next_sequence.sequence == self.last_search.records_after_sync;
+        if are_all_from_successor && self.may_shift_lost_copies() {
+            // This reverts `restore_predecessor`. The offset sync at sequence 0 lets these records be copied again.
+            self.on_producer_switched(next_sequence.producer);
+        }
         self.advance_to(
             OffsetSync { source, sequence: next_sequence.sequence, target: self.last_search.own_end_offset },
             next_sequence.producer,
@@ -402,7 +412,9 @@ impl Recovery {
 
     /// Makes searches include a copy at this target offset. After a truncation, it can be among the passed offsets.
     pub(super) fn on_copy_at(&mut self, offset: i64) {
-        self.offset_syncs.set_next_copy_from(offset.min(self.offset_syncs.next_copy_from()));
+        for offset_syncs in std::iter::once(&mut self.offset_syncs).chain(self.predecessor.as_deref_mut()) {
+            offset_syncs.set_next_copy_from(offset.min(offset_syncs.next_copy_from()));
+        }
     }
 }
 
