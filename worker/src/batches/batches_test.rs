@@ -318,6 +318,39 @@ fn a_record_of_others_just_before_a_change_of_the_producer_id_neither_repeats_no
     }
 }
 
+/// The target has lost all copies of a successor id, and 20 earlier ones.
+fn world_with_lost_predecessor() -> BatchWorld {
+    let mut world = world_before_successor();
+    fill(&world, 0, 50..60);
+    world.run_until("the successor has written", |world| world.is_copied(0));
+    world.target.truncate("t", 0, 20);
+    world.target.forget_producers("t", 0);
+    world
+}
+
+#[test]
+fn lost_copies_of_an_earlier_producer_id_are_counted_although_new_copies_take_their_offsets() {
+    for new_records in [1, 10, 20, 30] {
+        let mut world = world_with_lost_predecessor();
+        fill(&world, 0, 60..60 + new_records);
+        world.run_until("everything is copied", |world| world.is_copied(0));
+        let lost = world.statuses().remove(0).progress.lost;
+        assert_eq!(lost.map(|lost| lost.records), Some(20), "{new_records} new records");
+    }
+}
+
+#[test]
+fn a_loss_of_unknown_depth_is_reported() {
+    let mut world = world_with_lost_predecessor();
+    for _ in 0..25 {
+        world.target.append_text("t", 0, "key", "of another producer", 900_000);
+    }
+    fill(&world, 0, 60..70);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+    let event = world.statuses().remove(0).progress.offsets_event.unwrap_or_default();
+    assert!(event.starts_with("copies before target offset 40 may be lost too"), "{event}");
+}
+
 #[test]
 fn a_successor_id_that_a_search_finds_is_not_replaced() {
     let mut world = world_before_successor();

@@ -50,6 +50,9 @@ pub(super) struct Recovery {
     /// The offset syncs of the producer id that has lost copies, until its successor has a batch acknowledged. A log that
     /// was truncated once more accepts that batch, and only these offset syncs show what is missing.
     predecessor: Option<Box<OffsetSyncs>>,
+    /// The lowest offset of an unacknowledged batch that the target has written before the first offset sync. The log
+    /// was truncated to there, which its end offset no longer shows.
+    truncated_to: Option<i64>,
     on_duplicate: OnDuplicate,
     /// Why records are copied again, until that is reported.
     recopy_reason: Option<String>,
@@ -181,14 +184,25 @@ impl Recovery {
             lost_records,
         };
         self.source_behind_since = None;
-        if restarts_sequence && end < sync.target {
-            report.foreign_writes.count_lost((sync.target - end).unsigned_abs(), now);
+        let truncated_to = self.truncated_to.take().into_iter().chain(restarts_sequence.then_some(end)).min();
+        if let Some(start) = truncated_to.filter(|start| *start < sync.target) {
+            report.foreign_writes.count_lost((sync.target - start).unsigned_abs(), now);
             let cause = format!(
-                "the target has lost its offsets {end} to {} (these are not copied again) and does not show which \
+                "the target has lost its offsets {start} to {} (these are not copied again) and does not show which \
                  later records it has",
                 sync.target - 1
             );
             return self.copy_again(&cause, report);
+        }
+        let has_lost_all_copies = lost_records > 0 && sync == self.offset_syncs.first() && records_after_sync == 0;
+        // Later records hide how far the log was truncated.
+        if has_lost_all_copies && sync.target > 0 && end > sync.target {
+            let text = format!(
+                "copies before target offset {} may be lost too, and would not be copied again; check that with \
+                 `replisome verify`",
+                sync.target
+            );
+            report.log_event(text, now);
         }
         if restarts_sequence {
             return self.copy_again("the target does not show which records it has", report);
@@ -314,6 +328,7 @@ impl Recovery {
     /// Discards the offset syncs, because the records at these offsets are compared with the source instead.
     pub(super) fn start_comparison(&mut self, offsets: Range<i64>) {
         self.offset_syncs = OffsetSyncs::comparing(self.restarted_at(offsets.start, offsets.end).producer, offsets);
+        self.truncated_to = None;
     }
 
     /// Makes the next search start at earlier offset syncs.
@@ -412,6 +427,9 @@ impl Recovery {
 
     /// Makes searches include a copy at this target offset. After a truncation, it can be among the passed offsets.
     pub(super) fn on_copy_at(&mut self, offset: i64) {
+        if (0..self.truncated_to.unwrap_or(self.offset_syncs.first().target)).contains(&offset) {
+            self.truncated_to = Some(offset);
+        }
         for offset_syncs in std::iter::once(&mut self.offset_syncs).chain(self.predecessor.as_deref_mut()) {
             offset_syncs.set_next_copy_from(offset.min(offset_syncs.next_copy_from()));
         }
@@ -439,6 +457,7 @@ impl Recovery {
     pub(super) fn on_acked(&mut self, sync: OffsetSync, producer: i64) {
         self.advance_to(sync, producer);
         self.predecessor = None;
+        self.truncated_to = None;
         self.recopies = 0;
         self.refusals = None;
         self.awaits_replicas = false;
