@@ -64,14 +64,18 @@ impl<'a> Scene<'a> {
         let mirror = Mirror::new(source.bootstrap(), target.bootstrap(), group, &format!("{group}-.*"));
         let mirror = more(mirror.flags(["--num.streams", "1", "--http-listen", probe.address()]));
         let mut running = mirror.start();
-        let load = Load::start(source.bootstrap(), places, usual_pace());
         let topics: Vec<&str> = places.iter().map(|(topic, _)| *topic).collect();
         let mut distinct = topics.clone();
         distinct.dedup();
+        let ends_before_load = Admin::new(source.bootstrap()).ends(&distinct);
+        let load = Load::start(source.bootstrap(), places, usual_pace());
         let arrivals = Arrivals::watch(target.bootstrap(), &distinct);
-        wait::until_true("every steady partition is copied", MINUTE, || {
+        wait::until_true("the load arrives in every steady partition", MINUTE, || {
             assert!(running.try_wait().is_none(), "the mirror ended\n{}", running.tail());
-            places.iter().all(|(topic, partition)| arrivals.count(topic, *partition) > 25)
+            places.iter().all(|(topic, partition)| {
+                let earlier_records = ends_before_load[&(topic.to_string(), *partition)].unsigned_abs();
+                arrivals.count(topic, *partition) > earlier_records + 25
+            })
         });
         let places = places.to_vec();
         let scene = Self { source, group, probe, mirror, running, places, load, arrivals, from: Instant::now() };
