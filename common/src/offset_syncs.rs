@@ -38,6 +38,8 @@ const REJECTED_TAGGED_IDS_MAX: i64 = 1 << 16;
 /// Precedes `OffsetSyncs::foreign_until` in the text. Earlier releases read it as a diverged range. If their workers
 /// could not parse a commit, they would overwrite it instead of giving up the partition.
 const FOREIGN_UNTIL_PREFIX: &str = "/+0-";
+/// `OffsetSyncs::rewinds` wraps at this number, which bounds the length of its text.
+const REWINDS_MODULUS: u8 = 32;
 /// The UUID namespace in which producer ids are hashed. It was chosen at random.
 const NAMESPACE: Uuid = Uuid::from_u128(0x5f1e_8c0e_9d2b_4c63_8f7a_2b64_0d91_c3a5);
 
@@ -115,6 +117,7 @@ pub struct OffsetSyncs {
     pub hides_sequences: bool,
     /// Only other producers have written between the newest sync and this target offset; see `next_copy_from`.
     foreign_until: i64,
+    rewinds: u8,
 }
 
 impl OffsetSyncs {
@@ -135,6 +138,7 @@ impl OffsetSyncs {
             diverged: None,
             hides_sequences: false,
             foreign_until: 0,
+            rewinds: 0,
         }
     }
 
@@ -288,8 +292,18 @@ impl OffsetSyncs {
         }
     }
 
-    /// Encodes the producer id, the distinct offset syncs, and the diverged range. A plus sign before the id stands for
-    /// `hides_sequences`, because earlier releases accept it as a part of the number.
+    /// A wrapping count of how often the owners have discarded offset syncs of this producer id. If it has changed, those
+    /// of earlier commits may be wrong: copies that the target has lost can return at lower offsets.
+    pub fn rewinds(&self) -> u8 {
+        self.rewinds
+    }
+
+    pub fn count_rewind(&mut self) {
+        self.rewinds = (self.rewinds + 1) % REWINDS_MODULUS;
+    }
+
+    /// Encodes the producer id, the distinct offset syncs, and the diverged range. Before the id, a plus sign stands for
+    /// `hides_sequences` and each zero for a rewind, because earlier releases accept both as a part of the number.
     pub fn to_text(self) -> String {
         let mut entries = self.entries.to_vec();
         entries.dedup();
@@ -300,7 +314,9 @@ impl OffsetSyncs {
             None => String::new(),
         };
         let sign = if self.hides_sequences { "+" } else { "" };
-        format!("{sign}{:x}/{}{suffix}", self.producer, entries.into_iter().map(sync).collect::<Vec<_>>().join(","))
+        let zeros = "0".repeat(self.rewinds.into());
+        let entries = entries.into_iter().map(sync).collect::<Vec<_>>().join(",");
+        format!("{sign}{zeros}{:x}/{entries}{suffix}", self.producer)
     }
 
     pub fn parse(text: &str) -> Option<Self> {
@@ -318,9 +334,12 @@ impl OffsetSyncs {
             }
             None => (entries, None),
         };
+        let hides_sequences = producer.starts_with('+');
+        let zeros = producer.trim_start_matches('+').bytes().take_while(|digit| *digit == b'0').count();
+        let rewinds = u8::try_from(zeros).ok().filter(|rewinds| *rewinds < REWINDS_MODULUS)?;
         let producer = i64::from_str_radix(producer, 16).ok().filter(|id| *id >= COMPUTED_ID_BIT.cast_signed())?;
         let entries = parse_entries(entries.as_bytes())?;
-        Some(Self { producer, entries, rotations: 0, diverged, hides_sequences: text.starts_with('+'), foreign_until })
+        Some(Self { producer, entries, rotations: 0, diverged, hides_sequences, foreign_until, rewinds })
     }
 }
 
@@ -472,6 +491,19 @@ mod tests {
     }
 
     #[test]
+    fn rewinds_are_leading_zeros_of_the_producer_id() {
+        for (rewinds, hides_sequences, prefix) in [(0, false, ""), (2, false, "00"), (1, true, "+0"), (33, false, "0")]
+        {
+            let mut offset_syncs = OffsetSyncs { hides_sequences, ..OffsetSyncs::at(1 << 62, sync(0)) };
+            for _ in 0..rewinds {
+                offset_syncs.count_rewind();
+            }
+            assert_eq!(offset_syncs.to_text(), format!("{prefix}4000000000000000/0:0:0"));
+            assert_eq!(OffsetSyncs::parse(&offset_syncs.to_text()), Some(offset_syncs));
+        }
+    }
+
+    #[test]
     fn damaged_text_is_rejected() {
         let mut offset_syncs = OffsetSyncs::begin("a", 5, 7);
         offset_syncs.advance_to(sync(1_000));
@@ -480,6 +512,7 @@ mod tests {
             String::new(),
             text.replace('/', " "),
             format!("{text}:1"),
+            format!("{}{text}", "0".repeat(255)),
             format!("{text},1"),
             format!("{text}/1"),
             format!("{text}/1--2"),

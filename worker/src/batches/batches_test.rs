@@ -221,109 +221,53 @@ fn a_target_that_lost_its_latest_records_gets_them_again() {
     }
 }
 
-fn last_producer(world: &BatchWorld) -> i64 {
-    world.target.records("t", 0).pop().and_then(|record| record.number).expect("it was copied in a batch").producer
+fn committed_rewinds(world: &BatchWorld) -> u8 {
+    let offset = world.source.group_offset(GROUP, "t", 0).expect("it is committed");
+    let committed = CommittedOffset::parse(offset.next_offset, None, &offset.metadata);
+    committed.offset_syncs.expect("it was copied in batches").rewinds()
 }
 
 #[test]
-fn copies_that_were_lost_with_records_of_others_get_a_new_producer_id() {
-    let mut world = copied_world();
-    world.target.append_text("t", 0, "key", "of another producer", 900_000);
-    fill(&world, 0, 50..60);
-    world.run_until("the records after it are copied", |world| world.is_copied(0));
-    let producer = last_producer(&world);
-    world.process = None;
-    world.target.truncate("t", 0, 50);
-    fill(&world, 0, 60..70);
-    world.start(1);
-    finish(&mut world);
-    world.check_once(0);
-    assert_ne!(last_producer(&world), producer);
-}
-
-#[test]
-fn lost_copies_keep_their_producer_id_only_if_the_source_has_all_originals() {
-    for (compacted, source_start, keeps_producer) in
-        [(None, 0, true), (Some(0), 0, false), (Some(25), 0, false), (Some(49), 0, false), (None, 20, false)]
-    {
+fn a_rewind_is_committed_before_lost_copies_are_written_again() {
+    for source_start in [0, 20] {
         let mut world = copied_world();
-        let producer = last_producer(&world);
         world.process = None;
         world.target.truncate("t", 0, 0);
         fill(&world, 0, 50..100);
         world.source.delete_records("t", 0, source_start);
-        if let Some(offset) = compacted {
-            world.source.compact_away("t", 0, offset);
-        }
+        world.commit_interval = Duration::from_secs(3_600);
         world.start(1);
-        world.run_until("everything is copied", |world| world.is_copied(0));
-        let case = format!("compacted {compacted:?}, source start {source_start}");
-        assert_eq!(world.target.records("t", 0).len(), world.source.records("t", 0).len(), "{case}");
-        assert_eq!(last_producer(&world) == producer, keeps_producer, "{case}");
+        world.run_until("the rewind is committed", |world| committed_rewinds(world) == 1);
+        assert_eq!(world.target.records("t", 0).len(), 0, "source start {source_start}");
+        world.run_for(Duration::from_secs(1));
+        assert_eq!(world.target.records("t", 0).len(), world.source.records("t", 0).len());
     }
 }
 
-/// Both clusters have lost the last 10 of 50 records, so the next batch gets a successor id.
-fn world_before_successor() -> BatchWorld {
+#[test]
+fn each_loss_is_copied_again_and_counted_once() {
     let mut world = copied_world();
-    world.process = None;
-    world.target.truncate("t", 0, 40);
     for offset in 40..50 {
         world.source.compact_away("t", 0, offset);
     }
-    world.start(1);
-    world.run_for(Duration::from_secs(5));
-    world
-}
-
-#[test]
-fn copies_that_are_lost_just_before_a_change_of_the_producer_id_are_copied_again() {
-    for (foreign_records, fails_first_write) in [(0, false), (15, false), (0, true), (15, true)] {
-        let mut world = world_before_successor();
-        world.target.truncate("t", 0, 30);
-        for _ in 0..foreign_records {
-            world.target.append_text("t", 0, "key", "of another producer", 900_000);
-        }
-        world.target.refuse_all_producers("t", 0, fails_first_write);
-        fill(&world, 0, 50..60);
-        world.run_for(Duration::from_secs(2));
-        world.target.refuse_all_producers("t", 0, false);
-        world.run_until("everything is copied", |world| world.is_copied(0));
-
-        let source = world.source.records("t", 0);
-        let target = world.target.records("t", 0);
-        // A batch that has shown the loss comes before these, and so arrives twice.
-        let copies = target.last_chunk::<20>().expect("the target has kept 30 records");
-        let case = format!("{foreign_records} foreign records, failed first write: {fails_first_write}");
-        for (copy, original) in copies.iter().zip(&source[30..]) {
-            assert!(copy.same_content(original), "{case}: found {copy:?}, expected {original:?}");
-        }
-    }
-}
-
-#[test]
-fn a_record_of_others_just_before_a_change_of_the_producer_id_neither_repeats_nor_loses_a_copy() {
-    let mut world = world_before_successor();
-    world.target.append_text("t", 0, "key", "of another producer", 900_000);
-    fill(&world, 0, 50..60);
-    world.run_until("everything is copied", |world| world.is_copied(0));
-    assert_eq!(world.target.records("t", 0).len(), 51);
-
-    world.target.truncate("t", 0, 41);
-    fill(&world, 0, 60..70);
-    world.run_until("the later records are copied", |world| world.is_copied(0));
-    let target = world.target.records("t", 0);
-    for original in world.source.records("t", 0) {
-        assert!(target.iter().any(|copy| copy.same_content(&original)), "the target lacks {original:?}");
+    for (target_end, records, rewinds) in [(40, 50..60, 1), (20, 60..70, 2), (60, 70..80, 2)] {
+        world.process = None;
+        world.target.truncate("t", 0, target_end);
+        fill(&world, 0, records);
+        world.start(1);
+        finish(&mut world);
+        world.check_once(0);
+        assert_eq!(committed_rewinds(&world), rewinds, "target end {target_end}");
     }
 }
 
 /// The target has lost all copies of a successor id, and 20 earlier ones.
 fn world_with_lost_predecessor() -> BatchWorld {
-    let mut world = world_before_successor();
+    let mut world = copied_world();
+    world.target.refuse_known_producers("t", 0);
     fill(&world, 0, 50..60);
     world.run_until("the successor has written", |world| world.is_copied(0));
-    world.target.truncate("t", 0, 20);
+    world.target.truncate("t", 0, 30);
     world.target.forget_producers("t", 0);
     world
 }
@@ -348,19 +292,7 @@ fn a_loss_of_unknown_depth_is_reported() {
     fill(&world, 0, 60..70);
     world.run_until("everything is copied", |world| world.is_copied(0));
     let event = world.statuses().remove(0).progress.offsets_event.unwrap_or_default();
-    assert!(event.starts_with("copies before target offset 40 may be lost too"), "{event}");
-}
-
-#[test]
-fn a_successor_id_that_a_search_finds_is_not_replaced() {
-    let mut world = world_before_successor();
-    world.target.append_text("t", 0, "key", "of another producer", 900_000);
-    fill(&world, 0, 50..51);
-    world.run_until("the first batch is copied", |world| world.is_copied(0));
-    let successor = last_producer(&world);
-    fill(&world, 0, 51..60);
-    world.run_until("everything is copied", |world| world.is_copied(0));
-    assert_eq!(last_producer(&world), successor);
+    assert!(event.starts_with("copies before target offset 50 may be lost too"), "{event}");
 }
 
 #[test]

@@ -30,7 +30,6 @@ mod gaps;
 mod identical_offsets;
 mod known_ids;
 mod lane;
-mod lost_copies;
 mod marker_producer;
 mod memory;
 mod outage;

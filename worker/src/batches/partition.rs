@@ -450,7 +450,6 @@ fn target_position(offset: i64) -> FetchPosition {
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
-        self.recovery.restore_predecessor();
         let search = match &self.identical {
             Some(identical) => {
                 let diverged = identical.gaps.status().diverged;
@@ -595,10 +594,6 @@ impl Partition {
         let next_offset = reader.position.next_offset.0;
         let Fetched { log_start_offset, last_stable_offset, .. } = fetched;
         self.source_end = Some(last_stable_offset);
-        self.recovery.on_source_fetched(next_offset, &fetched);
-        if self.may_shift_lost_copies() && !self.has_found_successor() {
-            self.writer.retire_producer();
-        }
         if self.recovery.were_copied(next_offset..log_start_offset) {
             self.on_source_deleted(next_offset..log_start_offset, now);
             return;
@@ -643,16 +638,6 @@ impl Partition {
         self.enqueue(read, NextOffset(next_offset), cx);
     }
 
-    fn may_shift_lost_copies(&self) -> bool {
-        let keeps_offsets = self.identical.is_some() && self.diverged_from().is_none();
-        self.recovery.may_shift_lost_copies() && !keeps_offsets
-    }
-
-    /// Whether the records that the reader skips end with a successor of the producer id.
-    fn has_found_successor(&self) -> bool {
-        self.writer.next_sequence().producer != self.recovery.offset_syncs().producer
-    }
-
     fn on_offset_out_of_range(&mut self, next_offset: i64, fetched: &Fetched) {
         let text = format!(
             "{} has offsets {} to {}, not {next_offset}",
@@ -683,7 +668,7 @@ impl Partition {
         if let Some(position) = skipped_to {
             from = position.next_offset;
             let before = self.recovery.offset_syncs().newest();
-            let has_found_successor = self.has_found_successor();
+            let has_found_successor = self.writer.next_sequence().producer != self.recovery.offset_syncs().producer;
             self.recovery.on_skipped(from.0, self.writer.next_sequence());
             let after = self.recovery.offset_syncs().newest();
             self.notify_gaps(Observation::RecordsSkipped { from: before, to: after }, now);
@@ -735,11 +720,13 @@ impl Partition {
         self.writer.producer_expiry =
             if self.hides_sequences() { Some(Duration::ZERO) } else { self.claim.producer_expiry() };
         if let Some(producer) = self.writer.switch_producer_if_retired() {
-            // Without sequences, a search from the predecessor would not recognise the successor's batch.
-            if self.may_shift_lost_copies() && !self.hides_sequences() {
-                self.recovery.keep_predecessor();
-            }
             self.recovery.on_producer_switched(producer);
+        }
+        // Until a rewind is committed, the leader or the next owner could take new copies for the lost ones. A new producer
+        // id is safe, and waits only because it resets the count.
+        if self.recovery.offset_syncs().rewinds() != self.claim.committed_rewinds() {
+            self.claim.note_activity();
+            return;
         }
         // Each batch whose producer id is hidden would come back through the opposite route.
         let awaits_sequence_check = self.is_rolling() && self.sequence_check.is_awaited();

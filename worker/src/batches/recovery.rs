@@ -15,12 +15,11 @@ use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, Position};
 use common::origin_tag::OriginTag;
 use kafka::batch::ProducerSequence;
-use kafka::client::batches::{Fetched, Written};
+use kafka::client::batches::Written;
 use tokio::time::Instant;
 use tracing::Level;
 
 use super::digest::RecordsToSkip;
-use super::lost_copies::LostCopies;
 use super::placement::Placement;
 use super::reader::Reader;
 use super::search::{Search, SearchResult, UnreplicatedTail};
@@ -45,14 +44,9 @@ pub(super) struct Recovery {
     /// The tag for new producer ids.
     tag: Option<OriginTag>,
     last_search: LastSearch,
-    /// It outlasts later searches, which find no loss any more.
-    lost_copies: Option<LostCopies>,
-    /// The offset syncs of the producer id that has lost copies, until its successor has a batch acknowledged. A log that
-    /// was truncated once more accepts that batch, and only these offset syncs show what is missing.
-    predecessor: Option<Box<OffsetSyncs>>,
-    /// The lowest offset of an unacknowledged batch that the target has written before the first offset sync. The log
-    /// was truncated to there, which its end offset no longer shows.
-    truncated_to: Option<i64>,
+    /// The lowest offset that a Produce response has returned since the last acknowledgement or search. After a
+    /// truncation, it shows where the log ended.
+    lowest_written_offset: Option<i64>,
     on_duplicate: OnDuplicate,
     /// Why records are copied again, until that is reported.
     recopy_reason: Option<String>,
@@ -83,8 +77,6 @@ struct LastSearch {
     target_end: i64,
     /// The target offset after our last batch. Batches of other producers can follow.
     own_end_offset: i64,
-    /// How many of our records the target has after the matching offset sync.
-    records_after_sync: u64,
     /// The acked offset at the time of the search.
     acked_offset: i64,
     /// How many of the last records before `acked_offset` the target has lost.
@@ -118,22 +110,9 @@ impl Recovery {
         Self { offset_syncs, tag, ..Self::default() }
     }
 
-    /// Makes the next search start at the offset syncs of `predecessor`. It also finds the batches of the successor.
-    pub(super) fn restore_predecessor(&mut self) {
-        // A successor that the target keeps refusing must stay the current id, so that it is replaced in turn.
-        let is_refused = self.refusals.is_some_and(|refusals| refusals.count >= REFUSALS_WHILE_BUSY_MAX);
-        if let Some(predecessor) = self.predecessor.take()
-            && !is_refused
-        {
-            self.offset_syncs = *predecessor;
-        }
-    }
-
     /// Creates a search for a partition with translated offsets.
     pub(super) fn search(&self) -> Search {
-        // A successor id would repeat a batch that is still above the high watermark.
-        let may_change_producer = self.refused_sequence().is_some() || self.lost_copies().is_some();
-        let awaits_replicas = self.awaits_replicas || may_change_producer;
+        let awaits_replicas = self.awaits_replicas || self.refused_sequence().is_some();
         let tail = match self.tag {
             _ if !awaits_replicas => UnreplicatedTail::Ignore,
             Some(_) => UnreplicatedTail::Probe,
@@ -179,12 +158,13 @@ impl Recovery {
             source: sync.source,
             target_end: end,
             own_end_offset,
-            records_after_sync,
             acked_offset: acked_offset.next_offset.0,
             lost_records,
         };
         self.source_behind_since = None;
-        let truncated_to = self.truncated_to.take().into_iter().chain(restarts_sequence.then_some(end)).min();
+        let lowest_written_offset = self.lowest_written_offset.take();
+        let before_first_sync = lowest_written_offset.filter(|offset| *offset < self.offset_syncs.first().target);
+        let truncated_to = [before_first_sync, restarts_sequence.then_some(end)].into_iter().flatten().min();
         if let Some(start) = truncated_to.filter(|start| *start < sync.target) {
             report.foreign_writes.count_lost((sync.target - start).unsigned_abs(), now);
             let cause = format!(
@@ -195,8 +175,9 @@ impl Recovery {
             return self.copy_again(&cause, report);
         }
         let has_lost_all_copies = lost_records > 0 && sync == self.offset_syncs.first() && records_after_sync == 0;
+        let may_follow_other_copies = sync.source > 0 && sync.target > 0;
         // Later records hide how far the log was truncated.
-        if has_lost_all_copies && sync.target > 0 && end > sync.target {
+        if has_lost_all_copies && may_follow_other_copies && end > sync.target {
             let text = format!(
                 "copies before target offset {} may be lost too, and would not be copied again; check that with \
                  `replisome verify`",
@@ -207,10 +188,10 @@ impl Recovery {
         if restarts_sequence {
             return self.copy_again("the target does not show which records it has", report);
         }
-        if lost_records > 0 {
-            self.note_lost_copies(lost_records, end);
+        if sync.sequence < newest.sequence {
+            self.offset_syncs.rewind_to(sync);
+            self.offset_syncs.count_rewind();
         }
-        self.offset_syncs.rewind_to(sync);
         // With identical offsets, a search can return a newer offset sync than it started from.
         if (sync.sequence, sync.target) > (newest.sequence, newest.target) {
             self.offset_syncs.advance_to(sync);
@@ -246,23 +227,6 @@ impl Recovery {
         ResumePoint { next_sequence, needs_new_producer: is_exhausted || is_refused, reader }
     }
 
-    fn note_lost_copies(&mut self, records: u64, target_end: i64) {
-        let newest = self.offset_syncs.newest();
-        let earlier = self.lost_copies();
-        let has_lost_other_records = newest.target - target_end > records.cast_signed();
-        self.lost_copies = Some(LostCopies {
-            producer: self.offset_syncs.producer,
-            originals_end: earlier.map_or(newest.source, |earlier| earlier.originals_end.max(newest.source)),
-            may_shift: has_lost_other_records || earlier.is_some_and(|earlier| earlier.may_shift),
-        });
-    }
-
-    /// Those that may still require a successor of the current producer id.
-    fn lost_copies(&self) -> Option<LostCopies> {
-        let lost = self.lost_copies.filter(|lost| lost.producer == self.offset_syncs.producer)?;
-        (lost.may_shift || self.offset_syncs.newest().source < lost.originals_end).then_some(lost)
-    }
-
     /// Continues without a search, because the principal lacks Read on the target topic. Delivery is then
     /// at-least-once.
     pub(super) fn resume_without_search(
@@ -283,7 +247,6 @@ impl Recovery {
             source,
             target_end: target,
             own_end_offset: target,
-            records_after_sync: 0,
             acked_offset: acked_offset.next_offset.0,
             lost_records: 0,
         };
@@ -328,13 +291,12 @@ impl Recovery {
     /// Discards the offset syncs, because the records at these offsets are compared with the source instead.
     pub(super) fn start_comparison(&mut self, offsets: Range<i64>) {
         self.offset_syncs = OffsetSyncs::comparing(self.restarted_at(offsets.start, offsets.end).producer, offsets);
-        self.truncated_to = None;
+        self.lowest_written_offset = None;
     }
 
     /// Makes the next search start at earlier offset syncs.
     pub(super) fn restore(&mut self, offset_syncs: OffsetSyncs) {
         self.offset_syncs = offset_syncs;
-        self.predecessor = None;
     }
 
     /// Whether `copy_again` was called since the last acknowledgement.
@@ -354,16 +316,6 @@ impl Recovery {
 
 /// While the source is read.
 impl Recovery {
-    pub(super) fn on_source_fetched(&mut self, fetch_offset: i64, fetched: &Fetched) {
-        if let Some(lost) = &mut self.lost_copies {
-            lost.may_shift |= lost.may_lack_originals(fetch_offset, fetched);
-        }
-    }
-
-    pub(super) fn may_shift_lost_copies(&self) -> bool {
-        self.lost_copies().is_some_and(|lost| lost.may_shift)
-    }
-
     /// Whether this range of source offsets is not empty, and was below the acked offset at the last search.
     pub(super) fn were_copied(&self, offsets: Range<i64>) -> bool {
         !offsets.is_empty() && offsets.end <= self.last_search.acked_offset
@@ -389,12 +341,6 @@ impl Recovery {
 
     /// Called when the reader has skipped all records that the search found. They end at the offset `source`.
     pub(super) fn on_skipped(&mut self, source: i64, next_sequence: ProducerSequence) {
-        let are_all_from_successor = next_sequence.producer != self.offset_syncs.producer
-            && next_sequence.sequence == self.last_search.records_after_sync;
-        if are_all_from_successor && self.may_shift_lost_copies() {
-            // This reverts `restore_predecessor`. The offset sync at sequence 0 lets these records be copied again.
-            self.on_producer_switched(next_sequence.producer);
-        }
         self.advance_to(
             OffsetSync { source, sequence: next_sequence.sequence, target: self.last_search.own_end_offset },
             next_sequence.producer,
@@ -425,14 +371,12 @@ impl Recovery {
         }
     }
 
-    /// Makes searches include a copy at this target offset. After a truncation, it can be among the passed offsets.
+    /// Notes the target offset of a copy for the next search. After a truncation, it can be among the passed offsets.
     pub(super) fn on_copy_at(&mut self, offset: i64) {
-        if (0..self.truncated_to.unwrap_or(self.offset_syncs.first().target)).contains(&offset) {
-            self.truncated_to = Some(offset);
+        if (0..self.lowest_written_offset.unwrap_or(i64::MAX)).contains(&offset) {
+            self.lowest_written_offset = Some(offset);
         }
-        for offset_syncs in std::iter::once(&mut self.offset_syncs).chain(self.predecessor.as_deref_mut()) {
-            offset_syncs.set_next_copy_from(offset.min(offset_syncs.next_copy_from()));
-        }
+        self.offset_syncs.set_next_copy_from(offset.min(self.offset_syncs.next_copy_from()));
     }
 }
 
@@ -442,22 +386,18 @@ impl Recovery {
         self.on_duplicate == OnDuplicate::ReadBack
     }
 
-    /// Whether a successful Produce response needs a search. Either the batch was a duplicate, or its offset shows that
-    /// the target may have lost acknowledged records.
+    /// Whether a successful Produce response needs a search. Either the batch was a duplicate, or its offset is below
+    /// acknowledged records, which means that the target has lost them.
     pub(super) fn needs_search(&self, written: Written) -> bool {
         let newest = self.offset_syncs.newest();
         let is_unexpected_duplicate = written.is_repeated && self.on_duplicate == OnDuplicate::Search;
         let is_below_acked_records = newest.sequence > 0 && written.offset < newest.target;
-        // Other producers can have filled a truncated log, so a higher offset proves nothing for a new producer id.
-        let known_end = newest.target.max(self.last_search.target_end);
-        let is_predecessor_unconfirmed = self.predecessor.is_some() && written.offset != known_end;
-        is_unexpected_duplicate || is_below_acked_records || is_predecessor_unconfirmed
+        is_unexpected_duplicate || is_below_acked_records
     }
 
     pub(super) fn on_acked(&mut self, sync: OffsetSync, producer: i64) {
         self.advance_to(sync, producer);
-        self.predecessor = None;
-        self.truncated_to = None;
+        self.lowest_written_offset = None;
         self.recopies = 0;
         self.refusals = None;
         self.awaits_replicas = false;
@@ -484,12 +424,6 @@ impl Recovery {
 
     pub(super) fn on_exhausted(&mut self, next_sequence: ProducerSequence) {
         self.exhausted_at = Some(next_sequence);
-    }
-
-    /// Called before the producer id changes because of lost copies.
-    pub(super) fn keep_predecessor(&mut self) {
-        let has_copies = self.offset_syncs.newest().sequence > 0;
-        self.predecessor = has_copies.then(|| Box::new(self.offset_syncs));
     }
 
     pub(super) fn on_producer_switched(&mut self, producer: i64) {

@@ -249,10 +249,9 @@ impl Writer {
         self.in_flight.front().map_or(0, |sent| self.next_sequence.sequence - sent.base_sequence.sequence)
     }
 
-    /// Switches to the successor of a retired producer id once there is a batch to send and none is in flight. Returns
-    /// the new id.
+    /// Switches to the successor of a retired producer id once there is a batch to send. Returns the new id.
     pub(super) fn switch_producer_if_retired(&mut self) -> Option<i64> {
-        if !self.needs_new_producer || self.unsent.is_empty() || !self.in_flight.is_empty() {
+        if !self.needs_new_producer || self.unsent.is_empty() {
             return None;
         }
         Some(self.switch_producer())
@@ -280,8 +279,7 @@ impl Writer {
         now: Now,
     ) -> Option<SequencedBatch> {
         let first = self.unsent.front()?;
-        let awaits_successor = self.needs_new_producer || EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence);
-        if self.first_error().is_some() || awaits_successor {
+        if self.first_error().is_some() || EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence) {
             return None;
         }
         let is_producer_state_retained =

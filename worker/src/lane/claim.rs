@@ -79,6 +79,7 @@ pub struct Claim {
     /// The record rules for the next commit.
     rules: RuleHistory,
     are_rules_committed: bool,
+    committed_rewinds: u8,
     /// The state of the committer for this partition. Each request and response carries it.
     history: History,
     /// Set once the partition is being released. At this time, the engine abandons its in-flight records.
@@ -159,6 +160,7 @@ impl Claim {
             committed_offset: None,
             rules: RuleHistory::default(),
             are_rules_committed: true,
+            committed_rewinds: 0,
             history: History::default(),
             release_deadline: None,
             has_open_request: false,
@@ -249,6 +251,12 @@ impl Claim {
     /// Called when the offset syncs may have changed. The partition then counts as idle only after another check.
     pub fn note_activity(&mut self) {
         self.needs_check = true;
+    }
+
+    /// `OffsetSyncs::rewinds` of the last commit. One that omits its offset syncs counts too, because the leader then
+    /// keeps none.
+    pub fn committed_rewinds(&self) -> u8 {
+        self.committed_rewinds
     }
 
     pub fn rules(&self) -> &RuleHistory {
@@ -428,6 +436,9 @@ impl Claim {
         }
         let is_outdated = self.suspension_ended_at.is_some_and(|ended_at| request.sent_at < ended_at);
         let check_failure = self.check_failure.take();
+        if let Outcome::Claimed(_) | Outcome::Committed(_) = outcome {
+            self.committed_rewinds = request.offset_syncs.map_or(0, |offset_syncs| offset_syncs.rewinds());
+        }
         match outcome {
             Outcome::Claimed(position) => {
                 crash_point::pass("after-claim");

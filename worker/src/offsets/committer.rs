@@ -270,11 +270,13 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
     };
     let is_recommit_due = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= RECOMMIT_INTERVAL);
     // Changed offset syncs are committed even if the offset has not moved, because the leader needs them to translate
-    // the offsets of consumer groups.
+    // the offsets of consumer groups. Copying waits for the commit of a rewind.
     let has_outdated_syncs =
         committed.zip(history.offset_syncs_to_commit(*offset_syncs, now)).is_some_and(|(committed, offset_syncs)| {
-            committed.position.next_offset == position.next_offset
-                && !committed.offset_syncs.is_some_and(|it| it.has_same_newest(&offset_syncs))
+            let has_same_offset = committed.position.next_offset == position.next_offset;
+            let has_same_newest = committed.offset_syncs.is_some_and(|it| it.has_same_newest(&offset_syncs));
+            let is_rewound = committed.offset_syncs.is_some_and(|it| it.rewinds() != offset_syncs.rewinds());
+            is_rewound || (has_same_offset && !has_same_newest)
         });
     let has_outdated_rules = committed.is_some_and(|committed| committed.rules != *record_rules);
     let when = if is_recommit_due || has_outdated_syncs || has_outdated_rules {

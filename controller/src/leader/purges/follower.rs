@@ -8,10 +8,9 @@ use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::reason::Side;
-use common::record_rules::RuleHistory;
 use common::route_options::OnPurge;
 use kafka::batch::Batch;
-use kafka::client::admin::TopicConfigs;
+use kafka::client::admin::{GroupOffsets, TopicConfigs};
 use kafka::client::reader::{Cancellation, IsolationLevel, Reader};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
@@ -42,11 +41,19 @@ pub(super) struct Follower {
     settled: BTreeMap<TranslationRequest, Option<Condition>>,
     stalls: Stalls,
     purged: Purged,
-    owners: Owners,
+    generations: Generations,
 }
 
-/// The owner's epoch and its rules in the last committed offset of each partition.
-type Owners = BTreeMap<TopicPartition, (Epoch, RuleHistory)>;
+type Generations = BTreeMap<TopicPartition, Generation>;
+
+/// Offset syncs stay valid while these parts of a partition's committed offset do not change.
+#[derive(PartialEq, Eq, Default)]
+struct Generation {
+    /// Only for a target topic without an id, in which a new owner may have started a new copy with the same producer id.
+    epoch: Option<Epoch>,
+    producer: i64,
+    rewinds: u8,
+}
 
 /// A source partition that has deleted its first records.
 struct Purge {
@@ -129,26 +136,13 @@ impl Follower {
         let starts = starts.filter_map(|(partition, start)| Some((partition, start.ok()?.0)));
         let purged = Vec::from_iter(starts.filter(|(_, start)| *start > 0));
         if purged.is_empty() {
-            // The committed offsets are not read, so a new owner would go unnoticed.
-            self.update_owners(BTreeMap::new());
+            // The committed offsets are not read, so a new generation would go unnoticed.
+            self.update_generations(BTreeMap::new());
             return Ok(Vec::new());
         }
-        let mut progress = BTreeMap::new();
-        let mut owners = BTreeMap::new();
-        for (partition, offset) in source.offsets_of_route(&view.settings.group)?.iter() {
-            let committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
-            if let CommittedOffset {
-                offset_syncs: Some(offset_syncs), rules, committed_by: CommittedBy::Us(by), ..
-            } = committed
-                && let Some(facts) = view.topics.get(&partition.topic).and_then(|topic| topic.facts)
-                && facts.ids() == (by.source_topic_id, by.target_topic_id)
-            {
-                owners.insert(partition.clone(), (by.owner.epoch, rules.clone()));
-                progress
-                    .insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
-            }
-        }
-        self.update_owners(owners);
+        let offsets = source.offsets_of_route(&view.settings.group)?;
+        let (progress, generations) = parse_commits(view, &offsets);
+        self.update_generations(generations);
         self.translator.update(&progress);
         let at_target =
             |source: &TopicPartition| TopicPartition::new(view.topics[&source.topic].target.clone(), source.partition);
@@ -166,18 +160,19 @@ impl Follower {
         Ok(purges.collect())
     }
 
-    /// Forgets the offset syncs of earlier owners and rules. After such a change, lost copies can return with the same
-    /// producer id at lower target offsets. Old offset syncs would then delete too far.
-    fn update_owners(&mut self, owners: Owners) {
-        let mut changed = std::mem::replace(&mut self.owners, owners);
-        changed.retain(|partition, known| self.owners.get(partition) != Some(known));
+    /// Forgets the offset syncs of earlier generations, which could delete too far.
+    fn update_generations(&mut self, generations: Generations) {
+        let mut changed = std::mem::replace(&mut self.generations, generations);
+        changed.retain(|partition, known| self.generations.get(partition) != Some(known));
         for partition in changed.keys() {
             self.translator.forget(partition);
         }
         self.settled.retain(|starts, _| !changed.contains_key(&starts.source));
-        // A target topic without an id may be a new one.
-        self.purged
-            .retain(|partition, ((_, target_id), _)| *target_id != TopicId::NONE || !changed.contains_key(partition));
+        self.purged.retain(|partition, ((_, target_id), _)| {
+            // A missing commit shows no change of the target, unless its topic has no id and may be a new one.
+            let may_be_outdated = self.generations.contains_key(partition) || *target_id == TopicId::NONE;
+            !(changed.contains_key(partition) && may_be_outdated)
+        });
     }
 
     /// Finds the topics whose target keeps the records of regular purges, without reading any record.
@@ -250,7 +245,7 @@ impl Follower {
         }
 
         let deletions = Vec::from_iter(purges.iter().filter_map(|purge| self.plan(view, purge)));
-        let prefixes = delete(view, clusters, &deletions, cancellation)?;
+        let prefixes = delete(view, clusters, &deletions, &self.generations, cancellation)?;
         let mut stalled = Vec::new();
         for Deletion { purge, end, is_final, .. } in deletions {
             let Some(prefix) = prefixes.get(&purge.starts.target) else { continue };
@@ -327,6 +322,26 @@ impl Purge {
     }
 }
 
+/// Leaves out commits without offset syncs, and those for earlier topics with the same names.
+fn parse_commits(view: &View, offsets: &GroupOffsets) -> (BTreeMap<TopicPartition, CopyProgress>, Generations) {
+    let mut progress = BTreeMap::new();
+    let mut generations = BTreeMap::new();
+    for (partition, offset) in offsets {
+        let committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+        if let CommittedOffset { offset_syncs: Some(offset_syncs), rules, committed_by: CommittedBy::Us(by), .. } =
+            committed
+            && let Some(facts) = view.topics.get(&partition.topic).and_then(|topic| topic.facts)
+            && facts.ids() == (by.source_topic_id, by.target_topic_id)
+        {
+            let epoch = (by.target_topic_id == TopicId::NONE).then_some(by.owner.epoch);
+            let generation = Generation { epoch, producer: offset_syncs.producer, rewinds: offset_syncs.rewinds() };
+            generations.insert(partition.clone(), generation);
+            progress.insert(partition.clone(), CopyProgress { next_offset: offset.next_offset.0, offset_syncs, rules });
+        }
+    }
+    (progress, generations)
+}
+
 struct Deletion<'a> {
     purge: &'a Purge,
     /// The source has no record whose copy is before this target offset.
@@ -343,6 +358,7 @@ fn delete(
     view: &View,
     [source, target]: &[Cluster; 2],
     deletions: &[Deletion<'_>],
+    generations: &Generations,
     cancellation: &Cancellation,
 ) -> Result<BTreeMap<TopicPartition, Prefix>, Error> {
     if deletions.is_empty() {
@@ -358,6 +374,13 @@ fn delete(
             deletions[partition].ownership.owns_batch(header.producer, header.base_offset..header.next_offset())
         });
     prefixes.extend(unconfirmed(&reader, &deletions, cancellation));
+    // A worker commits a rewind before it writes lost copies again. So this shows whether the reads may have seen those.
+    let offsets = source.admin().offsets_of_groups(std::slice::from_ref(&view.settings.group))?.remove(0)?;
+    let (_, current_generations) = parse_commits(view, &offsets);
+    prefixes.retain(|partition, _| {
+        let source = &deletions[partition].purge.starts.source;
+        current_generations.get(source) == generations.get(source)
+    });
     // Requests name topics, so the ids are checked after all reads.
     let names = BTreeSet::from_iter(deletions.values().map(|deletion| &deletion.purge.starts.source.topic));
     let at_source = describe(source.admin(), names.iter().copied())?.0;
@@ -407,6 +430,8 @@ fn keeps_all(configs: &TopicConfigs) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use common::record_rules::RuleHistory;
+
     use super::*;
     use crate::state::state_test::topic;
 
@@ -414,9 +439,9 @@ mod tests {
     fn a_new_owner_or_a_deleted_offset_ends_only_the_purge_of_its_partition() {
         let partitions = [0, 1, 2].map(|number| TopicPartition::new(topic(0), Partition(number)));
         let first = Epoch::default();
-        let owner = |epoch| (epoch, RuleHistory::default());
+        let owner = |epoch| Generation { epoch: Some(epoch), ..Generation::default() };
         let mut follower = Follower::default();
-        follower.update_owners(partitions.clone().map(|partition| (partition, owner(first))).into());
+        follower.update_generations(partitions.clone().map(|partition| (partition, owner(first))).into());
         follower.purged.extend(partitions.clone().map(|partition| (partition, ((TopicId::NONE, TopicId::NONE), 100))));
         let progress = || CopyProgress {
             next_offset: 0,
@@ -426,8 +451,10 @@ mod tests {
         follower.translator.update(&partitions.clone().map(|partition| (partition, progress())).into());
 
         let [moved, unchanged, _deleted] = partitions;
-        follower
-            .update_owners(BTreeMap::from([(moved.clone(), owner(first.next())), (unchanged.clone(), owner(first))]));
+        follower.update_generations(BTreeMap::from([
+            (moved.clone(), owner(first.next())),
+            (unchanged.clone(), owner(first)),
+        ]));
         assert_eq!(Vec::from_iter(follower.purged.keys()), [&unchanged]);
         assert!(follower.translator.first_sync(&moved).is_none());
         assert!(follower.translator.first_sync(&unchanged).is_some());

@@ -31,6 +31,8 @@ pub struct OffsetMap {
     pub stranded_from: Option<i64>,
     /// The producer id under which the records were copied.
     pub producer: i64,
+    /// See `OffsetSyncs::rewinds`.
+    rewinds: u8,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.
     pub hides_sequences: bool,
     /// Which records were copied. Only a search needs that.
@@ -61,15 +63,19 @@ impl OffsetMap {
 
     /// Adds the offset syncs of a route's committed offset. Returns whether earlier translations are still valid.
     pub fn update(&mut self, next_offset: i64, offset_syncs: &OffsetSyncs) -> bool {
-        let is_same_producer = self.producer == offset_syncs.producer;
-        if !is_same_producer {
-            *self = Self { producer: offset_syncs.producer, ..Self::new(self.is_reversed) };
+        let is_continued = self.producer == offset_syncs.producer && self.rewinds == offset_syncs.rewinds();
+        if !is_continued {
+            *self = Self {
+                producer: offset_syncs.producer,
+                rewinds: offset_syncs.rewinds(),
+                ..Self::new(self.is_reversed)
+            };
         }
         self.committed_offset = next_offset;
         self.identical_offset_syncs = offset_syncs.diverged.is_some().then_some(*offset_syncs);
         self.hides_sequences = offset_syncs.hides_sequences;
         let entries = Vec::from_iter(offset_syncs.entries().iter().map(|sync| self.oriented(*sync)));
-        // If the target has lost records, they were copied again, possibly to other offsets.
+        // Checkpoints and the workers of earlier releases count no rewinds. A loss then shows only as a contradiction.
         let newest = offset_syncs.newest();
         let is_valid = |existing: &OffsetSync| {
             existing.sequence <= newest.sequence && entries.iter().all(|sync| are_consistent(*existing, *sync))
@@ -86,7 +92,7 @@ impl OffsetMap {
         for sync in entries.into_iter().chain(after_last_copy) {
             self.add(sync);
         }
-        is_same_producer && all_were_valid
+        is_continued && all_were_valid
     }
 
     /// Converts an offset sync of the route to one of this map, or back.
@@ -299,6 +305,19 @@ mod tests {
         offset_syncs.advance_to(sync(1_200, 1_200, 1_200));
         assert!(!offset_map.update(1_200, &offset_syncs));
         assert_eq!(offset_map.locate(1_000), Mapping::At(1_000));
+    }
+
+    #[test]
+    fn a_rewind_drops_syncs_that_the_new_ones_do_not_contradict() {
+        let first = sync(0, 0, 0);
+        let mut offset_map = OffsetMap::default();
+        offset_map.update(100, &OffsetSyncs::between(1, first, sync(100, 100, 100), None));
+        // The target has lost all copies, and the source the first 50 originals.
+        let mut recopied = OffsetSyncs::between(1, first, sync(300, 250, 250), None);
+        recopied.count_rewind();
+        assert!(!offset_map.update(300, &recopied));
+        assert_eq!(offset_map.lower_bound(80), Some(30));
+        assert!(offset_map.update(300, &recopied));
     }
 
     #[test]

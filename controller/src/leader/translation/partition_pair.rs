@@ -134,7 +134,8 @@ fn continues(earlier: &OffsetSyncs, syncs: &OffsetSyncs) -> bool {
     let last = earlier.newest();
     let records = syncs.newest().sequence.cast_signed() - last.sequence.cast_signed();
     let next_copy_max = if records > 0 { syncs.newest().target - records } else { syncs.next_copy_from() };
-    earlier.next_copy_from() <= next_copy_max
+    earlier.rewinds() == syncs.rewinds()
+        && earlier.next_copy_from() <= next_copy_max
         && last.sequence <= syncs.newest().sequence
         && syncs.entries().iter().all(|sync| are_consistent(last, *sync))
 }
