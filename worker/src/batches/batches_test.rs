@@ -261,6 +261,33 @@ fn each_loss_is_copied_again_and_counted_once() {
     }
 }
 
+#[test]
+fn a_loss_is_reported_although_the_source_has_deleted_earlier_records() {
+    for (source_start, lost_in_both) in [(20, None), (40, None), (45, Some(5))] {
+        let mut world = BatchWorld::new(1);
+        fill(&world, 0, 0..50);
+        // With this gap, the search must go back to the first offset sync.
+        world.source.compact_away("t", 0, 3);
+        world.start(1);
+        finish(&mut world);
+        world.process = None;
+        world.target.truncate("t", 0, 39);
+        world.source.delete_records("t", 0, source_start);
+        fill(&world, 0, 50..60);
+        world.start(1);
+        world.run_until("everything is copied", |world| world.is_copied(0));
+
+        let progress = world.statuses().remove(0).progress;
+        let event = progress.copied_again.unwrap_or_default();
+        assert!(event.starts_with("the target has lost up to 10 records, and the source has deleted"), "{event}");
+        assert_eq!(progress.lost.map(|lost| lost.records), lost_in_both, "source start {source_start}");
+        let target = world.target.records("t", 0);
+        for original in world.source.records("t", 0) {
+            assert!(target.iter().any(|copy| copy.same_content(&original)), "the target lacks {original:?}");
+        }
+    }
+}
+
 /// The target has lost all copies of a successor id, and 20 earlier ones.
 fn world_with_lost_predecessor() -> BatchWorld {
     let mut world = copied_world();

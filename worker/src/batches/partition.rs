@@ -652,8 +652,9 @@ impl Partition {
         let position = Position::at(NextOffset(offsets.end));
         self.recovery.on_source_deleted(offsets, &mut self.claim.report, now);
         if reader.is_skipping() {
-            let resume =
-                self.recovery.copy_again("the source has deleted records that the target has", &mut self.claim.report);
+            let loss = self.recovery.take_recopy_reason();
+            let cause = loss.as_deref().unwrap_or("the source has deleted records that the target has");
+            let resume = self.recovery.copy_again(cause, &mut self.claim.report);
             self.resume(resume, now);
         } else {
             reader.position = position;

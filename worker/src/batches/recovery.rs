@@ -328,8 +328,12 @@ impl Recovery {
         report.foreign_writes.count_lost(unrecoverable_records, now);
         self.last_search.source = offsets.end;
         self.last_search.lost_records = lost_records - unrecoverable_records;
-        self.recopy_reason = (lost_records > 0)
-            .then(|| format!("both clusters have lost the records from source offset {} on", offsets.start));
+        self.recopy_reason = (lost_records > 0).then(|| {
+            format!(
+                "the target has lost up to {lost_records} records, and the source has deleted its offsets before {}",
+                offsets.end
+            )
+        });
     }
 
     /// Records whether the source ends before the records that the target has. Returns true once that has lasted for
