@@ -47,6 +47,10 @@ pub fn of(report: &Report) -> Option<Number> {
 }
 
 impl Number {
+    pub fn is_upper_bound(&self) -> bool {
+        matches!(self.bound, Bound::AtMost)
+    }
+
     pub fn fits(&self, found: &RangeInclusive<usize>) -> bool {
         match self.bound {
             Bound::Exact => found.contains(&self.value),

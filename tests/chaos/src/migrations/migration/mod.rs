@@ -354,11 +354,11 @@ impl<'a> Migration<'a> {
         }
         let started = Instant::now();
         loop {
-            let uncaused = self.read_problems()?;
+            let unexplained = self.read_problems()?;
             self.read_statements()?;
-            let is_settled = uncaused.is_empty() && self.verdict.is_all_announced(self.applications.model.harms());
+            let is_settled = unexplained.is_empty() && self.verdict.is_all_announced(self.applications.model.harms());
             if is_settled || started.elapsed() > STATUS_TIMEOUT {
-                self.on_reports(uncaused);
+                self.on_reports(unexplained);
                 self.verdict.check_harms(self.applications.model.harms(), &Site::ALL);
                 return Ok(());
             }
@@ -366,14 +366,21 @@ impl<'a> Migration<'a> {
         }
     }
 
-    /// Takes the problems of `status` that have a cause, and follows their remedies. Returns the others.
+    /// Takes the problems of `status` that have a cause and are current, and follows their remedies. Returns the others.
     fn read_problems(&mut self) -> Result<Vec<Report>> {
         let problems = self.operator.problems(&self.verdict.routes)?;
-        let (caused, uncaused): (Vec<_>, Vec<_>) =
-            problems.into_iter().partition(|problem| problem.meaning(self.choices).is_some());
+        let (caused, others): (Vec<_>, Vec<_>) = problems
+            .into_iter()
+            .partition(|problem| problem.meaning(self.choices).is_some() && !self.awaits_next_count(problem));
         self.on_reports(caused.clone());
         self.follow_remedies(&caused, remedies::for_settings)?;
-        Ok(uncaused)
+        Ok(others)
+    }
+
+    /// `status` has the leader's last count, whose upper bound lacks the records that have arrived since.
+    fn awaits_next_count(&self, problem: &Report) -> bool {
+        let upper_bound = numbers::of(problem).filter(numbers::Number::is_upper_bound);
+        upper_bound.is_some_and(|number| !number.fits(&self.applications.count(number.quantity, problem.route)))
     }
 
     /// `status` names only one example of similar problems, and the example can be another migration.
