@@ -262,6 +262,24 @@ fn each_loss_is_copied_again_and_counted_once() {
 }
 
 #[test]
+fn copies_that_return_at_lower_offsets_count_as_a_rewind() {
+    let mut world = copied_world();
+    world.target.append_text("t", 0, "key", "of another producer", 900_000);
+    fill(&world, 0, 50..60);
+    world.run_until("the records after it are copied", |world| world.is_copied(0));
+    assert_eq!(committed_rewinds(&world), 0);
+
+    world.process = None;
+    // The other producer's record is lost too, so the copies return one offset lower.
+    world.target.truncate("t", 0, 50);
+    fill(&world, 0, 60..70);
+    world.start(1);
+    finish(&mut world);
+    world.check_once(0);
+    assert_eq!(committed_rewinds(&world), 1);
+}
+
+#[test]
 fn a_loss_is_reported_although_the_source_has_deleted_earlier_records() {
     for (source_start, lost_in_both) in [(20, None), (40, None), (45, Some(5))] {
         let mut world = BatchWorld::new(1);

@@ -149,3 +149,18 @@ fn identical_ranges(syncs: &OffsetSyncs, position: i64) -> Option<[Range<i64>; 2
     let start = syncs.identical_from().min(syncs.first().target);
     Some([start..diverged.from.min(end), diverged.until.max(start)..end])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rewind_is_a_loss_even_if_the_offset_syncs_are_consistent() {
+        let earlier = OffsetSyncs::at(7, OffsetSync { source: 60, sequence: 60, target: 61 });
+        let mut later = OffsetSyncs::at(7, OffsetSync { source: 70, sequence: 70, target: 75 });
+        assert!(continues(&earlier, &later));
+
+        later.count_rewind();
+        assert!(!continues(&earlier, &later));
+    }
+}
