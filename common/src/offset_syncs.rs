@@ -194,7 +194,7 @@ impl OffsetSyncs {
         self.entries[0]
     }
 
-    /// Whether both are equal apart from their older offset syncs.
+    /// Whether both are equal apart from their older offset syncs and their counts of rewinds.
     pub fn has_same_newest(&self, other: &Self) -> bool {
         (self.producer, self.newest(), self.diverged) == (other.producer, other.newest(), other.diverged)
             && self.hides_sequences == other.hides_sequences

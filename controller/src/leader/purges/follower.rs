@@ -375,6 +375,7 @@ fn delete(
         });
     prefixes.extend(unconfirmed(&reader, &deletions, cancellation));
     // A worker commits a rewind before it writes lost copies again. So this shows whether the reads may have seen those.
+    // It bypasses `offsets_of_route`, whose cached response can be older than the reads.
     let offsets = source.admin().offsets_of_groups(std::slice::from_ref(&view.settings.group))?.remove(0)?;
     let (_, current_generations) = parse_commits(view, &offsets);
     prefixes.retain(|partition, _| {
