@@ -93,6 +93,7 @@ mod tests {
             owner,
             next_offset: None,
             stored_offset: None,
+            is_lag_unknown: false,
             reason: serde_json::Value::Null,
         };
         Table { rows: BTreeMap::from([(("t".to_owned(), 0), row)]) }

@@ -34,6 +34,8 @@ pub struct Row {
     pub next_offset: Option<i64>,
     /// The durably stored value of `next_offset`.
     pub stored_offset: Option<i64>,
+    /// A new owner can report `next_offset` before it reports the end offset of the source.
+    pub is_lag_unknown: bool,
     /// The reason if the partition is not being copied; otherwise null.
     pub reason: Value,
 }
@@ -129,6 +131,7 @@ impl Row {
             },
             next_offset: field(row, "next_offset").as_i64(),
             stored_offset: field(row, "stored_offset").as_i64(),
+            is_lag_unknown: row["lag_state"] == "unknown",
             reason: field(row, "reason").clone(),
         }
     }

@@ -124,13 +124,13 @@ impl Fleet {
         self.ok(&Vec::from_iter(command.split(' ')));
     }
 
-    /// Waits until the workers report that all current records of these topics are in the target.
+    /// Waits until the workers report that all current records of these topics are in the target, and the lag is known.
     #[track_caller]
     pub fn wait_until_caught_up(&self, source: &str, topics: &[&str]) {
         let ends: BTreeMap<Place, i64> = Admin::new(source).ends(topics);
-        self.wait_for_table("all records of the source are copied", TIMEOUT, |table| {
+        self.wait_for_table("all records of the source are copied, and the lag is known", TIMEOUT, |table| {
             ends.iter().all(|(place, end)| {
-                table.rows.get(place).and_then(|row| row.next_offset).is_some_and(|next| next >= *end)
+                table.rows.get(place).is_some_and(|row| row.next_offset >= Some(*end) && !row.is_lag_unknown)
             })
         });
     }
