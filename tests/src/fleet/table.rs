@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// A source topic and a partition number; routes of one test never share a topic.
+/// A source topic and a partition number. If several routes copy it, a [`Table`] has only the row of the last one.
 pub type Place = (String, i32);
 
 /// The owner of a partition, and its epoch.

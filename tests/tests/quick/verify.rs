@@ -29,7 +29,9 @@ fn topics_without_differences_are_equal_while_they_are_copied() {
     fleet.add_route("batches", source, target, &["--include", topic]);
     let names = ["--include", topic, "--engine", "records", "--rename", "single.{topic}"];
     fleet.ok(&[&["route", "add", "records", "--source", "west", "--target", "east"], &names[..]].concat());
-    fleet.wait_until_caught_up(source.bootstrap(), &[topic]);
+    for route in ["batches", "records"] {
+        fleet.ok(&["route", "wait", route]);
+    }
     let load = Load::start(source.bootstrap(), &[(topic, 0)], usual_pace());
     for route in ["batches", "records"] {
         let report = fleet.json(&["verify", "--route", route, "--topic", topic]);
