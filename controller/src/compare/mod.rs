@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   CopiedPartition, and the Log of each side ──┬─> deleted  which copies has the target deleted?
+//!                                               ├─> existing which copies does it have before a route starts?
 //!                                               ├─> filtered how many records does the filter drop?
 //!                                               └─> keys     would an application build the same table?
 //! ```
@@ -9,6 +10,7 @@
 #[cfg(test)]
 mod compare_test;
 pub mod deleted;
+pub mod existing;
 pub mod filtered;
 pub mod key_table;
 pub mod keys;
