@@ -2,10 +2,11 @@
 
 use common::assignment::Grant;
 use common::batch_filter::BatchFilter;
-use common::ids::{ClusterName, Revision, RouteName, RoutePartition, TopicName};
+use common::ids::{ClusterName, Revision, RouteName, RoutePartition, TopicId, TopicName};
 use common::offsets::{NextOffset, StartPosition};
 
 use crate::state::rows::{AssignmentState, PartitionRow, Route, State, Topic};
+use crate::state::types::command::TopicFacts;
 use crate::state::types::handover::{Cursor, HandedTopic, Handover};
 
 impl Route {
@@ -38,12 +39,12 @@ impl Route {
 
     /// Where a partition starts after a switch back if it has no committed offset, because no route has copied it yet.
     /// Its earlier records are accounted for as stranded ones.
-    fn start_after_return(&self, grant: &Grant) -> Option<StartPosition> {
+    fn start_after_return(&self, grant: &Grant) -> Option<NextOffset> {
         let topic = self.handovers.iter().rev().find_map(|handover| handover.topics.get(&grant.partition.topic))?;
         let cursor = topic.cursors.get(grant.partition.partition.0 as usize)?;
         let is_counted = topic.source_topic_id == grant.source_topic_id && cursor.unconfirmed.is_none();
         let offset = cursor.end.unwrap_or(cursor.until);
-        (topic.is_returned && is_counted && offset > 0).then_some(StartPosition::Offset(NextOffset(offset)))
+        (topic.is_returned && is_counted && offset > 0).then_some(NextOffset(offset))
     }
 
     /// The stranded records that are counted so far.
@@ -92,14 +93,38 @@ impl State {
         Some(cursors.map(|cursor| cursor.records).sum())
     }
 
+    /// Where the copies of the switched route end in a source partition of its reverse route. The switch has committed
+    /// that offset, but Kafka expires it if the reverse route cannot start for a week. `None` unless both topics are
+    /// known to be those of the switch.
+    pub fn reverse_start(&self, id: &RoutePartition, target: &TopicName, facts: TopicFacts) -> Option<NextOffset> {
+        let route = self.routes.get(&id.route)?.settings.way_back_of.clone()?;
+        let original = self.topics.get(&(route.clone(), target.clone()))?;
+        let switched = self.routes.get(&route)?;
+        let has_same_topics = original.facts?.ids() == (facts.target_topic_id, facts.source_topic_id)
+            && facts.source_topic_id != TopicId::NONE
+            && facts.target_topic_id != TopicId::NONE;
+        // After a rolling switch, uncopied records can precede the last copy.
+        let has_handed_over =
+            (switched.switched || original.switched) && self.first_rolling(&route, original).is_none();
+        if !has_same_topics || !has_handed_over {
+            return None;
+        }
+        let row = self.partitions.get(&RoutePartition { route, topic: target.clone(), partition: id.partition })?;
+        let checkpoint = row.checkpoint.as_deref()?;
+        Some(NextOffset(checkpoint.offset_syncs?.newest.target.saturating_add_unsigned(checkpoint.records_beyond)))
+    }
+
     /// Restricts a grant to the records that its route may copy. `None` if a recovery has none in the partition.
     pub fn filtered(&self, grant: Grant, topic: &Topic) -> Option<Grant> {
         let id = &grant.partition;
         let route = self.routes.get(&id.route)?;
         if route.recovers.is_none() {
             let start = if grant.start == StartPosition::Earliest { route.start_after_return(&grant) } else { None };
+            let after_copies = topic.facts.and_then(|facts| self.reverse_start(id, &topic.target, facts));
+            let reverse_start = after_copies.map(|offset| offset.max(start.unwrap_or(offset)));
             return Some(Grant {
-                start: start.unwrap_or(grant.start),
+                start: start.map_or(grant.start, StartPosition::Offset),
+                noted_offset: grant.noted_offset.max(reverse_start),
                 filter: self.batch_filter(id, topic).map(Box::new),
                 ..grant
             });
