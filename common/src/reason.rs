@@ -132,6 +132,11 @@ pub enum Reason {
         /// The target topic, the sizes and the fix.
         detail: String,
     },
+    /// The target already has copies, and it is not certain where they end. Scripts see `Waiting`.
+    AmbiguousCopies {
+        /// The target partition, the cause and the choices.
+        detail: String,
+    },
     /// An operator has paused copying.
     Paused,
     /// An open transaction at the source blocks all records from its first one on.
@@ -151,6 +156,7 @@ crate::named_enums! {
         ForeignOffset = "foreign-offset",
         /// The source has deleted the next records.
         OutOfRange = "out-of-range",
+        AmbiguousCopies = "ambiguous-copies",
     }
 }
 
@@ -161,6 +167,7 @@ impl Reason {
             Self::TopicRecreated { side: Side::Target, .. } => Some(StopCause::TargetRecreated),
             Self::ForeignOffset { .. } => Some(StopCause::ForeignOffset),
             Self::OutOfRange { next, log_start, .. } if next < log_start => Some(StopCause::OutOfRange),
+            Self::AmbiguousCopies { .. } => Some(StopCause::AmbiguousCopies),
             _ => None,
         }
     }
@@ -180,6 +187,7 @@ impl Reason {
             | Self::Unreachable { .. }
             | Self::Waiting { .. }
             | Self::NoRoomForMarkers { .. }
+            | Self::AmbiguousCopies { .. }
             | Self::OpenTransaction { .. } => true,
             Self::TopicRecreated { .. }
             | Self::ForeignOffset { .. }
@@ -207,7 +215,7 @@ impl Reason {
             Self::GroupHasMembers => "group-has-members",
             Self::TooFewPartitions { .. } => "too-few-partitions",
             Self::Unreachable { .. } => "unreachable",
-            Self::Waiting { .. } | Self::NoRoomForMarkers { .. } => "waiting",
+            Self::Waiting { .. } | Self::NoRoomForMarkers { .. } | Self::AmbiguousCopies { .. } => "waiting",
             Self::Paused => "paused",
             Self::OpenTransaction { .. } => "open-transaction",
         }
@@ -328,6 +336,7 @@ impl fmt::Display for Reason {
             Self::NoRoomForMarkers { detail } => {
                 write!(f, "markers for identical offsets would push records out of {detail}")
             }
+            Self::AmbiguousCopies { detail } => write!(f, "the end of the existing copies is ambiguous in {detail}"),
             Self::Paused => f.write_str("paused by an operator"),
             Self::OpenTransaction { from, seconds } => write!(
                 f,

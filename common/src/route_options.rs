@@ -240,6 +240,13 @@ route_options! {
         heading: Heading::TargetTopics,
         label: Some("On purge"),
     }
+    existing_copies: OnExistingCopies = OnExistingCopies::Continue, {
+        format: 16,
+        help: "What to do if the target of a new topic already has copies of its records. continue: start after them, \
+               whoever wrote them. copy-again: copy all records a second time",
+        heading: Heading::Start,
+        update_note: Some("It applies only to topics that are not copied yet"),
+    }
     acls: bool = false, {
         format: 10,
         help: "Give target topics the ACLs of their source topics",
@@ -448,6 +455,16 @@ choice! {
         Keep = "keep",
         /// The route deletes them.
         Delete = "delete",
+    }
+}
+
+choice! {
+    /// Where a partition without a committed offset starts if its target already has copies.
+    OnExistingCopies {
+        /// After them.
+        Continue = "continue",
+        /// At its first record.
+        CopyAgain = "copy-again",
     }
 }
 

@@ -55,10 +55,12 @@ struct ResumeArgs {
     /// Only this partition
     #[arg(short, long, value_name = "N", value_parser = partition, allow_negative_numbers = true)]
     partition: Option<u32>,
-    /// Accept, once, committed offsets of a topic that was recreated since, or offsets that another fleet committed
+    /// Accept, once, committed offsets of a topic that was recreated since, offsets that another fleet committed, or
+    /// an ambiguous end of existing copies
     #[arg(long = "continue")]
     accept_foreign_offsets: bool,
-    /// Copy the topic again from its first records, after its target topic was deleted or recreated
+    /// Copy the topic again from its first records, after its target topic was deleted or recreated, or if the end of
+    /// existing copies is ambiguous
     #[arg(long, conflicts_with = "partition")]
     from_start: bool,
     /// Continue at the first record of the source, where it has deleted records before they were copied

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgAction;
-use common::route_options::{EngineChoice, Offsets, Rate, ReplicationFactor, WidenTopics};
+use common::route_options::{EngineChoice, Offsets, OnExistingCopies, Rate, ReplicationFactor, WidenTopics};
 
 use crate::commands::route::flags::FilterFlags;
 use crate::input::values::{LogFormatArg, Switch, choice, host_and_port, memory_bytes, rate};
@@ -105,6 +105,12 @@ pub struct MirrorArgs {
     /// them; start at auto.offset.reset if the offsets have expired
     #[arg(long = "continue")]
     pub accept_foreign_offsets: bool,
+
+    /// Where auto.offset.reset=earliest starts if the target already has copies. continue: after them, whoever wrote
+    /// them. copy-again: at the first record
+    #[arg(long, value_parser = choice::<OnExistingCopies>(), value_name = "continue|copy-again",
+          default_value = "continue", hide_possible_values = true)]
+    pub existing_copies: OnExistingCopies,
 
     /// Memory limit for all copy threads together (KiB, MiB or GiB)
     #[arg(long, value_name = "SIZE", default_value = "96MiB", value_parser = memory_bytes)]

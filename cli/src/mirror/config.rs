@@ -89,6 +89,7 @@ fn route_options(args: &MirrorArgs) -> Result<RouteOptions, Failure> {
     let shorter = args.shorter_retention.iter().map(|topics| whitelist::pattern("--shorter-retention", topics));
     let options = RouteOptions {
         offsets: args.offsets,
+        existing_copies: args.existing_copies,
         widen_topics: args.widen_topics,
         shorter_retention: shorter.collect::<Result<_, _>>()?,
         replication_factor: args.replication_factor,

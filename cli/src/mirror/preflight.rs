@@ -103,10 +103,8 @@ pub async fn check<C: Clients>(
     let known = ranges.iter().filter_map(|(partition, range)| Some((partition.clone(), range.clone()?))).collect();
     let parsed = stored.iter().map(|(partition, offset)| (partition.clone(), parse(offset))).collect();
     let backlog = Backlog::new(&known, &parsed, config.settings.start);
-    if stored.is_empty()
-        && let Some(topic) = filled(&target, &topics, may_skip).await?
-    {
-        if let Some((partition, _)) = ranges.iter().find(|(_, range)| may_skip && range.is_none()) {
+    if may_skip && let Some(topic) = filled(&target, &topics).await? {
+        if let Some((partition, _)) = ranges.iter().find(|(_, range)| range.is_none()) {
             return Err(end_unknown(partition, Side::Source));
         }
         check_for_expired_offsets(config, &source, &backlog, &topic)?;
@@ -150,13 +148,8 @@ async fn choose_engine(
     })
 }
 
-/// One of the topics that already have records at the target. With `must_know`, a partition without a response is an
-/// error.
-async fn filled(
-    target: &Cluster,
-    topics: &BTreeMap<TopicName, u32>,
-    must_know: bool,
-) -> Result<Option<TopicName>, Failure> {
+/// One of the topics that already have records at the target. A partition without a response is an error.
+async fn filled(target: &Cluster, topics: &BTreeMap<TopicName, u32>) -> Result<Option<TopicName>, Failure> {
     let mut there = target.ask("listing topics", |admin| admin.topics()).await?.unwrap_or_default();
     there.retain(|topic, _| topics.contains_key(topic));
     let asked: Vec<_> = partitions(&there).map(|partition| (partition, OffsetQuery::HighWatermark)).collect();
@@ -166,7 +159,7 @@ async fn filled(
     for place in places {
         match ends.next() {
             Some(Ok(end)) if end > NextOffset::ZERO => return Ok(Some(place.topic)),
-            Some(Err(_)) | None if must_know => unknown = Some(place),
+            Some(Err(_)) | None => unknown = Some(place),
             _ => {}
         }
     }
@@ -180,8 +173,8 @@ fn end_unknown(partition: &TopicPartition, side: Side) -> Failure {
     ))
 }
 
-/// Handles a group without offsets whose target already has records of `topic`. The offsets may have expired. A note is
-/// enough if records would be copied again. If records would be skipped, the user must decide.
+/// Handles a group without offsets whose target already has records of `topic`. The offsets may have expired. If
+/// records would be skipped, the user must decide.
 fn check_for_expired_offsets(
     config: &MirrorConfig,
     source: &Cluster,
@@ -190,13 +183,7 @@ fn check_for_expired_offsets(
 ) -> Result<(), Failure> {
     let (group, Cluster { file, bootstrap, .. }) = (&config.settings.group, source);
     let skipped = backlog.skipped_records();
-    if skipped == 0 && backlog.to_copy > 0 {
-        output::note(format!(
-            "group {group} has no offsets, but the target already has records of topic {topic}. All topics are copied from their \
-             first record, so records that were copied before are copied again"
-        ));
-    }
-    if skipped == 0 || config.settings.accept_foreign_offsets {
+    if skipped == 0 {
         return Ok(());
     }
     let reset = command!("kafka-consumer-groups --bootstrap-server {} --group {}", bootstrap, group)
@@ -209,6 +196,7 @@ fn check_for_expired_offsets(
         counted(skipped, "record")
     );
     let choices = [
+        format!("continue after the copies that the target has: set auto.offset.reset=earliest in {file}"),
         format!("resume where copying stopped: {reset}"),
         "start at the latest records and skip the others: --continue".to_owned(),
     ];

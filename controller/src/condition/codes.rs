@@ -127,6 +127,10 @@ codes! {
     CopiesExpired = "copies-expired" => Rule::at_switch(Topics).warns("records"),
     /// A cluster refuses the requests that would show deleted copies.
     ContentsUnreadable = "contents-unreadable" => Rule::at_switch(Topics).warns("records").noted(),
+    /// A route continues after existing copies, which lack some of the source's earlier records.
+    CopiesIncomplete = "copies-incomplete" => Rule::at_switch(Topics).warns("start").noted(),
+    /// A plan cannot tell whether the records of a target topic are copies.
+    CopiesNotSearched = "copies-not-searched" => Rule::at_switch(Topics),
     /// Another producer writes to a target topic.
     OtherProducer = "other-producer" => Rule::new(Topics, Warning).warns("writers"),
     /// The target has keys whose tombstones the source removed before they were copied.

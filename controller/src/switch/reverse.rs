@@ -25,6 +25,7 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
     let options = RouteOptions {
         on_delete: RouteOptions::default().on_delete,
         on_purge: RouteOptions::default().on_purge,
+        existing_copies: RouteOptions::default().existing_copies,
         ..route.options.unwrap_or_default().into()
     };
     // With the filter, a switch back would lose records that were produced meanwhile.

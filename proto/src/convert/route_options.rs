@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use common::offsets::StartPosition;
 use common::route_options::{
-    Delivery, EngineChoice, GivenOptions, GivenSpec, Offsets, OnDelete, OnPurge, Provenance, Rate, RouteOptions,
-    RouteSpec, Schemas, WidenTopics,
+    Delivery, EngineChoice, GivenOptions, GivenSpec, Offsets, OnDelete, OnExistingCopies, OnPurge, Provenance, Rate,
+    RouteOptions, RouteSpec, Schemas, WidenTopics,
 };
 
 use crate::v1;
@@ -19,6 +19,7 @@ impl From<GivenOptions> for v1::RouteOptions {
                 OnDelete::Keep => v1::OnDelete::Keep.into(),
                 OnDelete::Delete => v1::OnDelete::Delete.into(),
             }),
+            copy_again: from.existing_copies.map(|choice| choice == OnExistingCopies::CopyAgain),
             follow_purges: from.on_purge.map(|on_purge| on_purge == OnPurge::Delete),
             on_delete_after_ms: from.on_delete_after.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
             acls: from.acls,
@@ -64,6 +65,9 @@ impl From<v1::RouteOptions> for GivenOptions {
                 v1::OnDelete::Keep => OnDelete::Keep,
                 v1::OnDelete::Delete => OnDelete::Delete,
             }),
+            existing_copies: from
+                .copy_again
+                .map(|again| if again { OnExistingCopies::CopyAgain } else { OnExistingCopies::Continue }),
             on_purge: from.follow_purges.map(|follows| if follows { OnPurge::Delete } else { OnPurge::Keep }),
             on_delete_after: from.on_delete_after_ms.map(Duration::from_millis),
             acls: from.acls,

@@ -107,7 +107,9 @@ impl TryFrom<v1::StartPosition> for StartPosition {
 impl From<Reason> for v1::Reason {
     fn from(from: Reason) -> Self {
         let from = match from {
-            Reason::NoRoomForMarkers { .. } => Reason::Waiting { text: from.to_string() },
+            Reason::NoRoomForMarkers { .. } | Reason::AmbiguousCopies { .. } => {
+                Reason::Waiting { text: from.to_string() }
+            }
             other => other,
         };
         Self {

@@ -12,6 +12,7 @@ mod deleted_data;
 mod disaster_manual;
 mod distant_controllers;
 mod engine_change;
+mod existing_copies;
 mod failover_outlook;
 mod filled_targets;
 mod filters;

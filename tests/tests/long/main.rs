@@ -32,6 +32,7 @@ mod rebuilt_cluster;
 mod rolling;
 mod schema_evolution;
 mod stalls;
+mod takeover;
 mod three_brokers;
 mod tiered_storage;
 mod upgraded_switch;

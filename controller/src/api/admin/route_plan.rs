@@ -15,7 +15,7 @@ use crate::api::checks::filters::Sampler;
 use crate::api::checks::filters::admission::try_filter;
 use crate::api::checks::marker_check::Markers;
 use crate::api::checks::stalls::{Stall, of_stalls};
-use crate::api::checks::{schemas, standing};
+use crate::api::checks::{existing_copies, schemas, standing};
 use crate::condition::{Code, Condition, refresh};
 use crate::leader::now_ms;
 use crate::leader::topics::old_records;
@@ -54,6 +54,7 @@ pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRo
     let registries = schemas::setup_of(&view)?;
     let sampler = Sampler::new(&preview.config, api.probes.access());
     let markers = Markers::of(api, preview.view.clone());
+    let copies = existing_copies::forecast(api, view.clone(), preview.config.clone(), existing_copies::PLAN_TIMEOUT);
     let responses = tokio::try_join!(
         api.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
         async { Ok(tokio::join!(Access::of_both(api, &settings, clusters), markers)) }
@@ -63,11 +64,13 @@ pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRo
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes, &mut conditions);
     }
-    let (mut trial, advice, of_schemas) = tokio::join!(
+    let (mut trial, advice, of_schemas, copies) = tokio::join!(
         try_filter(api, sampler, topics.keys().cloned().collect()),
         speed_advice(api, view, topics.keys().cloned().collect()),
-        schemas::plan(api, &route, registries, &topics, received_at)
+        schemas::plan(api, &route, registries, &topics, received_at),
+        copies
     );
+    copies.add_to_plan(&mut changes, &mut conditions);
     // The preview has named each topic that is still wider.
     conditions.push(Condition::cleared(Code::TargetWider));
     conditions.extend(advice);

@@ -24,7 +24,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::task_errors::RouteErrors;
-use crate::api::checks::{admission, filters, identical, marker_check, schemas, standing, stranded};
+use crate::api::checks::{admission, existing_copies, filters, identical, marker_check, schemas, standing, stranded};
 use crate::condition::add_outlook;
 use crate::state::stored::TARGETS;
 use crate::state::{Command, Rolling, Route, State, Switch, Topic};
@@ -77,6 +77,9 @@ pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeRe
     let mut reply = path_change::propose(api, context.clone(), command, notes).await?;
     if let Some(switched) = &settings.way_back_of {
         deprecated::record_warning(api, context, "way_back_of in AddRoute", switched).await;
+    }
+    if has_responses && settings.way_back_of.is_none() {
+        reply.notes.extend(existing_copies::notes(api, &route, received_at).await);
     }
     if may_get_markers {
         reply.notes.extend(marker_check::notes(api, &route, received_at).await);

@@ -15,6 +15,7 @@ mod batch_headers;
 mod deleted_records;
 mod deleted_topics;
 pub mod delivery;
+pub mod existing_copies;
 pub mod filters;
 mod gap_check;
 mod groups;

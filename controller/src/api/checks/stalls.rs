@@ -102,6 +102,9 @@ fn remedy(stall: &Stall, alike: &[Stall]) -> String {
                 of_all("--continue")
             )
         }
+        Reason::AmbiguousCopies { .. } if has_others => {
+            format!("for all such topics: {}, or {}", of_all("--continue"), of_all("--from-start"))
+        }
         Reason::ForeignOffset { .. } if alike.len() == 1 => {
             format!("if the committed offset is correct: {}", of_partition("--continue"))
         }
@@ -136,7 +139,9 @@ fn remedy(stall: &Stall, alike: &[Stall]) -> String {
              --bootstrap-server SOURCE abort --topic {topic}{partition} --start-offset {from}`"
         ),
         // Its text can name a decision that only an operator can make.
-        Reason::Waiting { .. } => "correct the cause as described above; copying then continues".to_owned(),
+        Reason::Waiting { .. } | Reason::AmbiguousCopies { .. } => {
+            "correct the cause as described above; copying then continues".to_owned()
+        }
         _ => "correct the cause; copying then continues by itself".to_owned(),
     }
 }

@@ -21,6 +21,7 @@ use super::comparison::Contents;
 use super::config_sync::{ConfigSync, Mode, Rules};
 use super::create::{Missing, TopicCreator, grow};
 use super::deletions::Deletions;
+use super::existing_copies::CopyFinder;
 use super::gap_report::Reporter;
 use super::intent::{History, Intent};
 use super::late_start::{self, CutCache};
@@ -54,6 +55,7 @@ pub(super) struct Inspector {
     deletions: Deletions,
     advisor: Advisor,
     markers: MarkerWatch,
+    copies: CopyFinder,
     cuts: CutCache,
     /// The topics that are about to use an existing target topic which may be shared, and since when.
     adopting: BTreeMap<TopicName, Instant>,
@@ -89,6 +91,7 @@ impl Inspector {
             deletions,
             advisor: Advisor::new(is_mirror),
             markers: MarkerWatch::new(is_mirror),
+            copies: CopyFinder::new(is_mirror, log.clone()),
             cuts: CutCache::default(),
             adopting: BTreeMap::new(),
             unattributed: BTreeMap::new(),
@@ -157,8 +160,14 @@ impl Inspector {
             self.markers.inspect(view, clusters, &observed, sync, &mut findings, &mut inspection);
         }
         self.search_opposite(view, clusters, &observed, &findings)?;
+        for (topic, finding) in std::mem::take(&mut findings) {
+            if let Some(finding) = self.check_opposite(view, &topic, finding, &mut inspection) {
+                findings.insert(topic, finding);
+            }
+        }
+        self.copies.inspect(view, clusters, &self.creator.created, &mut observed, &mut findings, &mut inspection)?;
         inspection.committed = observed.committed(&findings);
-        self.report(view, observed, findings, &mut inspection);
+        Self::report(view, observed, findings, &mut inspection);
         Ok(inspection)
     }
 
@@ -266,9 +275,13 @@ impl Inspector {
         conditions.extend(rolling::compacted(view, sync));
         let copies = view.copies_of_compacted.iter();
         let existing_copies = copies.filter(|topic| names.contains_key(*topic) && ids.contains_key(*topic));
-        let starts = late_start::starts_of(view, sync.compacted_sources().chain(existing_copies));
+        let compacted = BTreeSet::from_iter(sync.compacted_sources().chain(existing_copies));
+        let unchosen = ids.keys().filter(|topic| late_start::is_meant_to_be_whole(view, topic));
+        let starts = late_start::starts_of(view, compacted.iter().copied().chain(unchosen));
         for (topic, cut) in self.cuts.get(source.admin(), starts) {
-            conditions.push(late_start::condition(&Reporter { view, is_mirror, topic, name: &names[topic] }, cut));
+            let reporter = Reporter { view, is_mirror, topic, name: &names[topic] };
+            let condition = if compacted.contains(topic) { late_start::condition } else { late_start::incomplete };
+            conditions.push(condition(&reporter, cut));
         }
         for (topic, _) in starting.into_iter().filter(|(topic, _)| !sync.is_compared(topic)) {
             findings.remove(topic);
@@ -350,12 +363,12 @@ impl Inspector {
     }
 
     /// Reports the findings that the table does not contain.
-    fn report(&mut self, view: &RouteView, observed: Observed, mut findings: Findings, inspection: &mut Inspection) {
+    fn report(view: &RouteView, observed: Observed, mut findings: Findings, inspection: &mut Inspection) {
         inspection.forget.extend(observed.selected.returning);
         inspection.stop.extend(observed.selected.misnamed.into_keys());
         inspection.is_complete = true;
         for (topic, target) in observed.selected.topics {
-            match findings.remove(&topic).and_then(|finding| self.check_opposite(view, &topic, finding, inspection)) {
+            match findings.remove(&topic) {
                 Some(finding) if is_known(view.topics.get(&topic), &finding) => {}
                 Some(finding) => inspection.reports.push(TopicReport {
                     route: view.route.clone(),
@@ -403,9 +416,9 @@ impl Inspector {
 }
 
 fn mode(view: &RouteView, topic: &TopicName, ids: (TopicId, TopicId), is_ready: bool) -> Mode {
-    let is_paused = view.paused || view.topics.get(topic).is_some_and(|known| known.paused);
     // A higher limit at the source must reach a topic that waits for it.
-    let awaits_limit = is_ready && !is_paused && held_for(view, topic).is_some() && !view.is_accepting(topic);
+    let awaits_limit =
+        is_ready && !view.is_paused(topic) && held_for(view, topic).is_some() && !view.is_accepting(topic);
     let may_change = !view.rolls_back(topic);
     if may_change && view.settings.follows_settings() && (is_copying(view, topic, ids) || awaits_limit) {
         Mode::Follow

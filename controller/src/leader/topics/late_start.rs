@@ -2,6 +2,8 @@
 //!
 //! Old events are what an operator means to skip. An old record of a compacted topic is the current value of its key.
 //! That also holds for its copies along a chain of routes, whatever their own cleanup policy is.
+//!
+//! A topic also has a late start if it continues after existing copies that begin late. No operator has chosen that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -122,7 +124,7 @@ pub(crate) fn cuts(source: &dyn ClusterAdmin, starts: &Starts) -> Cuts {
 }
 
 pub(crate) fn condition(reporter: &Reporter<'_>, cut: &Result<(), Error>) -> Condition {
-    let Reporter { view, topic, name, is_mirror } = *reporter;
+    let Reporter { view, topic, .. } = *reporter;
     if let Err(error) = cut {
         let detail = format!("the copy of compacted topic {topic} may lack the keys from before its start: {error}");
         return Condition::unknown(Code::StartCutsKeys, detail).on_route(&view.route).on_topic(topic);
@@ -132,15 +134,36 @@ pub(crate) fn condition(reporter: &Reporter<'_>, cut: &Result<(), Error>) -> Con
         "topic {topic} is {kind}, and its copy starts after its first record, so keys that were last written before \
          the start are not copied"
     );
+    reporter.failed(Code::StartCutsKeys, detail, remedy(reporter))
+}
+
+pub(super) fn is_meant_to_be_whole(view: &RouteView, topic: &TopicName) -> bool {
+    view.topics.get(topic).and_then(|row| row.start).unwrap_or(view.settings.start) == StartPosition::Earliest
+}
+
+/// The condition of a late start that no operator has chosen.
+pub(super) fn incomplete(reporter: &Reporter<'_>, cut: &Result<(), Error>) -> Condition {
+    let Reporter { view, topic, .. } = *reporter;
+    if let Err(error) = cut {
+        let detail = format!("the copies of topic {topic} may begin later than the source: {error}");
+        return Condition::unknown(Code::CopiesIncomplete, detail).on_route(&view.route).on_topic(topic);
+    }
+    let detail =
+        format!("the copies of topic {topic} begin later than the source, so the target lacks its first records");
+    reporter.failed(Code::CopiesIncomplete, detail, remedy(reporter))
+}
+
+fn remedy(reporter: &Reporter<'_>) -> String {
+    let Reporter { view, topic, name, is_mirror } = *reporter;
     let repair = if is_mirror {
-        "copy it with another group.id and auto.offset.reset=earliest".to_owned()
+        "copy it with another group.id, auto.offset.reset=earliest and --existing-copies copy-again".to_owned()
     } else if view.facts(topic).is_none() {
         "exclude it, and copy it with a route without --start".to_owned()
     } else {
         let resume = command!("replisome topic resume --route {} {} --from-start", view.route, topic);
         format!("if target topic {name} has only these copies, delete it, and when the topic waits: {resume}")
     };
-    reporter.failed(Code::StartCutsKeys, detail, format!("{repair}; {}", reporter.if_intended()))
+    format!("{repair}; {}", reporter.if_intended())
 }
 
 #[cfg(test)]

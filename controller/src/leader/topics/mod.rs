@@ -10,6 +10,7 @@
 //!   inspection creates and grows topics for a limited time, then reports; the next inspection continues.
 //! - A deleted target topic is never created again automatically. A target topic that others created is never grown.
 //! - No record is copied before the settings of both topics are compared, and the target topic is widened.
+//! - A partition without a committed offset starts after the copies that its target already has.
 //! - The reverse route of a switch starts after the copies only if its target still has their originals.
 //! - The start of the route applies to the partitions of the first complete inspection, and only if the group had no offset of
 //!   Replisome then. Later partitions start at their earliest record, because `latest` would skip records that arrived before
@@ -29,6 +30,7 @@ pub mod decide;
 #[cfg(test)]
 mod decide_test;
 mod deletions;
+pub(crate) mod existing_copies;
 mod fill_cost;
 mod forecast;
 pub(crate) mod gap_report;

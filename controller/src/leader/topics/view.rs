@@ -199,6 +199,10 @@ impl RouteView {
         self.settings.has_target_defaults || is_new_route && self.facts(topic).is_none()
     }
 
+    pub fn is_paused(&self, topic: &TopicName) -> bool {
+        self.paused || self.topics.get(topic).is_some_and(|known| known.paused)
+    }
+
     /// Whether an operator accepts a new topic with this name.
     pub fn is_accepting(&self, topic: &TopicName) -> bool {
         self.topics.get(topic).is_some_and(|known| known.accepting.is_some())

@@ -76,6 +76,7 @@ fn the_audit_event_has_the_options_that_are_set() {
         r#""on_delete":"keep""#,
         r#""on_delete_after_seconds":90"#,
         r#""on_purge":"delete""#,
+        r#""existing_copies":"copy-again""#,
         r#""acls":true"#,
         r#""rewind_groups":true"#,
         r#""mm2_checkpoints":true"#,

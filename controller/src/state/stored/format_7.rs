@@ -118,7 +118,7 @@ frozen! {
         Unreachable { side: Side, error: String },
         Waiting { text: String },
         Paused,
-    } new { NoRoomForMarkers, OpenTransaction };
+    } new { NoRoomForMarkers, AmbiguousCopies, OpenTransaction };
 }
 
 // The rows of the table.

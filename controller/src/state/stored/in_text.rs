@@ -6,6 +6,7 @@ use common::reason::Reason;
 use crate::state::types::event::{BEFORE_PAUSE_REASON, EventKind, NewEvent};
 
 const NO_ROOM_FOR_MARKERS: &str = "markers for identical offsets would push records out of ";
+const AMBIGUOUS_COPIES: &str = "the end of the existing copies is ambiguous in ";
 
 pub trait InText {
     /// The value as it is stored.
@@ -18,14 +19,17 @@ impl InText for Reason {
     fn packed(self) -> Self {
         match self {
             Self::NoRoomForMarkers { detail } => Self::Waiting { text: format!("{NO_ROOM_FOR_MARKERS}{detail}") },
+            Self::AmbiguousCopies { detail } => Self::Waiting { text: format!("{AMBIGUOUS_COPIES}{detail}") },
             other => other,
         }
     }
 
     fn unpacked(self) -> Self {
-        if let Self::Waiting { text } = &self
-            && let Some(detail) = text.strip_prefix(NO_ROOM_FOR_MARKERS)
-        {
+        let Self::Waiting { text } = &self else { return self };
+        if let Some(detail) = text.strip_prefix(AMBIGUOUS_COPIES) {
+            return Self::AmbiguousCopies { detail: detail.to_owned() };
+        }
+        if let Some(detail) = text.strip_prefix(NO_ROOM_FOR_MARKERS) {
             return Self::NoRoomForMarkers { detail: detail.to_owned() };
         }
         self

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! State, [Envelope] ──> format 7, if it can express the value ──> bytes
-//!                  └──> format 8 to 15, otherwise ──────────────> bytes
+//!                  └──> format 8 to 16, otherwise ──────────────> bytes
 //! ```
 //!
 //! - `format_7`: what release 7017ef2 wrote. Copies of its types, serialised with postcard. It never changes.
-//! - `format_8`: protobuf messages, which only grow. Formats 8 to 15 differ in what they contain.
+//! - `format_8`: protobuf messages, which only grow. Formats 8 to 16 differ in what they contain.
 //!
 //! Each value is written in the oldest format that can express it. So an upgraded controller changes nothing in its data
 //! directory until a command needs the newer format, and controllers of both releases can run together. See

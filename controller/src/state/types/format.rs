@@ -24,8 +24,10 @@ pub const RECORD_RULES: u8 = 14;
 /// Routes have options for what their target topics keep, switches can be rolling and accept further risks, and groups
 /// have homes.
 pub const TARGETS: u8 = 15;
+/// Routes can copy again what their targets already have.
+pub const EVERYDAY: u8 = 16;
 /// The newest format that this release reads and writes.
-pub const NEWEST: u8 = TARGETS;
+pub const NEWEST: u8 = EVERYDAY;
 
 const _: () = {
     let mut index = 0;

@@ -1,4 +1,5 @@
-//! Lets topics start at their first records, if they wait because their target topics were lost.
+//! Lets topics start at their first records, if they wait because their target topics were lost, or because the
+//! end of their existing copies is ambiguous.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,6 +7,7 @@ use std::time::Duration;
 use common::assignment::Phase;
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicId, TopicName, TopicPartition};
+use common::reason::Reason;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka::error::Error;
@@ -43,6 +45,7 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
         let Selection { settings, topics, .. } = &selection;
         let described = describe(target, topics.values().map(|topic| &topic.target))?.0;
         let mut target_partitions = BTreeMap::new();
+        let mut not_empty = Vec::new();
         for (name, topic) in topics {
             // The topic that has the records before the committed offsets. A reverse route can have forgotten it, and
             // leaves that to the operator.
@@ -50,6 +53,10 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
             let has_records = |id| known.map_or(settings.way_back_of.is_none(), |known| !known.contradicts(id));
             let found = described[&topic.target].clone()?;
             if found.as_ref().is_some_and(|found| has_records(found.id)) {
+                if matches!(topic.waiting, Some(Reason::AmbiguousCopies { .. })) {
+                    not_empty.push(topic.target.clone());
+                    continue;
+                }
                 return Ok(Err(format!(
                     "topic {name} does not wait for a lost target topic, and its records would arrive twice"
                 )));
@@ -70,7 +77,6 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
             target_partitions.insert(name, found.map_or(0, |found| found.partitions));
         }
         let suspects = suspects(&selection, &target_partitions, source, target)?;
-        let mut not_empty = Vec::new();
         if !suspects.is_empty() {
             match access.batch_client(&selection.source, &selection.target) {
                 Ok(client) => {
@@ -151,7 +157,7 @@ fn suspects(
 
 #[cfg(test)]
 mod tests {
-    use common::reason::{Reason, Side};
+    use common::reason::Side;
 
     use super::*;
     use crate::state::Step;

@@ -148,10 +148,12 @@ impl Selector {
         };
         match (cause, decision) {
             (_, Decision::Continue)
-            | (StopCause::TargetRecreated, Decision::FromStart)
+            | (StopCause::TargetRecreated | StopCause::AmbiguousCopies, Decision::FromStart)
             | (StopCause::OutOfRange, Decision::SkipDeleted) => Ok(Self::Cause(cause)),
             (StopCause::SourceRecreated | StopCause::ForeignOffset, _) => invalid("it needs --continue"),
-            (StopCause::TargetRecreated, _) => invalid("it needs --from-start or --continue"),
+            (StopCause::TargetRecreated | StopCause::AmbiguousCopies, _) => {
+                invalid("it needs --from-start or --continue")
+            }
             (StopCause::OutOfRange, _) => invalid("it needs --skip-deleted"),
         }
     }

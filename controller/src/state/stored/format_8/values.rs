@@ -6,7 +6,8 @@ use common::member::Role;
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::StartPosition;
 use common::route_options::{
-    GivenOptions, Offsets, OnDelete, OnPurge, Provenance, Rate, ReplicationFactor, RouteOptions, Schemas, WidenTopics,
+    GivenOptions, Offsets, OnDelete, OnExistingCopies, OnPurge, Provenance, Rate, ReplicationFactor, RouteOptions,
+    Schemas, WidenTopics,
 };
 use proto::store as m;
 
@@ -83,6 +84,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             on_delete,
             on_delete_after,
             on_purge,
+            existing_copies,
             acls,
             rewind_groups,
             mm2_checkpoints,
@@ -129,6 +131,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             on_delete: on_delete.store(),
             on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
                 .then(|| on_delete_after.store()),
+            copy_again: existing_copies == OnExistingCopies::CopyAgain,
             follow_purges: on_purge == OnPurge::Delete,
             acls,
             rewind_groups,
@@ -185,6 +188,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
                 on_delete_after: Stored::load(message.on_delete_after)?,
+                existing_copies: message.copy_again.then_some(OnExistingCopies::CopyAgain),
                 on_purge: message.follow_purges.then_some(OnPurge::Delete),
                 acls: Some(message.acls),
                 rewind_groups: Some(message.rewind_groups),
