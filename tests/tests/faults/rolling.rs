@@ -2,6 +2,7 @@
 
 mod origins;
 mod refusals;
+mod transactions;
 
 use replisome_tests::groups::FROZEN;
 use replisome_tests::sites::Side::{self, East, West};

@@ -96,7 +96,7 @@ impl Query {
         // Other topics have other producers.
         lasts.sort_by_key(|(partition, _)| partition.partition);
         lasts.truncate(SAMPLES_MAX);
-        let headers = batch_headers::read(access, &self.cluster, &lasts)?;
+        let headers = batch_headers::read_before_markers(access, &self.cluster, &lasts)?;
         // A cluster that builds its own batches may fill both fields with zeros.
         Ok(headers.iter().flatten().any(|header| header.producer > 0 && header.base_sequence >= 0))
     }
