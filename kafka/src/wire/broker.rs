@@ -25,6 +25,7 @@ use super::messages::{self, EARLIEST, FETCH_WITH_TOPIC_IDS, FetchOptions, Isolat
 use super::quiet::QuietFetches;
 use super::quota::Quota;
 use super::reads::{self, FinishedRead, Outcome, Read, ResponseInfo};
+use super::remote_reads::RemoteReads;
 use super::session::{SessionChanges, SessionIdAndEpoch};
 use super::settings::Address;
 use crate::batch::SequencedBatch;
@@ -96,6 +97,7 @@ pub(super) struct BrokerChannel {
     /// The reads that this channel cannot serve. The cluster takes them and routes them again.
     pub returned_reads: Vec<(RequestId, Read)>,
     quota: Quota,
+    remote_reads: RemoteReads,
     /// The client may sleep until this time before it reads the Fetch response, which saves thread wake-ups.
     pub linger_until: Option<Instant>,
     /// The requests without a response, by correlation id.
@@ -182,6 +184,7 @@ impl BrokerChannel {
             quiet_read_count: 0,
             returned_reads: Vec::new(),
             quota: Quota::default(),
+            remote_reads: RemoteReads::default(),
             linger_until: None,
             in_flight: BTreeMap::new(),
             round_trip: Duration::ZERO,
@@ -425,10 +428,13 @@ impl BrokerChannel {
         SendContext { context, budget, priority, rack, now }: SendContext,
     ) -> Result<Option<Instant>, Error> {
         let version = self.connection.version::<FetchRequest>()?;
-        let (selected, resume_at) =
+        let (mut selected, resume_at) =
             reads::select_for_fetch(&mut self.reads, self.fetch_count + 1, self.quota.backlog_resumes_at(), now);
         if selected.is_empty() {
             return Ok(resume_at);
+        }
+        if let Some(count) = self.remote_reads.limit(now) {
+            reads::limit_remote(&mut selected, count, self.fetch_count + 1);
         }
         let reads = || selected.iter().map(|(_, read)| &**read);
         let returns_at_end = reads().any(|read| read.position.returns_at_end);
@@ -533,7 +539,12 @@ impl BrokerChannel {
         // Each partition of the response takes its id out of this list.
         let mut omitted: Vec<_> = fetch.reads.iter().map(|(_, request_id)| Some(*request_id)).collect();
         let mut finished = Vec::new();
+        let mut unserved = 0;
         for data in partitions {
+            let has_failed = reads::is_server_error(data.error_code);
+            if has_failed {
+                self.remote_reads.on_overload(now);
+            }
             let key = (&data.topic[..], i64::from(data.partition));
             let index = fetch.reads.binary_search_by_key(&key, |(partition, _)| {
                 (partition.topic.as_str().as_bytes(), partition.partition.0.into())
@@ -547,12 +558,14 @@ impl BrokerChannel {
                 if !matches!(outcome, Outcome::Pending) {
                     let read = self.reads.remove(&request_id).expect("the read was just found");
                     finished.push(FinishedRead { request_id, read, outcome });
-                } else if !has_records {
+                } else if !has_records && !has_failed {
                     read.raise_limit(unused_bytes);
+                    unserved += usize::from(read.lag() > 0 && unused_bytes > fetch.bytes_max / 2);
                 }
             }
             info.has_earlier_records |= has_records;
         }
+        self.remote_reads.on_response(broker_time, unserved, now);
         // A request lists a partition only once, so reads that it left out may wait for the same batches.
         if self.reads.len() + finished.len() > fetch.reads.len() {
             reads::finish_reads_at_same_position(&mut self.reads, &mut finished);

@@ -32,6 +32,7 @@ mod metadata_connection;
 mod quiet;
 mod quota;
 mod reads;
+mod remote_reads;
 mod sasl;
 mod session;
 mod settings;

@@ -31,6 +31,8 @@ use crate::error::{Error, ErrorKind};
 
 /// The minimum pause of a read after a response without a result. Under a quota, such responses arrive at once.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
+/// The pause after a repeated UNKNOWN_SERVER_ERROR. The broker logs each one.
+const SERVER_ERROR_PAUSE: Duration = Duration::from_millis(500);
 /// After this many empty responses, a read reports the reason for its delay.
 const REPORT_AFTER_EMPTY_RESPONSES: u32 = 2;
 /// With a lag of this many offsets, a partition has a backlog.
@@ -77,6 +79,8 @@ pub(super) struct Read {
     skipped_since: Option<u64>,
     /// How many responses had no batch for this read although no earlier partition had filled them.
     empty_responses: u32,
+    /// Whether the last response had UNKNOWN_SERVER_ERROR for it.
+    has_failed: bool,
     paused_until: Option<Instant>,
 }
 
@@ -176,6 +180,21 @@ pub(super) fn select_for_fetch(
     (selected, resume_at)
 }
 
+/// Keeps only the first `count` of the selected reads that may need tiered storage, and all others.
+pub(super) fn limit_remote(selected: &mut Vec<(RequestId, &mut Read)>, count: usize, fetch_index: u64) {
+    let mut remote = 0;
+    selected.retain_mut(|(_, read)| {
+        if !read.may_be_remote() {
+            return true;
+        }
+        remote += 1;
+        if remote > count {
+            read.skipped_since.get_or_insert(fetch_index);
+        }
+        remote <= count
+    });
+}
+
 /// Sorts the reads of one partition: those below the end offset come first, and those that wait at the end offset come
 /// last. Ties keep the oldest read first. If a read at the end came first, it would block the others until a record is
 /// produced.
@@ -243,6 +262,7 @@ impl Read {
             delay: None,
             skipped_since: None,
             empty_responses: 0,
+            has_failed: false,
             paused_until: None,
         }
     }
@@ -253,6 +273,7 @@ impl Read {
             && self.partition_state.end_offset == Some(self.position.offset)
             && !self.position.returns_at_end
             && self.delay.is_none()
+            && !self.has_failed
             && !self.has_wrong_topic_id
     }
 
@@ -263,6 +284,12 @@ impl Read {
 
     pub(super) fn may_have_lag(&self) -> bool {
         self.partition_state.end_offset.is_none_or(|end| end > self.position.offset)
+    }
+
+    /// False for a read that follows the end of its partition.
+    fn may_be_remote(&self) -> bool {
+        let is_new = self.partition_state.end_offset.is_none();
+        is_new || self.has_backlog() || self.lag() > 0 && (self.position.returns_at_end || self.has_failed)
     }
 
     /// Whether the read is so far behind that other reads may take priority. That never applies to a read that returns
@@ -307,9 +334,14 @@ impl Read {
             return match error.kind {
                 ErrorKind::OffsetOutOfRange => Outcome::OffsetOutOfRange,
                 _ if is_retriable(data.error_code) => Outcome::Retriable(error),
+                _ if is_server_error(data.error_code) && !self.is_at_follower => {
+                    self.on_server_error(&error, info);
+                    Outcome::Pending
+                }
                 _ => Outcome::Done(Err(error)),
             };
         }
+        self.has_failed = false;
         if data.has_diverging_epoch {
             return Outcome::Done(Err(self.truncation_error()));
         }
@@ -347,6 +379,19 @@ impl Read {
             self.empty_responses = 0;
         }
         Outcome::Pending
+    }
+
+    /// The first error is no delay yet, because the read may then wait long for its turn in smaller requests.
+    fn on_server_error(&mut self, error: &Error, info: ResponseInfo) {
+        if self.has_failed {
+            let reason = format!(
+                "{error}; see the broker's log; with tiered storage, the store has failed or \
+                 remote.log.reader.max.pending.tasks is exceeded"
+            );
+            self.record_delay(reason.into(), info.now);
+        }
+        self.pause(if self.has_failed { SERVER_ERROR_PAUSE } else { Duration::ZERO }, info.now);
+        self.has_failed = true;
     }
 
     /// Handles a response that has no complete batch although the fetch offset is below the end offset.
@@ -396,6 +441,11 @@ pub(super) fn is_retriable(error_code: i16) -> bool {
     let is_retriable_in_kafka = ResponseError::try_from_code(error_code).is_some_and(|error| error.is_retriable());
     let kind = Code(error_code.into()).kind();
     kind == ErrorKind::Unreachable || kind != ErrorKind::Corrupt && is_retriable_in_kafka
+}
+
+/// Whether this is the error of a failed or refused read from tiered storage. Java's consumer also fetches again.
+pub(super) fn is_server_error(error_code: i16) -> bool {
+    error_code == ResponseError::UnknownServerError.code()
 }
 
 pub(super) fn partition_error(code: Code, partition: &TopicPartition) -> Error {

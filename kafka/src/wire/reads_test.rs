@@ -68,7 +68,7 @@ fn only_empty_responses_that_are_not_full_and_below_the_end_are_reported() {
 
 #[test]
 fn each_error_code_leads_to_another_leader_or_is_reported() {
-    for code in (1..200).chain([-1]) {
+    for code in 1..200 {
         let partition_response = PartitionResponse { error_code: code, ..partition_response(100, 10) };
         let kind = match read(0, 0, false).outcome(partition_response, info(1, false, Instant::now())) {
             Outcome::Retriable(_) => None,
@@ -82,11 +82,31 @@ fn each_error_code_leads_to_another_leader_or_is_reported() {
             2 => Some(ErrorKind::Corrupt),
             29 => Some(ErrorKind::TopicDenied),
             35 => Some(ErrorKind::Unsupported),
-            -1 | 76 | 199 => Some(ErrorKind::Other),
+            76 | 199 => Some(ErrorKind::Other),
             _ => continue,
         };
         assert_eq!(kind, expected, "error {code}");
     }
+}
+
+#[test]
+fn a_server_error_is_retried_and_reported_if_it_repeats() {
+    let mut read = read(0, 5, true);
+    for is_reported in [false, true] {
+        let response = PartitionResponse { error_code: -1, ..PartitionResponse::default() };
+        assert!(matches!(read.outcome(response, info(1, false, Instant::now())), Outcome::Pending));
+        assert_eq!(read.delay.is_some(), is_reported);
+    }
+}
+
+#[test]
+fn the_limit_on_remote_reads_spares_those_near_the_end() {
+    let partition_state = PartitionState { end_offset: Some(1_000), ..PartitionState::default() };
+    let reads = [read(0, 0, false), read(1, 0, false), read(2, 999, true), read(3, 999, false)];
+    let mut reads = reads.map(|read| Read { partition_state, ..read });
+    let mut selected = Vec::from_iter((0..).map(RequestId).zip(&mut reads));
+    limit_remote(&mut selected, 1, 1);
+    assert_eq!(Vec::from_iter(selected.iter().map(|(request_id, _)| request_id.0)), [0, 3]);
 }
 
 /// The partitions that get a batch from a broker whose responses hold only one. Each partition keeps its lag.
