@@ -181,10 +181,23 @@ impl Link {
         settings: &Settings,
         on_progress: impl FnMut(),
     ) -> Result<Vec<R::Response>, Error> {
+        let mut responses = Vec::with_capacity(requests.len());
+        self.request_into(requests, settings, on_progress, &mut responses).await?;
+        Ok(responses)
+    }
+
+    /// Like `request_all`. The caller keeps the responses so far if it stops waiting.
+    pub(super) async fn request_into<R: Versioned>(
+        &mut self,
+        requests: &[R],
+        settings: &Settings,
+        on_progress: impl FnMut(),
+        responses: &mut Vec<R::Response>,
+    ) -> Result<(), Error> {
         if self.reauthenticate_at.is_some_and(|at| at <= Instant::now()) {
             self.authenticate(settings).await?;
         }
-        pipeline(&mut *self.stream, requests, self.versions.of::<R>()?, settings, on_progress).await
+        pipeline(&mut *self.stream, requests, self.versions.of::<R>()?, settings, on_progress, responses).await
     }
 
     /// Authenticates or re-authenticates with SASL. No request may be in flight.
@@ -396,7 +409,9 @@ async fn request_one<R: Versioned>(
     version: i16,
     settings: &Settings,
 ) -> Result<R::Response, Error> {
-    Ok(pipeline(stream, &[request], version, settings, || ()).await?.remove(0))
+    let mut responses = Vec::new();
+    pipeline(stream, &[request], version, settings, || (), &mut responses).await?;
+    Ok(responses.remove(0))
 }
 
 /// Writes requests and reads responses concurrently, because a broker reads no more requests until it has sent the
@@ -407,7 +422,8 @@ async fn pipeline<R: Versioned>(
     version: i16,
     settings: &Settings,
     mut on_progress: impl FnMut(),
-) -> Result<Vec<R::Response>, Error> {
+    responses: &mut Vec<R::Response>,
+) -> Result<(), Error> {
     let mut bytes = Vec::new();
     for (correlation_id, request) in (0..).zip(requests) {
         bytes.extend(messages::request(request, version, correlation_id, &settings.client_id)?.parts.concat());
@@ -418,22 +434,20 @@ async fn pipeline<R: Versioned>(
         writer.write_all(&bytes).await.map_err(unreachable)?;
         writer.flush().await.map_err(unreachable)
     };
-    let reading = async {
-        let mut buffer = BytesMut::new();
-        let mut responses = Vec::with_capacity(count);
-        for expected in (0..).take(count) {
-            match read_response(&mut reader, &mut buffer, &mut on_progress).await.map_err(unreachable)? {
-                (correlation_id, response) if correlation_id == expected => responses.push(response),
-                _ => return Err(unreachable("the broker has sent a response with an unexpected correlation id")),
-            }
-        }
-        Ok(responses)
-    };
-    let ((), responses) = tokio::try_join!(writing, reading)?;
     let decode = |response| {
         messages::decode_response::<R>(response, version).map_err(|reason| Error::new(ErrorKind::Protocol, reason))
     };
-    responses.into_iter().map(decode).collect()
+    let reading = async {
+        let mut buffer = BytesMut::new();
+        for expected in (0..).take(count) {
+            match read_response(&mut reader, &mut buffer, &mut on_progress).await.map_err(unreachable)? {
+                (correlation_id, response) if correlation_id == expected => responses.push(decode(response)?),
+                _ => return Err(unreachable("the broker has sent a response with an unexpected correlation id")),
+            }
+        }
+        Ok(())
+    };
+    tokio::try_join!(writing, reading).map(drop)
 }
 
 #[cfg(test)]

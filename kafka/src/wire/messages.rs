@@ -33,6 +33,8 @@ pub(super) trait Versioned: Request {
     /// This client rejects a response with a longer array, string or byte field, so that a corrupt length cannot cause
     /// a huge allocation.
     const LENGTH_MAX: usize = 1 << 18;
+    /// Whether pipelined requests that time out return the responses so far, if there are any.
+    const KEEPS_EARLY_RESPONSES: bool = false;
 }
 
 impl Versioned for ProduceRequest {
@@ -46,6 +48,7 @@ impl Versioned for FetchRequest {
 impl Versioned for ListOffsetsRequest {
     /// Earlier versions have no isolation level.
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 2..=6;
+    const KEEPS_EARLY_RESPONSES: bool = true;
 }
 impl Versioned for MetadataRequest {
     /// Earlier versions cannot turn off automatic topic creation.

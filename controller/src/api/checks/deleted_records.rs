@@ -1,7 +1,7 @@
 //! The check for records that the target has deleted and the source still has.
 //!
 //! ```text
-//!   log start offsets of the target ──> of the source ──> count ──> does the target's retention explain it?
+//!   log start offsets of the target ──> of the source ──> lookups by time ──> count ──> does the retention explain it?
 //! ```
 //!
 //! Each step concerns only the partitions that the previous one has left. A target that has deleted no copy needs no
@@ -19,7 +19,7 @@ use common::reason::Side;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
 use kafka::client::reader::{Budget, Cancellation, IsolationLevel, Lookup, ReadClusters, Reader};
 use kafka::error::{Error, ErrorKind};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -170,6 +170,11 @@ async fn find(
     let (mut candidates, mut findings) = api.probes.send(clusters.1.clone(), TIMEOUT, request).await?;
     // The route's own purges are no loss.
     candidates.retain(|it| purged.get(&it.partition.source).is_none_or(|(_, end)| it.offsets.start > *end));
+    let mut source_response = Ok(());
+    if candidates.iter().any(|it| it.retention.ms < i64::MAX) {
+        source_response = drop_deleted_at_source(api, &clusters.0, &mut candidates).await;
+        mark_expired_starts(api, &clusters.1, &mut candidates).await?;
+    }
     if depth == Depth::Suspicious {
         candidates.retain(|candidate| !candidate.points_to_retention());
     }
@@ -216,7 +221,11 @@ async fn find(
         }
         Ok(findings)
     };
-    match api.probes.send_to_both(clusters, TIMEOUT, request).await {
+    let response = match source_response {
+        Ok(()) => api.probes.send_to_both(clusters, TIMEOUT, request).await,
+        Err(error) => Err(error),
+    };
+    match response {
         Err(_) if of_target.suspicious.is_empty() => Ok(of_target),
         Err(error) => Ok(Findings { error: Some(error), ..of_target }),
         findings => findings,
@@ -247,12 +256,41 @@ fn candidates(target: &dyn ClusterAdmin, partitions: &[CopiedPartition]) -> Resu
             (Err(error), _) | (_, Err(error)) => findings.note_error(error),
         }
     }
-    let retained = offsets(target, candidates.iter().map(|it| (&it.partition.target, it.retention.first_retained())))?;
+    Ok((candidates, findings))
+}
+
+/// Drops the candidates whose source has deleted as much. That saves lookups by time, which tiered storage makes slow.
+async fn drop_deleted_at_source(
+    api: &Api,
+    source: &ClusterConfig,
+    candidates: &mut Vec<Candidate>,
+) -> Result<(), Error> {
+    let partitions = Vec::from_iter(candidates.iter().map(|it| it.partition.source.clone()));
+    let request = move |source: &dyn ClusterAdmin| source.partition_offsets(&partitions, OffsetQuery::Earliest);
+    let mut starts = api.probes.send(source.clone(), TIMEOUT, request).await?.into_iter();
+    candidates.retain(|it| match starts.next() {
+        Some(Ok(start)) => locate(&it.partition, start.0, it.offsets.start).is_some(),
+        _ => true,
+    });
+    Ok(())
+}
+
+async fn mark_expired_starts(api: &Api, target: &ClusterConfig, candidates: &mut [Candidate]) -> Result<(), Error> {
+    let queries =
+        Vec::from_iter(candidates.iter().map(|it| (it.partition.target.clone(), it.retention.first_retained())));
+    let response = api.probes.send(target.clone(), TIMEOUT, move |target| target.chunked_offsets(&queries));
+    let retained = if api.probes.has_lost_cluster() {
+        // A failover does not wait for slow tiered storage.
+        let late = Error::new(ErrorKind::Unreachable, format_args!("no response within {TIMEOUT:?}"));
+        timeout(TIMEOUT, response).await.unwrap_or(Err(late))?
+    } else {
+        response.await?
+    };
     for (candidate, retained) in candidates.iter_mut().zip(retained) {
         candidate.starts_expired =
-            candidate.retention.ms < i64::MAX && retained.is_ok_and(|offset| offset > candidate.offsets.start);
+            candidate.retention.ms < i64::MAX && retained.is_ok_and(|offset| offset.0 > candidate.offsets.start);
     }
-    Ok((candidates, findings))
+    Ok(())
 }
 
 impl Candidate {

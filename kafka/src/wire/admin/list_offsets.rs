@@ -1,5 +1,8 @@
 //! Sends ListOffsets requests to all partition leaders concurrently, so that the timeouts of unresponsive leaders do
 //! not add up.
+//!
+//! A lookup by time can cost several reads from tiered storage. So such lookups are pipelined in small requests. Each
+//! response extends the deadline, and a further attempt repeats only what is missing.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -21,6 +24,12 @@ use crate::wire::messages::{EARLIEST, LATEST, by_topic, wire_name};
 
 /// The timeout of one attempt. It leaves part of `READ_TIMEOUT` for a second attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The least time for an attempt after one that has found offsets by time.
+const CONTINUATION_TIMEOUT: Duration = Duration::from_secs(2);
+/// No attempt begins after this time.
+const TOTAL_TIME_MAX: Duration = Duration::from_secs(60);
+/// The lookups by time in one request. Brokers before Kafka 4.0 do them in sequence, and must respond every 2 s.
+const TIMES_MAX: usize = 5;
 
 type Query = (TopicPartition, OffsetQuery);
 type OffsetResult = Result<NextOffset, Error>;
@@ -28,25 +37,43 @@ type OffsetResult = Result<NextOffset, Error>;
 /// Looks up offsets, in the order of the queries. Retries with fresh metadata if partitions may have been added or a
 /// leader may have moved.
 pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult>, Error> {
-    let deadline = deadline_after(READ_TIMEOUT);
+    let started_at = Instant::now();
+    let mut deadline = started_at + READ_TIMEOUT;
     let mut results = attempt(pool, &Vec::from_iter(queries), deadline)?;
-    let stale = stale_partitions(queries, &results);
-    let (stale_results, queries): (Vec<_>, Vec<_>) =
-        results.iter_mut().zip(queries).filter(|(_, query)| stale.contains(&query.0)).unzip();
-    for (partition, _) in &queries {
-        pool.leaders.lock().remove(partition.topic.as_str());
-    }
-    if !queries.is_empty() && Instant::now() < deadline {
+    let mut found_before = 0;
+    let mut is_first_retry = true;
+    loop {
+        let found = queries.iter().zip(&results).filter(|(query, result)| is_found_by_time(query, result)).count();
+        let stale = stale_partitions(queries, &results);
+        for partition in &stale {
+            pool.leaders.lock().remove(partition.topic.as_str());
+        }
+        let has_progress = found > found_before && started_at.elapsed() < TOTAL_TIME_MAX;
+        if has_progress {
+            deadline = deadline.max(deadline_after(CONTINUATION_TIMEOUT));
+        }
+        let may_retry = has_progress || is_first_retry && Instant::now() < deadline;
+        if stale.is_empty() || !may_retry {
+            return Ok(results);
+        }
+        let all = results.iter_mut().zip(queries);
+        let (stale_results, queries): (Vec<_>, Vec<_>) =
+            all.filter(|(result, query)| stale.contains(&query.0) && !is_found_by_time(query, result)).unzip();
         pool.prefer_another_broker();
         let retried = attempt(pool, &queries, deadline).unwrap_or_else(|error| vec![Err(error); queries.len()]);
         for (result, new_result) in stale_results.into_iter().zip(retried) {
             *result = new_result;
         }
+        found_before = found;
+        is_first_retry = false;
     }
-    Ok(results)
 }
 
-/// The partitions whose queries are all repeated. A high watermark that is newer than the last stable offset would look
+fn is_found_by_time((_, query): &Query, result: &OffsetResult) -> bool {
+    matches!(query, OffsetQuery::Time(_)) && result.is_ok()
+}
+
+/// The partitions whose queries are repeated. A high watermark that is newer than the last stable offset would look
 /// like an open transaction.
 fn stale_partitions<'a>(queries: &'a [Query], results: &[OffsetResult]) -> BTreeSet<&'a TopicPartition> {
     let stale_metadata_errors = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
@@ -88,17 +115,20 @@ fn with_context(error: Error, partition: &TopicPartition) -> Error {
 }
 
 /// The requests to one leader. A request has one isolation level, and each partition at most once. So the nth lookup of
-/// a partition goes into the nth request, which is called a round.
+/// a partition goes into the nth *round* of requests.
 #[derive(Default)]
 struct LeaderRequests<'a> {
-    /// One request for each isolation level and round index.
+    /// By isolation level and round index.
     rounds: BTreeMap<(IsolationLevel, usize), Round<'a>>,
     /// The next round of each partition.
     next_round: HashMap<(IsolationLevel, &'a TopicPartition), usize>,
 }
 
-/// The partitions of one request.
+/// The partitions of one round.
 type Round<'a> = BTreeMap<&'a TopicPartition, Lookup>;
+
+/// The partitions of one request.
+type Chunk<'a> = Vec<(&'a TopicPartition, &'a Lookup)>;
 
 struct Lookup {
     /// The index of the query that gets the result.
@@ -126,33 +156,54 @@ impl<'a> LeaderRequests<'a> {
         }
     }
 
+    /// Divides the rounds into requests.
+    fn chunks(&self) -> Vec<(IsolationLevel, Chunk<'_>)> {
+        let mut chunks = Vec::new();
+        for ((isolation_level, _), round) in &self.rounds {
+            let lookups = round.iter().map(|(partition, lookup)| (*partition, lookup));
+            let (by_time, others): (Chunk<'_>, Chunk<'_>) = lookups.partition(|(_, lookup)| lookup.timestamp >= 0);
+            if !others.is_empty() {
+                chunks.push((*isolation_level, others));
+            }
+            chunks.extend(by_time.chunks(TIMES_MAX).map(|chunk| (*isolation_level, chunk.to_vec())));
+        }
+        chunks
+    }
+
     fn requests(&self) -> Vec<ListOffsetsRequest> {
         let partition = |(index, timestamp)| {
             let partition = ListOffsetsPartition::default().with_partition_index(index);
             partition.with_current_leader_epoch(-1).with_timestamp(timestamp)
         };
-        let requests = self.rounds.iter().map(|((isolation_level, _), round)| {
-            let topics = by_topic(round.iter().map(|(partition, lookup)| (*partition, lookup.timestamp)));
+        let requests = self.chunks().into_iter().map(|(isolation_level, chunk)| {
+            let topics = by_topic(chunk.iter().map(|(partition, lookup)| (*partition, lookup.timestamp)));
             let topics = topics.map(|(topic, partitions)| {
                 let partitions = partitions.into_iter().map(partition).collect();
                 ListOffsetsTopic::default().with_name(wire_name(topic)).with_partitions(partitions)
             });
             let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1));
-            request.with_isolation_level(*isolation_level as i8).with_topics(topics.collect())
+            request.with_isolation_level(isolation_level as i8).with_topics(topics.collect())
         });
         requests.collect()
     }
 
     fn store_results(&self, responses: &[ListOffsetsResponse], results: &mut [OffsetResult]) {
-        for (round, response) in self.rounds.values().zip(responses) {
+        let mut responses = responses.iter();
+        for (_, chunk) in self.chunks() {
+            let Some(response) = responses.next() else {
+                for (partition, lookup) in chunk {
+                    results[lookup.index] = Err(with_context(unreachable("no response in time"), partition));
+                }
+                continue;
+            };
             let offsets = response.topics.iter().flat_map(|topic| {
                 let partitions = topic.partitions.iter();
                 partitions.map(|entry| {
                     ((topic.name.as_str(), entry.partition_index), check_code(entry.error_code).map(|()| entry.offset))
                 })
             });
-            let offsets = in_order(round.keys().map(|partition| key(partition)), offsets);
-            for ((partition, Lookup { index, timestamp }), offset) in round.iter().zip(offsets) {
+            let offsets = in_order(chunk.iter().map(|(partition, _)| key(partition)), offsets);
+            for ((partition, Lookup { index, timestamp }), offset) in chunk.into_iter().zip(offsets) {
                 results[*index] = match offset {
                     Ok(offset @ 0..) => Ok(NextOffset(offset)),
                     // No record is recent enough, so the end offset from the earlier round remains the result.
@@ -196,6 +247,7 @@ mod tests {
         }
         assert_eq!([0, -1, -1001].map(|offset| results(OffsetQuery::Time(5), &[9, offset])), [Some(0), Some(9), None]);
         assert_eq!(results(OffsetQuery::Time(5), &[-1, -1]), None);
+        assert_eq!(results(OffsetQuery::Time(5), &[9]), None, "a missing response does not mean the end");
     }
 
     #[test]

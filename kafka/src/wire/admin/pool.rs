@@ -296,10 +296,10 @@ impl Pool {
             progress.on_received();
             self.progress.on_received();
         };
+        let mut reply = Reply { responses: Vec::new(), version: 0 };
         let exchange = async {
-            let version = link.versions.of::<R>()?;
-            let responses = link.request_all(&requests(version), &self.settings, on_progress).await?;
-            Ok::<_, Error>(Reply { responses, version })
+            reply.version = link.versions.of::<R>()?;
+            link.request_into(&requests(reply.version), &self.settings, on_progress, &mut reply.responses).await
         };
         let outcome = tokio::select! {
             biased;
@@ -310,12 +310,13 @@ impl Pool {
         match outcome {
             Err(error) if error.kind != ErrorKind::Unsupported => {
                 idle.retain(|other| other.link.address != link.address);
-                return Err(error.context(link.address));
+                let is_partial = R::KEEPS_EARLY_RESPONSES && !reply.responses.is_empty() && Instant::now() >= deadline;
+                return if is_partial { Ok(reply) } else { Err(error.context(link.address)) };
             }
             _ if idle.iter().filter(|other| other.link.address == link.address).count() >= IDLE_CONNECTIONS_MAX => {}
             _ => idle.push(IdleLink { link, idle_since: Instant::now() }),
         }
-        outcome
+        outcome.map(|()| reply)
     }
 
     async fn connect_and_send<R: Versioned>(
