@@ -17,7 +17,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 
 /**
  * Tiered storage in a folder. If its file "slow-each" has the number N, each Nth read of a segment is slow. The file
- * "slow-reads" gets one byte for each of them.
+ * "slow-reads" gets one byte for each of them. Every read takes "latency-ms", and adds a byte to "reads".
  */
 public class SlowStore implements RemoteStorageManager {
     /** Longer than the default of remote.fetch.max.wait.ms. */
@@ -60,13 +60,15 @@ public class SlowStore implements RemoteStorageManager {
     public InputStream fetchLogSegment(RemoteLogSegmentMetadata segment, int start, int last)
             throws RemoteStorageException {
         int slowEach = Integer.parseInt(new String(read(folder.resolve("slow-each"))));
-        if (slowEach > 0 && reads.incrementAndGet() % slowEach == 0) {
-            try {
+        try {
+            Files.write(folder.resolve("reads"), new byte[1], StandardOpenOption.APPEND);
+            Thread.sleep(Integer.parseInt(new String(read(folder.resolve("latency-ms")))));
+            if (slowEach > 0 && reads.incrementAndGet() % slowEach == 0) {
                 Files.write(folder.resolve("slow-reads"), new byte[1], StandardOpenOption.APPEND);
                 Thread.sleep(SLOW_MS);
-            } catch (IOException | InterruptedException error) {
-                throw new RemoteStorageException(error);
             }
+        } catch (IOException | InterruptedException error) {
+            throw new RemoteStorageException(error);
         }
         return new ByteArrayInputStream(Arrays.copyOfRange(read(file(segment, "log")), start, last + 1));
     }

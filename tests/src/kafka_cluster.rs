@@ -131,7 +131,7 @@ impl KafkaCluster {
     }
 
     /// Starts a controller that is no broker. Brokers that [`Self::join`] it wait until it answers.
-    pub(crate) fn start_controller(name: &str, options: Options<'_>) -> Self {
+    pub fn start_controller(name: &str, options: Options<'_>) -> Self {
         let controller = Self::prepare(&format!("{name}-controller"), options, Role::Controller);
         controller.spawn();
         controller

@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::admin::Admin;
 use crate::fleet::TIMEOUT;
 use crate::jars::Jars;
-use crate::kafka_cluster::{KafkaCluster, Options};
+use crate::kafka_cluster::{KafkaCluster, Options, Release};
 use crate::scratch::Scratch;
 use crate::{kafka_tools, wait};
 
@@ -54,6 +55,8 @@ impl StoreFolder {
         Jars::Kafka.compile("SlowStore", include_str!("../java/SlowStore.java"), folder.path());
         folder.write("slow-each", "0");
         folder.write("slow-reads", "");
+        folder.write("latency-ms", "0");
+        folder.write("reads", "");
         Self { path: folder.path().display().to_string(), folder }
     }
 
@@ -79,8 +82,11 @@ impl StoreFolder {
 
     /// Makes each Nth read take longer than a broker waits; none with 0.
     pub fn slow_down_each(&self, reads: u32) {
-        let next = self.folder.write("next", &reads.to_string());
-        fs::rename(next, self.folder.path().join("slow-each")).expect("replace the file");
+        self.replace("slow-each", &reads.to_string());
+    }
+
+    fn replace(&self, file: &str, text: &str) {
+        fs::rename(self.folder.write("next", text), self.folder.path().join(file)).expect("replace the file");
     }
 
     /// How many reads were slow so far.
@@ -92,9 +98,14 @@ impl StoreFolder {
 impl TieredCluster {
     /// Starts a cluster with a fast store.
     pub fn start(name: &str) -> Self {
+        Self::start_release(name, Release::Current)
+    }
+
+    pub fn start_release(name: &str, release: Release) -> Self {
         let folder = StoreFolder::new(name);
         let properties = [folder.properties("1"), vec![("broker.session.timeout.ms", "60000")]].concat();
-        let options = Options { properties: &properties, classes: Some(folder.classes()), ..Options::default() };
+        let options =
+            Options { release, properties: &properties, classes: Some(folder.classes()), ..Options::default() };
         Self { kafka: KafkaCluster::start(name, options), folder }
     }
 
@@ -107,6 +118,16 @@ impl TieredCluster {
     pub fn wait_until_moved(&self, topic: &str) {
         let is_moved = || self.kafka.stored_bytes(topic, 0) <= SEGMENT_BYTES;
         wait::until_true(&format!("topic {topic} is in tiered storage"), TIMEOUT, is_moved);
+    }
+
+    /// Makes each read of a segment take this long.
+    pub fn set_latency(&self, latency: Duration) {
+        self.folder.replace("latency-ms", &latency.as_millis().to_string());
+    }
+
+    /// How often the broker has read a segment from the store.
+    pub fn reads(&self) -> u64 {
+        self.folder.folder.path().join("reads").metadata().expect("the file exists").len()
     }
 
     pub fn set(&self, store: Store) {

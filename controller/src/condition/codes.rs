@@ -223,8 +223,13 @@ codes! {
     TargetRestamps = "target-restamps" => Rule::new(Topics, Warning).warns("timestamps").action("differs"),
     /// A target topic has fewer replicas than its source, or than `--replication-factor`.
     TargetFewerReplicas = "target-fewer-replicas" => Rule::new(Topics, Warning).warns("replicas").action("differs"),
-    /// The `min.insync.replicas` of a target topic exceeds its replicas, or is needlessly below that of its source.
+    /// The `min.insync.replicas` of a target topic leaves no replica to spare, or is needlessly below that of its source.
     TargetMinInSync = "target-min-insync" => Rule::new(Topics, Warning).warns("replicas").action("differs"),
+    /// A target topic allows unclean leader elections although its source does not, so it can lose acknowledged records.
+    TargetUncleanElections = "target-unclean-elections" =>
+        Rule::new(Topics, Warning).warns("replicas").action("differs"),
+    /// A target topic keeps on the brokers' disks what its source moves to tiered storage.
+    TargetNotTiered = "target-not-tiered" => Rule::new(Topics, Warning).warns("retention").action("differs"),
     /// A cluster refuses to show the settings of a topic, so the target may keep less than the source.
     SettingsHidden = "settings-hidden" => Rule::new(Topics, Warning).warns("retention").action("unknown"),
     /// With identical offsets, a target topic does not follow a lower `retention.bytes`, because its markers need room.

@@ -108,6 +108,11 @@ pub trait ClusterAdmin: Send + Sync {
     /// Checks whether the cluster would create the topic, and creates nothing.
     fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error>;
 
+    /// Like `check_new_topic`, for distinct topics in one request. Returns what each one would get.
+    fn validate_topics(&self, _topics: &[NewTopic]) -> Result<Vec<Result<ValidatedTopic, Error>>, Error> {
+        Err(Error::new(ErrorKind::Unsupported, "the cluster does not validate topics"))
+    }
+
     /// Raises the partition count of a topic to `partitions`.
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error>;
 
@@ -165,7 +170,8 @@ pub trait ClusterAdmin: Send + Sync {
 
     /// Lists offsets, and waits about five seconds in total for silent brokers. Each returned offset comes from the
     /// partition's leader. A partition that is missing or unauthorized, or whose leader does not respond
-    /// (`Unreachable`), fails only its own entry.
+    /// (`Unreachable`), fails only its own entry. Lookups by time in tiered storage continue for about a minute while
+    /// the brokers respond.
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error>;
 
     /// Like `offsets`, with the same query for any number of partitions. Sends no request if there are none.
@@ -347,7 +353,8 @@ impl TopicConfigs {
 /// What decides about the replicas of a new topic. A setting is `None` if the cluster does not show it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaDefaults {
-    pub live_brokers: u16,
+    /// How many are known to take replicas. Metadata lists only those that run.
+    pub brokers: u16,
     pub replication_factor: Option<u16>,
     pub min_in_sync: Option<u16>,
 }
@@ -361,6 +368,13 @@ pub struct NewTopic {
     pub replication_factor: Option<u16>,
     /// The configs that override the broker defaults.
     pub configs: BTreeMap<String, String>,
+}
+
+/// What Kafka's controller gives a new topic. It shows nothing without `DescribeConfigs` on the topic.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ValidatedTopic {
+    pub replication_factor: Option<u16>,
+    pub configs: TopicConfigs,
 }
 
 /// The offset that a ListOffsets request looks up.

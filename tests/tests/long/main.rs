@@ -4,6 +4,7 @@
 mod backlogs;
 mod compacted_transactions;
 mod disaster_manual;
+mod durable_topics;
 mod fillers;
 mod filters;
 mod flink;
@@ -34,6 +35,7 @@ mod schema_evolution;
 mod stalls;
 mod takeover;
 mod three_brokers;
+mod tiered_partitions;
 mod tiered_storage;
 mod upgraded_switch;
 mod upgraded_targets;

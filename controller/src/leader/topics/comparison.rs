@@ -13,7 +13,7 @@ use kafka::client::admin::TopicConfigs;
 
 use super::configs::{
     CLEANUP_POLICY, CREATE_TIME, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, TIMESTAMP_BEFORE,
-    TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, comparable, limit,
+    TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, UNCLEAN_ELECTION, comparable, limit,
 };
 use super::intent::Intent;
 use crate::condition::Code;
@@ -112,6 +112,11 @@ impl<'a> Comparison<'a> {
         comparable(self.source).into_keys().filter(differs).collect()
     }
 
+    /// Whether only the target lets a replica lead that lacks acknowledged records.
+    pub(super) fn adds_unclean_elections(self) -> bool {
+        self.source.value(UNCLEAN_ELECTION) == Some("false") && self.target.value(UNCLEAN_ELECTION) == Some("true")
+    }
+
     fn policy_gap(self) -> Option<Gap<'a>> {
         let policy = self.target.value(CLEANUP_POLICY).and(self.source.value(CLEANUP_POLICY))?;
         match (self.source.is_compacted(), self.target.is_compacted()) {
@@ -181,7 +186,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-fn is_set(topic: &TopicConfigs, key: &str) -> bool {
+pub(super) fn is_set(topic: &TopicConfigs, key: &str) -> bool {
     topic.0.get(key).is_some_and(|config| config.is_override)
 }
 

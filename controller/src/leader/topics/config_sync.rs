@@ -33,6 +33,7 @@ use super::marker_survey::Retention;
 use super::offsets::contents;
 use super::replicas::Replicas;
 use super::shared_target::{Peer, is_from_source, is_safe, widening};
+use super::tiering;
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::clusters::Cluster;
 use crate::state::{ConfigBaseline, SyncChange, Synced};
@@ -527,6 +528,7 @@ pub(crate) fn changed(
         let is_ours = there.value.as_ref() == Some(before) || !there.is_override && source.0[key].is_override;
         before != value && there.value.as_ref() != Some(value) && is_ours
     });
+    changed.retain(|key, _| !tiering::is_local_limit(key) || tiering::is_enabled(target));
     // A limit that has no effect at the source must get none at the target.
     if !source.deletes() && target.with(&changed).deletes() {
         changed.retain(|key, value| ![RETENTION_MS, RETENTION_BYTES].contains(&key.as_str()) || value == "-1");

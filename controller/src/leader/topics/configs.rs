@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka::client::admin::{TopicConfig, TopicConfigs};
 
+use super::tiering;
+
 /// Settings of Apache Kafka that mean the same on any cluster. Not in the list: settings that refer to the source's brokers
-/// (`min.insync.replicas`, throttles, placement), to its tiered storage (`remote.*`, `local.*`), or to one vendor. The limits
+/// (`min.insync.replicas`, throttles, placement), to its tiered storage (see `tiering`), or to one vendor. The limits
 /// for timestamps are not copied either: the records passed them when they were written, and are older now. And Kafka 2.8 accepts
 /// no idempotent producer for a topic with an old `message.format.version`.
 const COPIED: &[&str] = &[
@@ -32,7 +34,7 @@ const COPIED: &[&str] = &[
     "segment.index.bytes",
     "segment.jitter.ms",
     "segment.ms",
-    "unclean.leader.election.enable",
+    UNCLEAN_ELECTION,
 ];
 
 /// Settings that decide which records a topic keeps.
@@ -44,6 +46,7 @@ pub(super) const RETENTION_BYTES: &str = "retention.bytes";
 pub(super) const RETENTION_MS: &str = "retention.ms";
 pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
+pub(super) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 pub(super) const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 pub(super) const CREATE_TIME: &str = "CreateTime";
 pub(super) const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
@@ -86,6 +89,11 @@ impl Selection {
         self.set("retention.ms", "-1", true);
         self.set("retention.bytes", "-1", true);
         self
+    }
+
+    /// The settings that the topic will have, as far as the defaults are known.
+    pub(super) fn effective(&self, defaults: &Defaults) -> TopicConfigs {
+        defaults.as_ref().map(inheriting).unwrap_or_default().with(&self.configs())
     }
 
     pub(super) fn set(&mut self, key: &str, value: impl Into<String>, is_needed: bool) {
@@ -134,7 +142,9 @@ pub fn select(source: &TopicConfigs, defaults: &Defaults) -> Selection {
 
 /// The values of the settings that mean the same on any cluster.
 pub fn comparable(source: &TopicConfigs) -> BTreeMap<String, String> {
-    let values = source.0.iter().filter(|(key, _)| COPIED.contains(&key.as_str()));
+    // A tiered copy refuses a retention below its local limits, so they must change together.
+    let is_followed = |key: &str| COPIED.contains(&key) || tiering::is_local_limit(key) && tiering::is_enabled(source);
+    let values = source.0.iter().filter(|(key, _)| is_followed(key));
     values.filter_map(|(key, config)| Some((key.clone(), config.value.clone()?))).collect()
 }
 
@@ -191,6 +201,7 @@ fn matters(key: &str, policies: &BTreeSet<&str>) -> bool {
 fn is_worse(key: &str, default: &str, value: &str) -> bool {
     match key {
         CLEANUP_POLICY => policies(default) != policies(value),
+        UNCLEAN_ELECTION => default == "true" && value == "false",
         MAX_MESSAGE_BYTES => limit(default) < limit(value),
         _ => KEEPING.contains(&key) && limit(default) < limit(value),
     }

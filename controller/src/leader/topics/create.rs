@@ -17,13 +17,15 @@ use super::configs::{Defaults, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, Selec
 use super::decide::not_created;
 use super::outcome::{Findings, Inspection};
 use super::replicas::{Replicas, refuses_writes, too_few_brokers};
+use super::tiering::{self, REMOTE_STORAGE};
+use super::validation::correct_defaults;
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent};
 
 /// The size of one request. Kafka's controller accepts 10,000 changes at a time: one for each topic, partition and setting. A topic
-/// gets at most 27 settings.
+/// gets at most 30 settings.
 pub(super) const TOPICS_MAX: usize = 250;
 const PARTITIONS_MAX: u32 = 2_000;
 
@@ -97,11 +99,14 @@ impl TopicCreator {
             self.rejected_factors.clear();
             return;
         }
-        let defaults = match target.topic_defaults() {
+        let mut defaults = match target.topic_defaults() {
             Err(error) if is_transient(&error) => return,
             defaults => defaults.ok().cloned(),
         };
-        let Ok(replica_defaults) = target.replica_defaults() else { return };
+        let Ok(mut replica_defaults) = target.replica_defaults() else { return };
+        if correct_defaults(target.admin(), &missing, &mut defaults, &mut replica_defaults).is_err() {
+            return;
+        }
         let mut rest = &missing[..];
         let mut is_first = true;
         let mut at_source = source_configs(source.admin(), rest);
@@ -161,8 +166,7 @@ impl TopicCreator {
                     Err(error) if error.kind == ErrorKind::Unreachable => {}
                     Err(error) => {
                         let why = format!("cannot be created: {error}");
-                        let reason = match too_few_brokers(selection.replication_factor, replica_defaults.live_brokers)
-                        {
+                        let reason = match too_few_brokers(selection.replication_factor, replica_defaults.brokers) {
                             Some(lack) => Reason::Waiting { text: format!("the target topic {why}; {lack}") },
                             None => not_created(&one.name, one.partitions, &selection, why),
                         };
@@ -208,7 +212,8 @@ impl TopicCreator {
     fn known_rejections(&self, selection: &Selection) -> Vec<String> {
         let optional = selection.settings.iter().filter(|(_, setting)| !setting.is_needed);
         let values = optional.map(|(key, setting)| (key.clone(), setting.value.clone()));
-        values.filter(|value| self.rejected_values.contains(value)).map(|(key, _)| key).collect()
+        let rejected = values.filter(|value| self.rejected_values.contains(value)).map(|(key, _)| key);
+        with_dependent(rejected.collect(), selection)
     }
 }
 
@@ -285,7 +290,15 @@ impl Missing {
         } else {
             use_default_factor(&mut selection, replica_defaults);
         }
-        if self.keeps_all { selection.keeping_all() } else { selection }
+        if self.keeps_all {
+            return selection.keeping_all();
+        }
+        if tiering::is_enabled(source) && !source.is_compacted() {
+            for (key, value) in tiering::settings(source, &selection.effective(defaults)) {
+                selection.set(&key, value, false);
+            }
+        }
+        selection
     }
 
     /// The selected replication factor, if the target's default may replace it.
@@ -293,19 +306,21 @@ impl Missing {
         if self.replication == ReplicationFactor::Auto { selection.replication_factor } else { None }
     }
 
-    fn with(&self, replication_factor: Option<u16>, configs: BTreeMap<String, String>) -> NewTopic {
+    pub fn with(&self, replication_factor: Option<u16>, configs: BTreeMap<String, String>) -> NewTopic {
         NewTopic { name: self.name.clone(), partitions: self.partitions, replication_factor, configs }
     }
 
     /// The message for operators after the topic was created without the settings `left_out`.
     fn news(&self, selection: &Selection, left_out: &[String], defaults: &Defaults) -> impl Iterator<Item = String> {
         let Self { name, partitions, .. } = self;
-        let left_out = left_out.iter().map(move |key| {
-            let default = defaults.as_ref().and_then(|defaults| defaults.get(key));
-            let default =
-                default.map_or_else(|| "the target's default".to_owned(), |default| format!("{key}={default}"));
-            format!("the target rejects {key}={}; the topic uses {default}", selection.settings[key].value)
-        });
+        let lacks_tiering = left_out.iter().any(|key| key == REMOTE_STORAGE);
+        let left_out =
+            left_out.iter().filter(move |key| !lacks_tiering || !tiering::is_local_limit(key)).map(move |key| {
+                let default = defaults.as_ref().and_then(|defaults| defaults.get(key));
+                let default =
+                    default.map_or_else(|| "the target's default".to_owned(), |default| format!("{key}={default}"));
+                format!("the target rejects {key}={}; the topic uses {default}", selection.settings[key].value)
+            });
         let notes =
             selection.notes.iter().cloned().chain(left_out).map(move |note| format!("target topic {name}: {note}"));
         std::iter::once(format!("target topic {name} was created with {}", counted(partitions, "partition")))
@@ -317,7 +332,7 @@ impl Missing {
 fn use_default_factor(selection: &mut Selection, defaults: ReplicaDefaults) {
     selection.replication_factor = None;
     selection.settings.remove(MIN_IN_SYNC);
-    let factor_max = defaults.replication_factor.unwrap_or(defaults.live_brokers);
+    let factor_max = defaults.replication_factor.unwrap_or(defaults.brokers);
     if refuses_writes(factor_max, defaults) {
         selection.set(MIN_IN_SYNC, factor_max.saturating_sub(1).max(1).to_string(), true);
     }
@@ -377,8 +392,18 @@ fn create_with_accepted(
         outcome => return outcome.map(|()| Vec::new()),
     }
     let rejected = rejected(selection, |configs| target.check_new_topic(&new_topic(configs.clone())))?;
+    let rejected = with_dependent(rejected, selection);
     configs.retain(|key, _| !rejected.contains(key));
     target.create_topic(&new_topic(configs)).map(|()| rejected)
+}
+
+/// Without tiering, local limits are omitted too. They would suggest a bound on the disks that does not exist.
+fn with_dependent(mut omitted: Vec<String>, selection: &Selection) -> Vec<String> {
+    if omitted.iter().any(|key| key == REMOTE_STORAGE) {
+        omitted.retain(|key| !tiering::is_local_limit(key));
+        omitted.extend(selection.settings.keys().filter(|key| tiering::is_local_limit(key)).cloned());
+    }
+    omitted
 }
 
 /// Finds the settings that a cluster rejects. The error of a cluster policy may not name them. So the function first omits each
@@ -452,10 +477,12 @@ mod tests {
         use ReplicationFactor::{Auto, Exactly, Target};
         let name = TopicName::new("t").unwrap();
         let source = TopicConfigs::default().with(&BTreeMap::from([(MIN_IN_SYNC.to_owned(), "2".to_owned())]));
-        for (replication, live_brokers, replication_factor, min_in_sync, expected) in [
+        for (replication, brokers, replication_factor, min_in_sync, expected) in [
             (Auto, 3, Some(1), Some(1), Some(("2", false))),
             (Auto, 3, Some(3), Some(2), None),
             (Auto, 2, Some(1), Some(1), None),
+            (Auto, 2, Some(1), Some(2), Some(("1", false))),
+            (Auto, 3, Some(1), Some(3), Some(("2", false))),
             (Auto, 1, Some(1), Some(2), Some(("1", true))),
             (Exactly(1), 3, Some(3), Some(2), Some(("1", true))),
             (Exactly(1), 3, None, None, Some(("1", false))),
@@ -472,7 +499,7 @@ mod tests {
                 replication,
                 source_replicas: Some(3),
             };
-            let defaults = ReplicaDefaults { live_brokers, replication_factor, min_in_sync };
+            let defaults = ReplicaDefaults { brokers, replication_factor, min_in_sync };
             let selection = topic.selection(&source, &None, defaults);
             let found = selection.settings.get(MIN_IN_SYNC).map(|setting| (setting.value.as_str(), setting.is_needed));
             assert_eq!(found, expected, "{replication} with {defaults:?}");

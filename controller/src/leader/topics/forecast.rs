@@ -10,7 +10,7 @@ use kafka::error::Error;
 
 use super::comparison::{Comparison, Contents};
 use super::config_sync::settings;
-use super::configs::listed;
+use super::configs::{Defaults, Selection, listed};
 use super::create::Missing;
 use super::gap_report::{Reporter, both_values, cleared};
 use super::intent::{History, Intent, Widening};
@@ -19,6 +19,8 @@ use super::observe::added_start;
 use super::offsets::contents;
 use super::replicas::{Replicas, too_few_brokers};
 use super::shared_target::{Peer, is_from_source};
+use super::tiering::{self, REMOTE_STORAGE};
+use super::validation::{accepts_tiering, correct_defaults};
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
 
@@ -72,29 +74,45 @@ impl Forecast {
         if missing.is_empty() {
             return Ok(());
         }
-        let defaults = target.topic_defaults().ok();
-        let replica_defaults = target.replica_defaults()?;
-        for Candidate { reporter, source, .. } in missing {
-            let Reporter { view, topic, name, .. } = *reporter;
-            let mut parts = vec![counted(source.partitions, "partition")];
-            match &at_source[topic] {
+        let new_topics = Vec::from_iter(missing.iter().map(|Candidate { reporter, source, .. }| {
+            Missing::new(reporter.view, reporter.topic, reporter.name, source)
+        }));
+        let mut defaults = target.topic_defaults().ok();
+        let mut replica_defaults = target.replica_defaults()?;
+        correct_defaults(target, &new_topics, &mut defaults, &mut replica_defaults)?;
+        let mut selected = Vec::new();
+        for (candidate, new) in missing.into_iter().zip(&new_topics) {
+            match &at_source[&new.topic] {
                 Ok(configs) => {
-                    let selection =
-                        Missing::new(view, topic, name, source).selection(configs, &defaults, replica_defaults);
-                    let factor = selection.replication_factor.or(replica_defaults.replication_factor);
-                    parts.extend(factor.map(|factor| format!("replication factor {factor}")));
-                    parts.push(listed(&selection.configs()));
-                    if let Some(why) = too_few_brokers(factor, replica_defaults.live_brokers) {
-                        let detail = format!("target topic {name} cannot be created: {why}");
-                        let waits = Condition::failed(Code::CopyingWaits, detail, "");
-                        self.conditions.push(waits.on_route(&view.route).on_topic(topic));
-                    }
-                    if let Some((source, target)) = source.replication_factor.zip(factor) {
-                        self.conditions.extend(reporter.fewer_replicas(Replicas { source, target }));
-                    }
+                    selected.push((candidate, new, configs, new.selection(configs, &defaults, replica_defaults)))
                 }
-                Err(error) => parts.push(format!("with unknown settings: {error}")),
+                Err(error) => {
+                    let detail = format!("{}, with unknown settings: {error}", counted(new.partitions, "partition"));
+                    self.add_row(&new.topic, "create", detail);
+                }
             }
+        }
+        let mut tiered = Vec::from_iter(selected.iter().map(|(_, new, _, selection)| (*new, selection)));
+        tiered.retain(|(_, selection)| selection.settings.contains_key(REMOTE_STORAGE));
+        let can_tier = accepts_tiering(target, &tiered);
+        for (Candidate { reporter, .. }, new, configs, mut selection) in selected {
+            let Reporter { view, topic, name, .. } = *reporter;
+            if matches!(can_tier, Ok(false)) {
+                selection.settings.retain(|key, _| !tiering::is_setting(key));
+            }
+            self.conditions.extend(not_tiered(reporter, configs, &selection, &defaults, can_tier.as_ref().err()));
+            let factor = selection.replication_factor.or(replica_defaults.replication_factor);
+            if let Some(why) = too_few_brokers(factor, replica_defaults.brokers) {
+                let detail = format!("target topic {name} cannot be created: {why}");
+                let waits = Condition::failed(Code::CopyingWaits, detail, "");
+                self.conditions.push(waits.on_route(&view.route).on_topic(topic));
+            }
+            if let Some((source, target)) = new.source_replicas.zip(factor) {
+                self.conditions.extend(reporter.fewer_replicas(Replicas { source, target }));
+            }
+            let mut parts = vec![counted(new.partitions, "partition")];
+            parts.extend(factor.map(|factor| format!("replication factor {factor}")));
+            parts.push(listed(&selection.configs()));
             self.add_row(topic, "create", parts.join(", "));
         }
         Ok(())
@@ -153,6 +171,29 @@ impl Forecast {
     fn add_row(&mut self, topic: &TopicName, action: &'static str, detail: String) {
         self.rows.entry(topic.clone()).or_default().push((action, detail));
     }
+}
+
+/// The condition of a new topic. `error` is why the target has not validated tiered storage.
+fn not_tiered(
+    reporter: &Reporter<'_>,
+    source: &TopicConfigs,
+    selection: &Selection,
+    defaults: &Defaults,
+    error: Option<&Error>,
+) -> Option<Condition> {
+    // Whether a target applies the tiered storage of its vendor shows only when the topic exists.
+    if !tiering::is_enabled(source) || reporter.view.is_recovery {
+        return None;
+    }
+    if let Some(error) = error {
+        let detail = format!("target topic {} may not get the tiered storage of its source: {error}", reporter.name);
+        return Some(
+            Condition::unknown(Code::TargetNotTiered, detail).on_route(&reporter.view.route).on_topic(reporter.topic),
+        );
+    }
+    let remedy = "the target refuses tiered storage; enable it there, or make sure that the disks have room";
+    let detail = reporter.disk_use(source, &selection.effective(defaults))?;
+    Some(reporter.failed(Code::TargetNotTiered, detail, remedy.to_owned()))
 }
 
 impl Candidate<'_> {

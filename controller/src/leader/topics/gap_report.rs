@@ -8,13 +8,15 @@ use common::ids::TopicName;
 use common::plural::counted;
 use common::route_options::ReplicationFactor;
 use common::shell::{self, Command};
+use kafka::client::admin::TopicConfigs;
 use kafka::error::{Error, ErrorKind};
 use kafka::properties::bootstrap;
 
 use super::comparison::{Comparison, Contents, Gap};
-use super::configs::{CLEANUP_POLICY, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS};
+use super::configs::{CLEANUP_POLICY, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, UNCLEAN_ELECTION, listed};
 use super::intent::Widening;
 use super::replicas::Replicas;
+use super::tiering::{self, REMOTE_STORAGE};
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
 
@@ -65,6 +67,10 @@ impl Reporter<'_> {
         {
             conditions.extend(self.fewer_replicas(replicas));
             conditions.extend(self.min_in_sync(comparison, replicas));
+        }
+        if comparison.intent.original.is_none() {
+            conditions.extend(self.unclean_elections(comparison));
+            conditions.extend(self.not_tiered(comparison));
         }
         conditions
     }
@@ -140,7 +146,11 @@ impl Reporter<'_> {
         let needed = replicas.min_in_sync(comparison.source);
         let effect = if found > replicas.target {
             format!("but only {}, so it can refuse all writes", counted(replicas.target, "replica"))
-        } else if found < needed && self.view.settings.options.replication_factor != ReplicationFactor::Target {
+        } else if self.leaves_replicas_to_target() {
+            return None;
+        } else if found > replicas.min_in_sync_max() && replicas.has_spare_at_source(comparison.source) {
+            "and no further replica, so unlike its source it stops whenever one of its brokers restarts".to_owned()
+        } else if found < needed {
             "less than its source, so a failed broker can lose acknowledged records".to_owned()
         } else {
             return None;
@@ -148,6 +158,59 @@ impl Reporter<'_> {
         let detail = format!("target topic {} has {MIN_IN_SYNC}={found}, {effect}", self.name);
         let alter = self.alter(&BTreeMap::from([(MIN_IN_SYNC.to_owned(), needed.to_string())]));
         Some(self.failed(Code::TargetMinInSync, detail, format!("to change this topic: {alter}")))
+    }
+
+    fn unclean_elections(&self, comparison: Comparison<'_>) -> Option<Condition> {
+        if !comparison.adds_unclean_elections() || self.leaves_replicas_to_target() {
+            return None;
+        }
+        let detail = format!(
+            "target topic {} has {UNCLEAN_ELECTION}=true, unlike its source, so an election can lose acknowledged records",
+            self.name
+        );
+        let remedy = format!("to change this topic: {}", self.disable(UNCLEAN_ELECTION));
+        Some(self.failed(Code::TargetUncleanElections, detail, remedy))
+    }
+
+    fn leaves_replicas_to_target(&self) -> bool {
+        self.view.settings.options.replication_factor == ReplicationFactor::Target
+    }
+
+    fn not_tiered(&self, Comparison { source, target, intent }: Comparison<'_>) -> Option<Condition> {
+        let detail = self.disk_use(source, target)?;
+        let enable = self.alter(&tiering::settings(source, target));
+        let remedy = match target.value(REMOTE_STORAGE) {
+            Some("true") => format!("to change this topic: {enable}"),
+            Some(_) => format!(
+                "if the target has tiered storage: {enable}; if its disks have room: {}",
+                self.disable(REMOTE_STORAGE)
+            ),
+            None if intent.may_keep_less => return None,
+            None => format!("make sure that the disks have room, or lower the retention; {}", self.if_intended()),
+        };
+        Some(self.failed(Code::TargetNotTiered, detail, remedy))
+    }
+
+    /// What it means for the disks of the target that it lacks the tiering of its source, if it does.
+    pub fn disk_use(&self, source: &TopicConfigs, target: &TopicConfigs) -> Option<String> {
+        if !tiering::is_lacking(source, target) {
+            return None;
+        }
+        let retention =
+            [RETENTION_MS, RETENTION_BYTES].map(|key| format!("{key}={}", target.value(key).unwrap_or("default")));
+        let local = tiering::local_limits(source);
+        let local =
+            if local.is_empty() { String::new() } else { format!(", and keeps only {} on disk", listed(&local)) };
+        Some(format!(
+            "target topic {} keeps all its records ({}) on the disk of each replica, which can fill up; its source has \
+             tiered storage{local}",
+            self.name,
+            retention.join(", ")
+        ))
+    }
+
+    fn disable(&self, key: &str) -> Command {
+        self.alter(&BTreeMap::from([(key.to_owned(), "false".to_owned())]))
     }
 
     fn alter(&self, values: &BTreeMap<String, String>) -> Command {
@@ -178,7 +241,14 @@ pub(crate) fn cleared(compared: &BTreeSet<&TopicName>) -> Vec<Condition> {
     if compared.is_empty() {
         return Vec::new();
     }
-    let others = [Code::TargetFewerReplicas, Code::TargetMinInSync, Code::SettingsHidden, Code::StartCutsKeys];
+    let others = [
+        Code::TargetFewerReplicas,
+        Code::TargetMinInSync,
+        Code::TargetUncleanElections,
+        Code::TargetNotTiered,
+        Code::SettingsHidden,
+        Code::StartCutsKeys,
+    ];
     let codes = EFFECTS.into_iter().map(|(code, _)| code).chain(others);
     codes.map(|code| Condition::cleared(code).on_topics(compared.iter().copied())).collect()
 }

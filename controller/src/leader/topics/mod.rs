@@ -61,9 +61,11 @@ mod settings_test;
 pub(crate) mod shared_target;
 #[cfg(test)]
 mod synced_test;
+mod tiering;
 mod tool_state;
 #[cfg(test)]
 mod topics_test;
+mod validation;
 pub(crate) mod view;
 
 use std::collections::BTreeMap;

@@ -28,12 +28,15 @@ impl Replicas {
             ReplicationFactor::Source => source?,
             ReplicationFactor::Target => return None,
             ReplicationFactor::Auto => {
-                let possible = source?.max(defaults.min_in_sync.unwrap_or(1)).min(defaults.live_brokers);
+                // Without a replica beyond the minimum, each restart of a broker would stop the topic.
+                let with_spare =
+                    defaults.min_in_sync.filter(|count| *count > 1).map_or(1, |count| count.saturating_add(1));
+                let possible = source?.max(with_spare).min(defaults.brokers);
                 match defaults.replication_factor {
                     Some(default) => possible.max(default),
                     None if possible <= 1 => return None,
                     // The hidden default must not be undercut.
-                    None => possible.max(USUAL_FACTOR).min(defaults.live_brokers),
+                    None => possible.max(USUAL_FACTOR).min(defaults.brokers),
                 }
             }
         };
@@ -52,20 +55,35 @@ impl Replicas {
 
     /// The source's `min.insync.replicas`, as far as the target then still accepts writes without one of its brokers.
     pub fn min_in_sync(self, source: &TopicConfigs) -> u16 {
-        let at_source: u16 = source.value(MIN_IN_SYNC).and_then(|value| value.parse().ok()).unwrap_or(1);
-        at_source.min(self.target.saturating_sub(1)).max(1)
+        min_in_sync_of(source).min(self.min_in_sync_max())
+    }
+
+    /// The greatest `min.insync.replicas` with which the target has a replica to spare, if it has several.
+    pub fn min_in_sync_max(self) -> u16 {
+        self.target.saturating_sub(1).max(1)
+    }
+
+    /// Whether the source accepts writes without one of its replicas.
+    pub fn has_spare_at_source(self, source: &TopicConfigs) -> bool {
+        min_in_sync_of(source) < self.source
     }
 
     /// The `min.insync.replicas` of a new topic, unless the default fits.
     pub fn new_min_in_sync(self, source: &TopicConfigs, defaults: ReplicaDefaults) -> Option<u16> {
         let needed = self.min_in_sync(source);
-        let fits = match defaults.min_in_sync {
-            Some(default) => (needed..=self.target).contains(&default),
+        let Some(default) = defaults.min_in_sync else {
             // A hidden default suits the cluster's own factor, and can exceed a lower one.
-            None => needed == 1 && self.target >= defaults.replication_factor.unwrap_or(USUAL_FACTOR),
+            let fits = needed == 1 && self.target >= defaults.replication_factor.unwrap_or(USUAL_FACTOR);
+            return (!fits).then_some(needed);
         };
-        (!fits).then_some(needed)
+        let is_like_source = default == self.target && self.source > 1 && !self.has_spare_at_source(source);
+        let count = default.clamp(needed, self.min_in_sync_max());
+        (count != default && !is_like_source).then_some(count)
     }
+}
+
+fn min_in_sync_of(topic: &TopicConfigs) -> u16 {
+    topic.value(MIN_IN_SYNC).and_then(|value| value.parse().ok()).unwrap_or(1).max(1)
 }
 
 /// Whether the default of `min.insync.replicas` is known to exceed this factor, so that `acks=all` can fail.
@@ -74,11 +92,11 @@ pub(super) fn refuses_writes(factor: u16, defaults: ReplicaDefaults) -> bool {
 }
 
 /// Why a topic with this replication factor cannot be created, with the remedy.
-pub fn too_few_brokers(factor: Option<u16>, live_brokers: u16) -> Option<String> {
-    let factor = factor.filter(|factor| *factor > live_brokers)?;
+pub fn too_few_brokers(factor: Option<u16>, brokers: u16) -> Option<String> {
+    let factor = factor.filter(|factor| *factor > brokers)?;
     Some(format!(
-        "it needs {factor} replicas, and the target has only {}; start more brokers, or set --replication-factor {live_brokers}",
-        counted(live_brokers, "live broker")
+        "it needs {factor} replicas, and the target has only {}; start more brokers, or set --replication-factor {brokers}",
+        counted(brokers, "broker")
     ))
 }
 
@@ -95,14 +113,14 @@ mod tests {
 
     #[test]
     fn a_new_topic_has_the_replicas_of_its_source_between_the_default_and_the_brokers() {
-        for (source, live_brokers, replication_factor, expected) in [
+        for (source, brokers, replication_factor, expected) in [
             (3, 5, Some(1), Some(3)),
             (3, 2, Some(1), Some(2)),
             (1, 5, Some(3), Some(3)),
             (2, 5, None, Some(3)),
             (1, 5, None, None),
         ] {
-            let defaults = ReplicaDefaults { live_brokers, replication_factor, min_in_sync: None };
+            let defaults = ReplicaDefaults { brokers, replication_factor, min_in_sync: None };
             let replicas = Replicas::of_new(ReplicationFactor::Auto, Some(source), defaults);
             assert_eq!(replicas.map(|replicas| replicas.target), expected, "{source} with {defaults:?}");
         }

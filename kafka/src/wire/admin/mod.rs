@@ -43,7 +43,7 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest
 use crate::client::acl::{Acl, ScramUser};
 use crate::client::admin::{
     ActiveProducer, AuthorizedOperations, ClusterAdmin, ConfigChange, GroupMember, GroupOffsets, ListedGroup, NewTopic,
-    OffsetQuery, ReplicaDefaults, StartOffsets, TopicConfigs, TopicDescription,
+    OffsetQuery, ReplicaDefaults, StartOffsets, TopicConfigs, TopicDescription, ValidatedTopic,
 };
 use crate::client::quota::Quotas;
 use crate::error::Error;
@@ -129,15 +129,19 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {
-        topics::create(&self.0, slice::from_ref(topic), false)?.remove(0)
+        topics::create(&self.0, slice::from_ref(topic), false)?.remove(0).map(drop)
     }
 
     fn create_topics(&self, new: &[NewTopic]) -> Result<Vec<Result<(), Error>>, Error> {
-        topics::create(&self.0, new, false)
+        Ok(topics::create(&self.0, new, false)?.into_iter().map(|created| created.map(drop)).collect())
     }
 
     fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error> {
-        topics::create(&self.0, slice::from_ref(topic), true)?.remove(0)
+        topics::create(&self.0, slice::from_ref(topic), true)?.remove(0).map(drop)
+    }
+
+    fn validate_topics(&self, new: &[NewTopic]) -> Result<Vec<Result<ValidatedTopic, Error>>, Error> {
+        topics::create(&self.0, new, true)
     }
 
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error> {

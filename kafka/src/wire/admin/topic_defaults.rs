@@ -30,6 +30,7 @@ const SYNONYMS: &[Synonyms] = &[
     ),
     ("segment.bytes", &[("log.segment.bytes", 1)]),
     ("segment.ms", &[("log.roll.ms", 1), ("log.roll.hours", HOUR_MS)]),
+    ("unclean.leader.election.enable", &[("unclean.leader.election.enable", 1)]),
 ];
 
 /// The defaults that a broker with these settings has for topics.

@@ -9,6 +9,7 @@ use common::ids::{TopicId, TopicName};
 use kafka_protocol::ResponseError::{InvalidPartitions, InvalidReplicationFactor, InvalidRequest, PolicyViolation};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -26,6 +27,7 @@ use super::responses::{
 };
 use crate::client::admin::{
     AuthorizedOperations, ConfigChange, NewTopic, ReplicaDefaults, TopicConfig, TopicConfigs, TopicDescription,
+    ValidatedTopic,
 };
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{self, Versioned, wire_name};
@@ -49,8 +51,8 @@ const DYNAMIC_TOPIC_CONFIG: i8 = 1;
 const OPERATION_SET: i8 = 0;
 
 impl Versioned for CreateTopicsRequest {
-    /// Earlier versions lack the default replication factor (KIP-464).
-    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 4..=4;
+    /// Earlier versions lack the default replication factor (KIP-464). Version 5 returns the settings (KIP-525).
+    const SUPPORTED_VERSIONS: RangeInclusive<i16> = 4..=5;
 }
 impl Versioned for CreatePartitionsRequest {
     const SUPPORTED_VERSIONS: RangeInclusive<i16> = 0..=2;
@@ -187,7 +189,7 @@ pub(super) fn replica_defaults(pool: &Pool) -> Result<ReplicaDefaults, Error> {
     };
     let number = |key| configs.value(key)?.parse().ok();
     Ok(ReplicaDefaults {
-        live_brokers: cluster(pool)?.brokers.len().try_into().unwrap_or(u16::MAX),
+        brokers: cluster(pool)?.brokers.len().try_into().unwrap_or(u16::MAX),
         replication_factor: number("default.replication.factor"),
         min_in_sync: number("min.insync.replicas"),
     })
@@ -222,7 +224,11 @@ fn describe_configs(
 }
 
 /// Creates topics. With `validate_only`, the cluster only checks whether it would create them.
-pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> Result<Vec<Result<(), Error>>, Error> {
+pub(super) fn create(
+    pool: &Pool,
+    topics: &[NewTopic],
+    validate_only: bool,
+) -> Result<Vec<Result<ValidatedTopic, Error>>, Error> {
     if topics.is_empty() {
         return Ok(Vec::new());
     }
@@ -241,11 +247,20 @@ pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> R
     let request = CreateTopicsRequest::default().with_topics(creatable.collect()).with_validate_only(validate_only);
     let response = send_to_controller(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?;
     let found = response.topics.iter().map(|topic| {
-        let result = check_controller_result(topic.error_code, &topic.error_message);
+        let result = check_controller_result(topic.error_code, &topic.error_message).map(|()| parse_validated(topic));
         let action = format_args!("creating topic {}", topic.name.0);
         (topic.name.as_str(), result.map_err(|error| error.context(action).with_acl_hint("Create")))
     });
     Ok(in_order(topics.iter().map(|topic| topic.name.as_str()), found))
+}
+
+fn parse_validated(topic: &CreatableTopicResult) -> ValidatedTopic {
+    let configs = topic.configs.iter().flatten().map(|config| {
+        let value = config.value.as_deref().map(str::to_owned);
+        (config.name.to_string(), TopicConfig { value, is_override: config.config_source == DYNAMIC_TOPIC_CONFIG })
+    });
+    let replication_factor = u16::try_from(topic.replication_factor).ok().filter(|factor| *factor > 0);
+    ValidatedTopic { replication_factor, configs: TopicConfigs(configs.collect()) }
 }
 
 pub(super) fn grow(pool: &Pool, counts: &[(TopicName, u32)]) -> Result<Vec<Result<(), Error>>, Error> {
