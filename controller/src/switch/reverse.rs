@@ -21,19 +21,7 @@ pub fn default_name(route: &str) -> String {
 /// The route in the opposite direction. Its patterns select no renamed topics: those are added by name.
 pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
     let route = listing.route.clone();
-    // The first source has the originals, perhaps with records that were never copied.
-    let options = RouteOptions {
-        on_delete: RouteOptions::default().on_delete,
-        on_purge: RouteOptions::default().on_purge,
-        existing_copies: RouteOptions::default().existing_copies,
-        ..route.options.unwrap_or_default().into()
-    };
-    // With the filter, a switch back would lose records that were produced meanwhile.
-    let options = options.with_record_filter(RecordFilter::default());
-    // Both describe the other cluster.
-    let options =
-        RouteOptions { shorter_retention: Vec::new(), replication_factor: ReplicationFactor::Auto, ..options };
-    let options = with_reversed_schemas(options, &listing.topics);
+    let options = options(route.options.unwrap_or_default().into(), &listing.topics);
     #[expect(deprecated, reason = "the field is deprecated only for clients")]
     let mut request = v1::AddRouteRequest {
         name: plan.back.to_string(),
@@ -50,13 +38,35 @@ pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
         ..v1::AddRouteRequest::default()
     };
     if plan.is_whole() && route.rename.is_empty() && !route.include.is_empty() {
-        let renamed = listing.topics.iter().filter(|topic| topic.topic != topic.target_topic);
-        let names = renamed.flat_map(|topic| [&topic.topic, &topic.target_topic]).chain(&route.removed_topics);
-        let exclude: BTreeSet<String> = names.map(|name| regex::escape(name)).chain(route.exclude).collect();
         request.include = route.include;
-        request.exclude = exclude.into_iter().collect();
+        request.exclude = exclusions(route.exclude, &route.removed_topics, &listing.topics);
     }
     request
+}
+
+/// The options of the reverse of a route with these options and topics.
+pub fn options(options: RouteOptions, topics: &[v1::Topic]) -> RouteOptions {
+    // The first source has the originals, perhaps with records that were never copied.
+    let options = RouteOptions {
+        on_delete: RouteOptions::default().on_delete,
+        on_purge: RouteOptions::default().on_purge,
+        existing_copies: RouteOptions::default().existing_copies,
+        ..options
+    };
+    // With the filter, a switch back would lose records that were produced meanwhile.
+    let options = options.with_record_filter(RecordFilter::default());
+    // Both describe the other cluster.
+    let options =
+        RouteOptions { shorter_retention: Vec::new(), replication_factor: ReplicationFactor::Auto, ..options };
+    with_reversed_schemas(options, topics)
+}
+
+/// What a reverse route excludes from the patterns that it inherits.
+pub fn exclusions(exclude: Vec<String>, removed_topics: &[String], topics: &[v1::Topic]) -> Vec<String> {
+    let renamed = topics.iter().filter(|topic| topic.topic != topic.target_topic);
+    let names = renamed.flat_map(|topic| [&topic.topic, &topic.target_topic]).chain(removed_topics);
+    let patterns: BTreeSet<String> = names.map(|name| regex::escape(name)).chain(exclude).collect();
+    patterns.into_iter().collect()
 }
 
 /// Completes the request of an older client, which does not know the options for schemas. Without them, records would

@@ -97,6 +97,7 @@ routes: {}
 # The Job that applies `clusters` and `routes` after each install, upgrade and rollback. It runs on the nodes for controllers.
 apply:
   # Remove clusters, routes and topics that the values do not name, and the committed offsets of these routes.
+  # The reverse route of a switch stays as long as the values name its route.
   prune: false
   # Keep it below Helm's --timeout, by default five minutes, so that the Job changes nothing after Helm has failed. At most 600.
   timeoutSeconds: 270

@@ -2,6 +2,7 @@
 //! A test that disturbs a broker starts its own.
 
 mod aggregated_groups;
+mod applied_files;
 mod broker_outages;
 mod cluster_check;
 mod conditions;

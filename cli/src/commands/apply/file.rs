@@ -54,21 +54,12 @@ pub struct RouteFile {
     pub take_over_group: String,
     #[serde(default)]
     pub paused: bool,
-    /// Only for a route of the fleet.
-    #[serde(skip)]
-    pub switched: bool,
     /// Only for a route of the fleet: whether it delivers exactly once.
     #[serde(skip)]
     pub is_exact: bool,
-    /// Only for a route of the fleet: the patterns in `exclude` that stand for topics that an operator removed.
+    /// Only for a route of the fleet: the patterns that an export adds to `exclude`, for removed and switched topics.
     #[serde(skip)]
     pub removed: Vec<String>,
-    /// Only for a route of the fleet: the other route, if this is the reverse route of a rolling switch.
-    #[serde(skip)]
-    pub rolling_reverse_of: Option<String>,
-    /// Only for a route of the fleet: the topics that it copies in a rolling switch.
-    #[serde(skip)]
-    pub rolling_topics: BTreeSet<String>,
     /// Topics that are copied by name.
     #[serde(default)]
     pub topics: BTreeMap<String, TopicFile>,

@@ -1,13 +1,23 @@
 //! `replisome apply`: changes a fleet to what a file says. `replisome route export` writes such a file.
 //!
 //! ```text
-//! file ──parse, check──> FleetFile ─┐
-//!                                   ├─ plan ──> steps ──> one request each
-//! fleet ──read─────────> FleetFile ─┘
+//! file ──> FleetFile ─┐               ┌─ plan       what differs ─────────────────┐
+//!                     ├─> switched ───┼─ inherit    the same for reverse routes ──┼─> steps ──> one request each
+//! fleet ──> Current ──┘               └─ transfers  topics that change routes ────┘
 //! ```
+//!
+//! The file says what is copied. The fleet knows in which direction, and no step changes that.
 
+mod current;
 mod file;
+mod inherit;
 mod plan;
+mod selection;
+mod steps;
+#[cfg(test)]
+mod steps_test;
+mod switched;
+mod transfers;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,12 +26,10 @@ use std::time::Duration;
 use common::command;
 use common::file::{SETTINGS_MIB_MAX, read_from};
 use common::plural::counted_with;
-use common::route_options::Delivery;
-use controller::switch::request::rolling_switch;
 use kafka::properties::is_needless_secret;
 use proto::v1::{
     AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, ListClustersRequest, ListTopicsRequest,
-    PauseRouteRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext, ResumeRouteRequest, Route, Topic,
+    PauseRouteRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext, ResumeRouteRequest,
     UpdateClusterRequest, UpdateRouteRequest,
 };
 use serde::Serialize;
@@ -33,7 +41,9 @@ use crate::input::start;
 use crate::output;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Format};
-use plan::{ignored_takeovers, keep_rolling_switches, plan};
+use current::Current;
+use plan::ignored_takeovers;
+use steps::Steps;
 
 pub use file::{FleetFile, Properties, RouteFile, TopicFile};
 pub use plan::Change;
@@ -44,7 +54,8 @@ const ROUTES_GONE_MAX: Duration = Duration::from_secs(60);
 /// Change clusters, routes and topics to what a file says
 #[derive(clap::Args)]
 #[command(
-    after_help = "`replisome route export` writes such a file. What the file does not name stays, unless you add --prune.\n\n\
+    after_help = "`replisome route export` writes such a file. What the file does not name stays, unless you add --prune.\n\
+    A switch needs no change of the file: a route stands for its reverse route too.\n\n\
     Example:\n  replisome route export > fleet.toml\n  replisome apply -f fleet.toml --dry-run"
 )]
 pub struct ApplyCommand {
@@ -102,7 +113,7 @@ fn read(path: &Path) -> Result<String, Failure> {
 async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool) -> Result<(), Failure> {
     check_leader(&fleet).await?;
     let current = current(&fleet).await?;
-    let clusters: BTreeSet<&str> = current.clusters.keys().map(String::as_str).collect();
+    let clusters: BTreeSet<&str> = current.file.clusters.keys().map(String::as_str).collect();
     let in_file =
         |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{}: {text}", path.display())));
     let mut wanted = FleetFile::parse(text, &clusters).map_err(in_file)?;
@@ -113,11 +124,13 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
             ));
         }
     }
-    for name in keep_rolling_switches(&current, &mut wanted) {
-        output::note(format!("note: route {name} stays as it is, because a rolling switch needs it"));
+    let steps =
+        Steps::new(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;
+    let details: Vec<Vec<String>> = steps.changes.iter().map(|step| steps.details(step, &current)).collect();
+    let Steps { changes: steps, left, notes, .. } = steps;
+    for note in notes {
+        output::note(format!("note: {note}"));
     }
-    let (steps, left) =
-        plan(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;
     for name in ignored_takeovers(&steps, &wanted) {
         let remedy = if dry_run {
             format!("to prevent that, first remove it: {}", command!("replisome route remove {}", name))
@@ -130,7 +143,6 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
         ));
     }
     let changes: Vec<String> = steps.iter().map(Change::to_string).collect();
-    let details: Vec<Vec<String>> = steps.iter().map(|step| step.details(&current)).collect();
     for (number, step) in steps.into_iter().enumerate() {
         if !dry_run {
             let reply = make(&fleet, step).await.map_err(|failure| {
@@ -167,68 +179,17 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
 /// Prints the whole fleet as a file for `replisome apply`.
 pub async fn export(fleet: Fleet) -> Result<(), Failure> {
     check_leader(&fleet).await?;
-    output::verbatim(current(&fleet).await?.to_text().trim_end())
+    output::verbatim(current(&fleet).await?.exported().to_text().trim_end())
 }
 
 /// Reads the fleet.
-async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
+async fn current(fleet: &Fleet) -> Result<Current, Failure> {
     let clusters = ListClustersRequest::default();
     let clusters = fleet.client.read(async |mut admin| admin.list_clusters(clusters.clone()).await).await?.clusters;
-    let mut routes = routes(fleet).await?;
-    routes.retain(|route| route.recovers.is_empty());
+    let routes = routes(fleet).await?;
     let topics = ListTopicsRequest::default();
     let topics = fleet.client.read(async |mut admin| admin.list_topics(topics.clone()).await).await?.topics;
-    let clusters = clusters.into_iter().filter_map(|status| status.cluster);
-    let clusters = clusters.map(|Cluster { name, properties }| (name, Properties(properties.into_iter().collect())));
-    let mut file = FleetFile { clusters: clusters.collect(), ..FleetFile::default() };
-    for route in routes.into_iter().filter(|route| route.state != "leaving") {
-        file.routes.insert(route.name.clone(), of_route(route));
-    }
-    // Another fleet must not copy them from this side either.
-    for topic in topics.iter().filter(|topic| topic.switched) {
-        let pattern = regex::escape(&topic.topic);
-        if let Some(route) = file.routes.get_mut(&topic.route).filter(|route| !route.spec.exclude.contains(&pattern)) {
-            route.spec.exclude.push(pattern.clone());
-            route.removed.push(pattern);
-        }
-    }
-    for topic in topics.iter().filter(|topic| topic.rolling) {
-        if let Some(route) = file.routes.get_mut(&topic.route) {
-            route.rolling_topics.insert(topic.topic.clone());
-        }
-    }
-    let is_named = |topic: &Topic| topic.by_name && topic.state != "leaving" && !topic.switched;
-    for Topic { route, topic, target_topic, start, .. } in topics.into_iter().filter(is_named) {
-        let Some(route) = file.routes.get_mut(&route) else { continue };
-        let target = Some(target_topic).filter(|target| *target != topic || !route.spec.rename.is_empty());
-        let start = start.as_ref().map(|start| start::shown(Some(start)));
-        let start = start.filter(|text| start::parse(text).is_ok());
-        route.topics.insert(topic, TopicFile { target, start });
-    }
-    Ok(file)
-}
-
-/// The settings of a route.
-fn of_route(route: Route) -> RouteFile {
-    let mut spec = route.spec();
-    let is_exact = spec.delivery == Delivery::ExactlyOnce;
-    // The fleet reports the guarantee that is in effect. In a file, it would be a requirement.
-    spec.delivery = Delivery::AtLeastOnce;
-    // Topics that an operator removed are excluded by name.
-    let removed = route.removed_topics.iter().map(|topic| regex::escape(topic));
-    let removed: Vec<String> = removed.filter(|pattern| !route.exclude.contains(pattern)).collect();
-    spec.exclude.extend_from_slice(&removed);
-    let is_forward = rolling_switch(&route).is_some();
-    let is_reverse = !route.rolling_with.is_empty() && !is_forward;
-    RouteFile {
-        spec,
-        rolling_reverse_of: is_reverse.then_some(route.rolling_with),
-        is_exact,
-        removed,
-        paused: route.state == "paused",
-        switched: route.switched,
-        ..RouteFile::between(route.source, route.target)
-    }
+    Ok(Current::new(clusters.into_iter().filter_map(|status| status.cluster).collect(), routes, topics))
 }
 
 /// Makes one change.

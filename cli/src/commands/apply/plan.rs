@@ -10,7 +10,7 @@ use common::route_options::{Delivery, EngineChoice, Value, all_options};
 use super::file::{FleetFile, Properties, RouteFile, TopicFile};
 use crate::input::route_options::to_toml;
 
-/// A change, in the order in which it is made.
+/// One request to the fleet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
     RemoveRoute(String),
@@ -83,7 +83,7 @@ impl Change {
 /// The changes, and what exists only in the fleet. With `prune` that is removed.
 ///
 /// # Errors
-/// If a route would get other clusters or be resumed after a switch, or a topic would get another target.
+/// If a route would get other clusters, or a topic would get another target.
 pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<Change>, Vec<String>), Vec<String>> {
     let (mut steps, mut left, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
     let mut remove = |what: String, step: Change| if prune { steps.push(step) } else { left.push(what) };
@@ -108,11 +108,8 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<C
                  first: {}",
                 known.source, known.target, command!("replisome route remove {}", name)
             )),
-            Some(known) if known.switched && !route.paused => wrong.push(format!(
-                "routes.{name}: it was switched and cannot be resumed: get the current routes with `replisome route export`"
-            )),
             Some(known) => {
-                let keys: Vec<_> = differences(known, route).into_iter().map(|difference| difference.key).collect();
+                let keys = changed_keys(known, route);
                 if !keys.is_empty() {
                     steps.push(Change::UpdateRoute(name.clone(), Box::new(route.clone()), keys));
                 }
@@ -158,28 +155,9 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<C
     if wrong.is_empty() { Ok((steps, left)) } else { Err(wrong) }
 }
 
-/// Gives a file from before a rolling switch what that has added. Such a file lacks the reverse route, or has it paused
-/// by an earlier switch. Returns the names of those routes.
-pub fn keep_rolling_switches(fleet: &FleetFile, wanted: &mut FleetFile) -> Vec<String> {
-    let mut kept = Vec::new();
-    for (name, known) in &fleet.routes {
-        let is_needed = known.rolling_reverse_of.as_ref().is_some_and(|forward| wanted.routes.contains_key(forward));
-        if is_needed && wanted.routes.get(name).is_none_or(|route| route.paused && !known.paused) {
-            wanted.routes.insert(name.clone(), known.clone());
-            kept.push(name.clone());
-        }
-        let Some(route) = wanted.routes.get_mut(name) else { continue };
-        for (topic, settings) in known.topics.iter().filter(|(topic, _)| known.rolling_topics.contains(*topic)) {
-            route.topics.entry(topic.clone()).or_insert_with(|| settings.clone());
-        }
-        // An export excludes the topics that the reverse route had not got yet.
-        let exported = BTreeSet::from_iter(known.rolling_topics.iter().map(|topic| regex::escape(topic)));
-        route
-            .spec
-            .exclude
-            .retain(|pattern| !is_needed || !exported.contains(pattern) || known.spec.exclude.contains(pattern));
-    }
-    kept
+/// The keys of the options that an update must change.
+pub fn changed_keys(in_fleet: &RouteFile, in_file: &RouteFile) -> Vec<String> {
+    differences(in_fleet, in_file).into_iter().map(|difference| difference.key).collect()
 }
 
 /// The routes that the steps resume, although the file names a consumer group whose offsets they are to continue.
@@ -301,19 +279,6 @@ mod tests {
     }
 
     #[test]
-    fn a_file_from_before_a_rolling_switch_changes_nothing() {
-        let with_reverse = format!("{FLEET}[routes.back]\nsource = 'b'\ntarget = 'a'\n");
-        let mut fleet = file(&with_reverse.replace("one = {}", "one = {}\njoined = {}"));
-        fleet.routes.get_mut("r").unwrap().rolling_topics.insert("joined".to_owned());
-        fleet.routes.get_mut("back").unwrap().rolling_reverse_of = Some("r".to_owned());
-        for text in [FLEET.to_owned(), format!("{with_reverse}paused = true")] {
-            let mut wanted = file(&text);
-            assert_eq!(keep_rolling_switches(&fleet, &mut wanted), ["back"]);
-            assert_eq!(plan(&fleet, &wanted, true), Ok((Vec::new(), Vec::new())));
-        }
-    }
-
-    #[test]
     fn a_takeover_is_reported_as_ignored_only_for_a_route_that_is_resumed() {
         let route = "[routes.r]\nsource = 'west'\ntarget = 'east'\n";
         let clusters = "[clusters.west]\n'bootstrap.servers' = 'w:1'\n[clusters.east]\n'bootstrap.servers' = 'e:1'\n";
@@ -336,9 +301,11 @@ mod tests {
 
     #[test]
     fn a_removed_topic_is_no_difference() {
-        let mut fleet = file(&FLEET.replace("engine =", "exclude = ['old']\nengine ="));
+        let mut fleet = file(FLEET);
         fleet.routes.get_mut("r").unwrap().removed = vec!["old".to_owned()];
-        assert_eq!(plan(&fleet, &file(FLEET), true), Ok((Vec::new(), Vec::new())));
+        for text in [FLEET, &FLEET.replace("engine =", "exclude = ['old']\nengine =")] {
+            assert_eq!(plan(&fleet, &file(text), true), Ok((Vec::new(), Vec::new())));
+        }
     }
 
     #[test]

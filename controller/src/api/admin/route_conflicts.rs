@@ -187,6 +187,9 @@ fn added_flows(
         if other != topic && settings.rename.is_some() {
             let what = format!("topics {other} and {topic} would both be copied to topic {target}");
             conflicts.push(Conflict { what, remedy: format!("{}; {HOW_TO_AGGREGATE}", exclude()) });
+        } else if known.is_some_and(|known| known.switched) || row.is_some_and(|row| row.switched) {
+            // Only a switch back starts it, and that stops the opposite direction.
+            continue;
         } else if let Some(what) = topology.conflict(&flow) {
             conflicts.push(Conflict { what, remedy: exclude() });
         } else if row.is_none() && !is_switch && !topology.excludes(settings, topic) {

@@ -1,0 +1,102 @@
+//! The clusters, routes and topics of a fleet: as a file, and with the state that no file has. Pure.
+
+use std::collections::BTreeMap;
+
+use common::route_options::Delivery;
+use common::states::SwitchState;
+use proto::v1::{Cluster, Route, Topic};
+
+use super::file::{FleetFile, Properties, RouteFile, TopicFile};
+use crate::input::start;
+
+/// Both fields have the same routes. What is being removed is left out, and so are recoveries.
+pub struct Current {
+    pub file: FleetFile,
+    pub routes: BTreeMap<String, ListedRoute>,
+}
+
+pub struct ListedRoute {
+    pub route: Route,
+    /// By their names at the source.
+    pub topics: BTreeMap<String, Topic>,
+}
+
+impl Current {
+    pub fn new(clusters: Vec<Cluster>, routes: Vec<Route>, topics: Vec<Topic>) -> Self {
+        let mut listed = BTreeMap::new();
+        for route in routes.into_iter().filter(|route| route.recovers.is_empty() && route.state != "leaving") {
+            listed.insert(route.name.clone(), ListedRoute { route, topics: BTreeMap::new() });
+        }
+        for topic in topics.into_iter().filter(|topic| topic.state != "leaving") {
+            if let Some(route) = listed.get_mut(&topic.route) {
+                route.topics.insert(topic.topic.clone(), topic);
+            }
+        }
+        let entry = |Cluster { name, properties }| (name, Properties(properties.into_iter().collect()));
+        let file = FleetFile {
+            clusters: clusters.into_iter().map(entry).collect(),
+            routes: listed.iter().map(|(name, route)| (name.clone(), route.to_file())).collect(),
+        };
+        Self { file, routes: listed }
+    }
+
+    /// The file with which another fleet copies the same topics in the same directions.
+    pub fn exported(&self) -> FleetFile {
+        let mut file = self.file.clone();
+        for (name, route) in &mut file.routes {
+            let listed = &self.routes[name];
+            route.spec.exclude.extend_from_slice(&route.removed);
+            route.topics.retain(|topic, _| !listed.topics[topic].switched);
+            route.paused &= !listed.is_paused_for_switch();
+        }
+        file
+    }
+
+    /// The routes that a switch has connected with this one.
+    pub fn partners<'a>(&'a self, route: &'a Route) -> impl Iterator<Item = &'a ListedRoute> {
+        self.routes.values().filter(move |ListedRoute { route: other, .. }| {
+            let is_linked = other.way_back_of == route.name || route.way_back_of == other.name;
+            is_linked && other.source == route.target && other.target == route.source
+        })
+    }
+}
+
+impl ListedRoute {
+    /// Whether a switch in progress has paused the whole route. A resume would cancel it.
+    pub fn is_paused_for_switch(&self) -> bool {
+        let mut whole = self.route.switches.iter().filter(|switch| switch.topics.is_empty());
+        whole.any(|switch| SwitchState::parse(&switch.state) == Some(SwitchState::Paused))
+    }
+
+    pub fn has_switched(&self, topic: &Topic) -> bool {
+        self.route.switched || topic.switched
+    }
+
+    /// Whether a switch has given topics to this route.
+    pub fn has_taken_over(&self) -> bool {
+        !self.route.way_back_of.is_empty()
+    }
+
+    fn to_file(&self) -> RouteFile {
+        let route = &self.route;
+        let mut spec = route.spec();
+        let is_exact = spec.delivery == Delivery::ExactlyOnce;
+        // The fleet reports the guarantee that is in effect. In a file, it would be a requirement.
+        spec.delivery = Delivery::AtLeastOnce;
+        let switched = self.topics.values().filter(|topic| topic.switched).map(|topic| &topic.topic);
+        let removed = route.removed_topics.iter().chain(switched).map(|topic| regex::escape(topic));
+        let entry = |Topic { topic, target_topic, start, .. }: &Topic| {
+            let target = (target_topic != topic || !route.rename.is_empty()).then(|| target_topic.clone());
+            let start = start.as_ref().map(|start| start::shown(Some(start)));
+            (topic.clone(), TopicFile { target, start: start.filter(|text| start::parse(text).is_ok()) })
+        };
+        RouteFile {
+            spec,
+            is_exact,
+            removed: removed.filter(|pattern| !route.exclude.contains(pattern)).collect(),
+            paused: route.state == "paused",
+            topics: self.topics.values().filter(|topic| topic.by_name).map(entry).collect(),
+            ..RouteFile::between(route.source.clone(), route.target.clone())
+        }
+    }
+}
