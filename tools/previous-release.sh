@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# Usage: tools/previous-release.sh FILE
-# Writes the binary of the previous release to FILE. Builds it from the git history, unless the cache has it.
+# Usage: tools/previous-release.sh FILE [COMMIT]
+# Writes the binary of the previous release, or of COMMIT, to FILE. Builds it from the git history, unless the cache has it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Change this after each release.
-commit=772fe02
+commit=49279e9
+if [ $# -gt 1 ]; then commit=$2; fi
 cached=${REPLISOME_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/replisome}/replisome-$commit
 
 if [ ! -x "$cached" ]; then
   if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-    echo "commit $commit is not in this clone: run git fetch --unshallow, or name its binary in REPLISOME_PREVIOUS" >&2
+    echo "commit $commit is not in this clone: run git fetch --unshallow, or name its binary as CONTRIBUTING.md describes" >&2
     exit 1
   fi
   target=$(tools/target-directory.sh)

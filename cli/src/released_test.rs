@@ -11,8 +11,8 @@ use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, Share
 use crate::config_file::{ControllerFile, WorkerFile};
 
 /// The file with this name of each release, by the commit of the release.
-fn released(name: &str) -> [PathBuf; 4] {
-    ["7017ef2", "8be27c3", "b7aaaaa", "772fe02"]
+fn released(name: &str) -> [PathBuf; 5] {
+    ["7017ef2", "8be27c3", "b7aaaaa", "772fe02", "49279e9"]
         .map(|release| Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release).join(name))
 }
 

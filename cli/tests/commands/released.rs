@@ -11,8 +11,8 @@ use tempfile::TempDir;
 
 use crate::{Fleet, Process, configured, free_address, wait_for};
 
-/// The commits of the releases, oldest first. They wrote the data formats 7, 10, 11 and 14.
-const RELEASES: [&str; 4] = ["7017ef2", "8be27c3", "b7aaaaa", "772fe02"];
+/// The commits of the releases, oldest first. They wrote the data formats 7, 10, 11, 14 and 15.
+const RELEASES: [&str; 5] = ["7017ef2", "8be27c3", "b7aaaaa", "772fe02", "49279e9"];
 
 /// The lists, with their fields that come from stored data. All others depend on running workers and clusters.
 const STORED: &[(&str, &[&str], &[&str])] = &[

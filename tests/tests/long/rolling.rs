@@ -1,7 +1,6 @@
 //! Six producers and six groups move one by one to a cluster 60 ms away, while members of the fleet are killed.
 
 mod lost_sites;
-mod previous_release;
 
 use std::time::{Duration, Instant};
 

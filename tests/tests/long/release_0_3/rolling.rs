@@ -1,8 +1,7 @@
-//! A worker of the previous release knows no origin tags, so it must never get a partition of a rolling switch.
+//! A worker of 0.3.0 knows no origin tags, so it must never get a partition of a rolling switch.
 
 use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::process;
 use replisome_tests::sites::Side::{self, East, West};
 use replisome_tests::sites::{Client, Sites};
 
@@ -12,7 +11,7 @@ const TOPIC: &str = "untagged-orders";
 fn an_older_worker_prevents_the_start_and_cannot_join_after_it() {
     let clusters = shared();
     let mut fleet = Fleet::prepare(1, 1);
-    fleet.worker("w1").set_binary(&process::previous_binary().expect("REPLISOME_PREVIOUS is set"));
+    fleet.worker("w1").set_binary(&super::binary());
     fleet.start_all();
     let mut sites = Sites::new(fleet, clusters);
     sites.create_topic(West, TOPIC, 2, 20);

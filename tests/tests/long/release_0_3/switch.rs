@@ -1,4 +1,4 @@
-//! An upgraded fleet that still has the data format of the previous release keeps foreign topics from the old source.
+//! An upgraded fleet that still has the data format of 0.3.0 keeps foreign topics from the old source.
 
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, TIMEOUT};
@@ -10,12 +10,13 @@ fn a_reverse_route_gets_no_foreign_topics_before_the_format_is_upgraded() {
     let (west, east) = shared();
     let north = shared_with_users();
     let mut fleet = Fleet::prepare(1, 1);
-    fleet.controllers[0].set_binary(&process::previous_binary().expect("REPLISOME_PREVIOUS is set"));
+    fleet.controllers[0].set_binary(&super::binary());
     fleet.start_all();
     fleet.ok(&["controller", "upgrade-format"]);
     fleet.controllers[0].stop(TIMEOUT);
     fleet.controllers[0].set_binary(&process::binary());
     fleet.start_controllers();
+    assert!(fleet.json(&["status"])["notes"].to_string().contains("controller upgrade-format"));
 
     let at_west = Admin::new(west.bootstrap());
     let at_east = Admin::new(east.bootstrap());

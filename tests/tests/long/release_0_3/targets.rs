@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 #[test]
 fn an_upgrade_changes_no_topic_setting_and_shows_a_target_that_keeps_less() {
-    let old = process::previous_binary().expect("REPLISOME_PREVIOUS names the binary of the previous release");
+    let old = super::binary();
     let west = shared().0;
     let east = KafkaCluster::start(
         "inherits",
