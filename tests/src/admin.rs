@@ -250,7 +250,9 @@ impl Admin {
             }
             _ => None,
         });
-        stored.collect()
+        let stored = BTreeMap::from_iter(stored);
+        wait::observe(format_args!("group {group} in topic {topic}: {stored:?}"));
+        stored
     }
 
     /// Commits an offset for `group` without joining it.

@@ -11,6 +11,7 @@ use std::{fs, io, thread};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::metadata::Metadata;
 
+use crate::bulk_client::BulkClient;
 use crate::child::{self, Child, Signal};
 use crate::jars::{self, Jars, SHORT_LIVED};
 use crate::scratch::{self, Scratch};
@@ -109,7 +110,10 @@ pub struct KafkaCluster {
 pub fn shared() -> (&'static KafkaCluster, &'static KafkaCluster) {
     static SHARED: OnceLock<(KafkaCluster, KafkaCluster)> = OnceLock::new();
     let options = Options { properties: OF_SHARED, ..Options::default() };
-    let (source, target) = SHARED.get_or_init(|| KafkaCluster::start_pair("shared", options));
+    let (source, target) = SHARED.get_or_init(|| {
+        let (source, target) = KafkaCluster::start_pair("shared", options);
+        (with_coordinators(source), with_coordinators(target))
+    });
     (source, target)
 }
 
@@ -119,7 +123,13 @@ pub fn shared_with_users() -> &'static KafkaCluster {
     let users =
         ["alice", "check", "clients", "helpers", "identical", "batches", "records"].map(|user| (user, "secret"));
     let options = Options { users: &users, properties: OF_SHARED, ..Options::default() };
-    SHARED.get_or_init(|| KafkaCluster::start("shared-users", options))
+    SHARED.get_or_init(|| with_coordinators(KafkaCluster::start("shared-users", options)))
+}
+
+/// A broker creates its coordinators when they are first used. Whichever test comes first would have to wait for that.
+fn with_coordinators(cluster: KafkaCluster) -> KafkaCluster {
+    BulkClient::connect(cluster.bootstrap());
+    cluster
 }
 
 impl KafkaCluster {

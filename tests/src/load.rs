@@ -63,28 +63,29 @@ pub fn fill(bootstrap: &str, topic: &str, partitions: i32, per_partition: usize,
 }
 
 impl Load {
-    /// Starts producing to `places`.
+    /// Starts producing to `places`, and returns when the broker has the first records of each.
     pub fn start(bootstrap: &str, places: &[(&str, i32)], pace: Pace) -> Self {
         let producer = Producer::with(bootstrap, &[("linger.ms", if pace.batch > 1 { "5" } else { "0" })]);
         let places: Vec<(String, i32)> =
             places.iter().map(|(topic, partition)| ((*topic).into(), *partition)).collect();
+        let send_round = move |producer: &Producer| {
+            for (topic, partition) in &places {
+                for _ in 0..pace.batch {
+                    let timestamp = (!pace.age.is_zero()).then(|| millis_ago(pace.age));
+                    producer.send(topic, &NewRecord { timestamp, ..numbered(*partition, pace.value_len) });
+                }
+            }
+            places.len() as u64 * pace.batch as u64
+        };
+        let mut sent = send_round(&producer);
+        producer.flush();
         let (stop, stopped) = channel::<()>();
         let thread = std::thread::spawn(move || {
-            let mut due = Instant::now();
-            let mut sent = 0;
-            loop {
-                for (topic, partition) in &places {
-                    for _ in 0..pace.batch {
-                        let timestamp = (!pace.age.is_zero()).then(|| millis_ago(pace.age));
-                        producer.send(topic, &NewRecord { timestamp, ..numbered(*partition, pace.value_len) });
-                        sent += 1;
-                    }
-                }
+            let mut due = Instant::now() + pace.interval;
+            while stopped.recv_timeout(due.saturating_duration_since(Instant::now())) == Err(RecvTimeoutError::Timeout)
+            {
+                sent += send_round(&producer);
                 due += pace.interval;
-                match stopped.recv_timeout(due.saturating_duration_since(Instant::now())) {
-                    Err(RecvTimeoutError::Timeout) => {}
-                    Ok(()) | Err(RecvTimeoutError::Disconnected) => break,
-                }
             }
             producer.flush();
             sent

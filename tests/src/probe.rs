@@ -29,12 +29,15 @@ impl Probe {
     pub fn sum(&self, name: &str, label: &str) -> Option<f64> {
         let (_, text) = self.get("/metrics")?;
         let series = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name) && line.contains(label));
-        series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).reduce(|sum, value| sum + value)
+        let series = Vec::from_iter(series);
+        wait::observe(format_args!("{name}: {series:?}"));
+        series.iter().filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).reduce(|sum, value| sum + value)
     }
 
     /// The status and the body of the response; `None` without a response.
     pub fn get(&self, path: &str) -> Option<(u16, String)> {
         let response = test_http::Request::new("GET", &self.address, path).timeout(RESPONSE_TIMEOUT).send()?;
+        wait::observe(format_args!("GET {path}: {} {}", response.status, response.body));
         Some((response.status, response.body))
     }
 
@@ -54,6 +57,7 @@ impl Probe {
     pub fn metric(&self, name: &str, topic: &str, partition: i32, label: &str) -> Option<f64> {
         let (_, text) = self.get("/metrics")?;
         let line = lines(&text, name, topic, partition).find(|line| line.contains(label))?;
+        wait::observe(line);
         line.rsplit(' ').next()?.parse().ok()
     }
 

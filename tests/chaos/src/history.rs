@@ -96,7 +96,7 @@ mod tests {
             is_lag_unknown: false,
             reason: serde_json::Value::Null,
         };
-        Table { rows: BTreeMap::from([(("t".to_owned(), 0), row)]) }
+        Table { rows: [(("t".to_owned(), 0), row)].into_iter().collect() }
     }
 
     #[test]

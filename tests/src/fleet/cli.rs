@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::Fleet;
 use crate::process::Replisome;
+use crate::wait;
 
 /// Longer than any `--timeout` of the tests, so a command always ends by itself.
 const END_DEADLINE: Duration = Duration::from_secs(60);
@@ -71,7 +72,9 @@ pub fn run(args: &[&str], environment: &[(&str, &str)]) -> Output {
     let took = started.elapsed();
     let command = args.join(" ");
     let code = exit.code.unwrap_or_else(|| panic!("{command}: ended by a signal: {exit:?}\n{}", process.tail()));
-    Output { command, code, stdout: process.stdout(), stderr: process.stderr(), took }
+    let output = Output { command, code, stdout: process.stdout(), stderr: process.stderr(), took };
+    wait::observe(&output);
+    output
 }
 
 impl Output {

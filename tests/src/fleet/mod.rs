@@ -16,7 +16,9 @@ mod cli;
 mod link;
 mod node;
 mod relay;
+mod rows;
 mod secrets;
+mod settle;
 mod table;
 mod waits;
 pub mod wire;
@@ -27,6 +29,7 @@ pub use certificates::Certificates;
 pub use cli::{Output, run as run_cli};
 pub use link::Link;
 pub use node::Node;
+pub use rows::Rows;
 pub use table::{Change, Owner, Place, Row, Table};
 pub use waits::problems_of;
 

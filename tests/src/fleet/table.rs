@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// A source topic and a partition number. If several routes copy it, a [`Table`] has only the row of the last one.
+use super::Rows;
+
+/// A source topic and a partition number.
 pub type Place = (String, i32);
 
 /// The owner of a partition, and its epoch.
@@ -43,8 +45,7 @@ pub struct Row {
 /// The whole table.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Table {
-    /// By place.
-    pub rows: BTreeMap<Place, Row>,
+    pub rows: Rows,
 }
 
 /// A row whose owner or epoch changed.
@@ -100,7 +101,7 @@ impl Table {
     /// The rows of this table whose owner or epoch differs in `after`, or which are gone. New rows do not count.
     pub fn changes(&self, after: &Self) -> Vec<Change> {
         let change = |(place, row): (&Place, &Row)| {
-            let after = after.rows.get(place).map(|row| row.owner.clone());
+            let after = after.rows.in_route(&row.route, place).map(|row| row.owner.clone());
             (after.as_ref() != Some(&row.owner)).then(|| Change {
                 place: place.clone(),
                 before: row.owner.clone(),

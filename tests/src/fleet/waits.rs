@@ -125,12 +125,14 @@ impl Fleet {
     }
 
     /// Waits until the workers report that all current records of these topics are in the target, and the lag is known.
+    /// Each running route that has the topics counts. For one route, or for routes from several sources, use [`Self::settle`].
     #[track_caller]
     pub fn wait_until_caught_up(&self, source: &str, topics: &[&str]) {
         let ends: BTreeMap<Place, i64> = Admin::new(source).ends(topics);
         self.wait_for_table("all records of the source are copied, and the lag is known", TIMEOUT, |table| {
             ends.iter().all(|(place, end)| {
-                table.rows.get(place).is_some_and(|row| row.next_offset >= Some(*end) && !row.is_lag_unknown)
+                let rows = table.rows.current(place);
+                !rows.is_empty() && rows.iter().all(|row| row.next_offset >= Some(*end) && !row.is_lag_unknown)
             })
         });
     }

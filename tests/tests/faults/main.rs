@@ -18,6 +18,7 @@ mod failover_outlook;
 mod filled_targets;
 mod filters;
 mod fleet_changes;
+mod fleet_helpers;
 mod fleet_protocol;
 mod fleet_tls;
 mod foreign_writers;

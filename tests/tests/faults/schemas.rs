@@ -103,9 +103,10 @@ impl Setup {
     #[track_caller]
     fn wait_until_held(&self, topic: &str, partition: i32, texts: &[&str]) {
         self.fleet.wait_for_table(&format!("{topic}-{partition} is held with {texts:?}"), TIMEOUT, |table| {
-            let Some(row) = table.rows.get(&(topic.to_owned(), partition)) else { return false };
-            let reason = row.reason.to_string();
-            row.reason["kind"] == "waiting" && texts.iter().all(|text| reason.contains(text))
+            table.rows.current(&(topic.to_owned(), partition)).iter().any(|row| {
+                let reason = row.reason.to_string();
+                row.reason["kind"] == "waiting" && texts.iter().all(|text| reason.contains(text))
+            })
         });
     }
 
