@@ -27,7 +27,8 @@ jobs:
   make:
     name: ${{ matrix.name }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.minutes }}
+    # A job that reaches its limit is cancelled, and keeps no logs. So the step that runs the targets has a lower one.
+    timeout-minutes: 150
     strategy:
       fail-fast: false
       matrix:
@@ -75,6 +76,7 @@ jobs:
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
 
       - name: make ${{ matrix.targets }}
+        timeout-minutes: ${{ matrix.minutes }}
         run: make ${{ matrix.targets }} ARGS="${{ matrix.args }}"
 
       - name: Keep the logs of failed tests
