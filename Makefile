@@ -60,9 +60,9 @@ release-check: ## run test-long, dist and test-dist; resumes; needs root
 	@for purpose in test-long dist test-dist; do tools/setup.sh "$$purpose"; done
 	@tools/test.sh release
 
-test-one: ## run the tests whose names contain NAME=TEXT
+test-one: ## run the tests whose names contain NAME=TEXT, REPEAT=N times
 	@tools/setup.sh test
-	@tools/test.sh one "$(NAME)"
+	@tools/test.sh one "$(NAME)" "$(REPEAT)"
 
 chaos: ## inject faults; SCENARIOS=faults, random or migrations
 	@tools/setup.sh chaos

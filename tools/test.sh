@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: tools/test.sh quick|faults|long|release|one NAME
+# Usage: tools/test.sh quick|faults|long|release|one NAME [REPEAT]
 # Runs one tier of the tests, or the tests whose names contain NAME. CONTRIBUTING.md describes the tiers. `make` installs
 # the tools first.
 set -euo pipefail
@@ -16,7 +16,7 @@ simulation=$target/optimized/replisome-sim
 seed=${REPLISOME_TEST_SEED:-1}
 
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
-without_kafka=(--lib --test tidy --test sections --test bad_input --test commands --test librdkafka)
+without_kafka=(--lib --test tidy --test sections --test build_scripts --test bad_input --test commands --test librdkafka)
 # The test programs with unit tests of their own.
 programs=(--bin replisome-bench --bin replisome-chaos --bin replisome-sim)
 
@@ -174,23 +174,51 @@ release() {
   long build_section "build the packages" env -u REPLISOME_CHECK_INVARIANTS tools/dist.sh
   # The packages must run with their defaults. They contain the documents, too.
   section_reading . "test the packages" within 15m env -u REPLISOME_CHECK_INVARIANTS tools/dist-test.sh
+  section "the demo from an empty target directory" within 45m first_demo
 }
 
-one() {
-  local names all=("${without_kafka[@]}" "${programs[@]}" --test seeds --test quick --test faults --test long)
-  build_section "build" tools/cargo.sh test --no-run "${all[@]}"
-  if ! names=$(run -q "${all[@]}" -- --list "$1" | grep ': test$'); then
+# CI keeps its compiled dependencies, so only this shows that the first build of a new user works.
+first_demo() {
+  rm -rf "$target/first-build"
+  env -u REPLISOME_CHECK_INVARIANTS CARGO_TARGET_DIR="$target/first-build" make demo </dev/null
+  rm -rf "$target/first-build"
+}
+
+one() { # NAME [REPEAT]
+  local binaries round tests='' repeat=${2:-1}
+  if ! [[ $repeat =~ ^[1-9][0-9]{0,5}$ ]]; then
+    echo "error: REPEAT=$repeat: give a whole number from 1 to 999999, such as 20" >&2
+    exit 2
+  fi
+  mapfile -t binaries < <(tools/test-binaries.sh "$1")
+  if [ "${#binaries[@]}" -gt 0 ]; then
+    build_section "build ${binaries[*]}" build_tests "${binaries[@]}"
+    tests=$(run -q "${binaries[@]}" -- --list "$1" | sed -n '/: test$/p')
+  fi
+  if [ -z "$tests" ]; then
     echo "no test has \"$1\" in its name" >&2
     exit 2
   fi
-  echo "$names"
-  case $names in *previous_release::*) provide_previous_release ;; esac
-  section "$1" run -q "${all[@]}" -- --nocapture "$1"
+  echo "$tests"
+  case $tests in *previous_release::*) provide_previous_release ;; esac
+  case $tests in *release_0_3::*) provide_release_0_3 ;; esac
+  for ((round = 1; round <= repeat; round++)); do
+    section "$1, run $round of $repeat" run -q "${binaries[@]}" -- --nocapture "$1"
+  done
+}
+
+build_tests() { # BINARY...
+  local binary
+  for binary in "$@"; do
+    # Cargo does not know that these run replisome. In one command, both get the same features.
+    case $binary in --test=quick | --test=faults | --test=long) tools/cargo.sh build --bin replisome "$binary" ;; esac
+  done
+  tools/cargo.sh test --no-run "$@"
 }
 
 case "$#:${1:-}:${2:-}" in
-  1:quick: | 1:faults: | 1:long: | 1:release: | 2:one:?*) "$@" ;;
-  *) echo "usage: tools/test.sh quick|faults|long|release|one NAME, or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
+  1:quick: | 1:faults: | 1:long: | 1:release: | [23]:one:?*) "$@" ;;
+  *) echo "usage: tools/test.sh quick|faults|long|release|one NAME [REPEAT], or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
 esac
 printf '\n=== all tests passed\n'
 print_times
