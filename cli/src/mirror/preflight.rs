@@ -125,12 +125,6 @@ async fn choose_engine(
     let wanted = Wanted::from(args.engine);
     let batches_flag =
         config.settings.needs_batches().or_else(|| engines::needs_batches([&config.source, &config.target]));
-    // A mirror cannot tell whether it is new, so it chooses as earlier releases did.
-    if wanted == Wanted::Auto && batches_flag.is_none() && kafka::properties::codec(&config.target.properties).is_some()
-    {
-        let reason = "the target has a compression.type; --engine batches applies it with exactly-once delivery";
-        return Ok(EngineDecision { engine: Engine::Records, reason: reason.to_owned() });
-    }
     let mut obstacles = Vec::new();
     if wanted != Wanted::Only(Engine::Records) {
         for cluster in peers {

@@ -1,6 +1,7 @@
 //! A mirror that crashes: no record is lost, and first arrivals keep their order. The engine `batches` repeats no record. The
 //! engine `records` repeats only those that had arrived after the last stored offset.
 
+mod compression;
 mod deaths;
 
 use std::time::{Duration, Instant};
