@@ -213,6 +213,14 @@ route_options! {
     }
 
     [extended]
+    group_id: String = String::new(), {
+        format: 16,
+        help: "Consumer group in which the route commits its own offsets at the source, if the cluster's owner assigns \
+               one. Nobody else may use it. Without this flag, it is replisome.FLEET.ROUTE",
+        heading: Heading::Copying,
+        value_name: Some("ID"),
+        update_note: Some("That of an existing route cannot be changed"),
+    }
     provenance: Provenance = Provenance::None, {
         format: 10,
         help: "header: add a header with the clusters that a record came through, and send no record back. Routes in \

@@ -5,7 +5,7 @@
 //!
 //! A worker that has lost its leader may be between its check and its commit. Its commit would recreate the group, and
 //! the worker would continue forever, because it finds its own offset. Therefore the group is checked again shortly
-//! afterwards, unless a new route has the name. Even later commits contain the incarnation of the removed route, which
+//! afterwards, unless a new route has the group. Even later commits contain the incarnation of the removed route, which
 //! no other route accepts: see `docs/design/choices.md`.
 
 use std::sync::Arc;
@@ -74,7 +74,7 @@ impl RouteTask for RetireTask {
     }
 }
 
-/// Deletes a group again while a worker still stores offsets in it, and no route has the name.
+/// Deletes a group again while a worker still stores offsets in it, and no route has the group.
 async fn delete_late_offsets(
     context: &Context,
     pools: &mut Pools<1>,
@@ -85,12 +85,9 @@ async fn delete_late_offsets(
         sleep(RECHECK_INTERVAL).await;
         let name = group.clone();
         let stored = pools.run([&source], |_| (), move |[source]| source.group(&name).read_all()).await;
-        let is_named = {
-            let state = context.log.read();
-            state.routes().contains_key(route) || state.retired().contains_key(route)
-        };
+        let is_reused = context.log.read().route_with_group(&source.name, &group).is_some();
         match stored {
-            _ if is_named => return,
+            _ if is_reused => return,
             // Offsets without metadata are not a worker's: they are the start of a route that is being added.
             Ok(stored) if stored.iter().all(|(_, offset)| offset.metadata.is_empty()) => return,
             Ok(_) => {}

@@ -67,7 +67,7 @@ pub fn check(plan: &SwitchPlan, forward: &RouteRows, reverse: Option<&RouteRows>
     }
     let is_reverse_paused = RouteState::parse(&reverse.route.state) == Some(RouteState::Paused);
     let has_switched_topics = forward.topics.iter().chain(&reverse.topics).any(|topic| topic.switched);
-    if !is_reverse_paused && !has_switched_topics && partner.is_empty() {
+    if !is_reverse_paused && !has_switched_topics && partner.is_empty() && !is_prepared(reverse) {
         return conflict(format!("route {back} copies in the opposite direction already"));
     }
     if is_reverse_paused && !reverse.route.switched && (!plan.is_whole() || plan.rolling) {
@@ -75,6 +75,12 @@ pub fn check(plan: &SwitchPlan, forward: &RouteRows, reverse: Option<&RouteRows>
         return conflict(format!("route {back} is paused: resume it{alternative}"));
     }
     Ok(Validity::Open)
+}
+
+/// Whether a reverse route was added beforehand, only to give it a `--group-id`.
+fn is_prepared(RouteRows { route, topics }: &RouteRows) -> bool {
+    let has_group_id = route.options.as_ref().is_some_and(|options| !options.group_id().is_empty());
+    has_group_id && route.include.is_empty() && topics.is_empty()
 }
 
 fn check_rolling(plan: &SwitchPlan, RouteRows { route, topics }: &RouteRows) -> Result<Validity, Mismatch> {

@@ -55,6 +55,8 @@ pub fn options(options: RouteOptions, topics: &[v1::Topic]) -> RouteOptions {
     };
     // With the filter, a switch back would lose records that were produced meanwhile.
     let options = options.with_record_filter(RecordFilter::default());
+    // The other cluster has not assigned it, and an application may use it there.
+    let options = RouteOptions { group_id: String::new(), ..options };
     // Both describe the other cluster.
     let options =
         RouteOptions { shorter_retention: Vec::new(), replication_factor: ReplicationFactor::Auto, ..options };

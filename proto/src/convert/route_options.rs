@@ -13,6 +13,7 @@ use crate::v1;
 impl From<GivenOptions> for v1::RouteOptions {
     fn from(from: GivenOptions) -> Self {
         Self {
+            group_id: from.group_id,
             provenance_header: from.provenance.map(|provenance| provenance == Provenance::Header),
             on_delete: from.on_delete.map(|on_delete| match on_delete {
                 OnDelete::Stop => v1::OnDelete::Stop.into(),
@@ -59,6 +60,7 @@ impl From<GivenOptions> for v1::RouteOptions {
 impl From<v1::RouteOptions> for GivenOptions {
     fn from(from: v1::RouteOptions) -> Self {
         Self {
+            group_id: from.group_id,
             provenance: from.provenance_header.map(|has| if has { Provenance::Header } else { Provenance::None }),
             on_delete: from.on_delete.and_then(|number| number.try_into().ok()).map(|on_delete| match on_delete {
                 v1::OnDelete::Stop => OnDelete::Stop,

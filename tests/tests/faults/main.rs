@@ -23,6 +23,7 @@ mod fleet_protocol;
 mod fleet_tls;
 mod foreign_writers;
 mod group_homes;
+mod group_id;
 mod held_partitions;
 mod hosted_services;
 mod identical_offsets;

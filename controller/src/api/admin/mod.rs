@@ -21,6 +21,7 @@ mod record_options;
 mod resume;
 mod rolling_limits;
 mod route_conflicts;
+mod route_group;
 mod route_plan;
 mod route_positions;
 mod route_recover;

@@ -18,6 +18,8 @@ use crate::leader::topics::intent::shorter_retention;
 
 /// The longest grace period for deleted topics. It starts again with each leader, so a longer one would never end.
 const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
+/// Kafka has no useful limit, and the id is part of messages.
+const GROUP_ID_BYTES_MAX: usize = 255;
 
 /// The settings of a new route.
 pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -> Result<RouteSettings, ApiError> {
@@ -25,7 +27,7 @@ pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -
         return Err(ApiError::Invalid(format!("route {route}: source and target are both cluster {}", request.source)));
     }
     check_delivery(request.delivery)?;
-    let group = format!("replisome.{fleet}.{route}");
+    let group = group(route, fleet, request.options.as_ref().map_or("", |options| options.group_id()))?;
     let defaults = RouteSettings::new(parse::name(&request.source)?, parse::name(&request.target)?, group);
     let way_back_of = switched_route(&request)?;
     let settings = RouteSettings {
@@ -40,6 +42,16 @@ pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -
         ..defaults
     };
     checked(with_options(settings, request.options.unwrap_or_default())?)
+}
+
+/// The consumer group of a new route with this `--group-id`.
+fn group(route: &RouteName, fleet: &FleetId, id: &str) -> Result<String, ApiError> {
+    if id.len() > GROUP_ID_BYTES_MAX || id.trim() != id || id.contains(char::is_control) {
+        return Err(ApiError::Invalid(format!(
+            "--group-id {id:?}: give at most {GROUP_ID_BYTES_MAX} bytes, without control characters or spaces at its ends"
+        )));
+    }
+    Ok(if id.is_empty() { format!("replisome.{fleet}.{route}") } else { id.to_owned() })
 }
 
 /// The route whose reverse route the request adds.
@@ -157,6 +169,15 @@ pub fn updated(
     to.groups = groups(patterns(request.groups, known.include), patterns(request.exclude_groups, known.exclude))?;
     to.rename = request.rename.map_or(to.rename, rename);
     to = with_options(to, request.options.unwrap_or_default())?;
+    if to.options.group_id != from.options.group_id {
+        return Err(ApiError::Conflict(format!(
+            "route {route}: --group-id cannot be changed to {:?}, because its committed offsets are in group {}; remove the \
+             route, and add it again: {}",
+            to.options.group_id,
+            shell::word(&from.group),
+            command!("replisome route remove {} --keep-offsets", route)
+        )));
+    }
     to.has_target_defaults |= to.options.widen_topics == WidenTopics::On;
     let old_filter = from.options.record_filter();
     to.had_record_filter |= !old_filter.is_empty() && old_filter != to.options.record_filter();

@@ -17,8 +17,8 @@ use super::pauses::Pauses;
 use super::route_conflicts::{self, Topics};
 use super::same_cluster::{self, Comparison};
 use super::{
-    deprecated, failover_loss, groups, path_change, record_options, rolling_limits, route_recover, route_settings,
-    route_start,
+    deprecated, failover_loss, groups, path_change, record_options, rolling_limits, route_group, route_recover,
+    route_settings, route_start,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
@@ -65,6 +65,7 @@ pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeRe
         let state = leading.handle.state();
         (lookup::cluster(&state, &settings.source)?, state.routes().contains_key(&route))
     };
+    route_group::check_at_source(api, &settings, group.clone(), source.clone()).await?;
     if !exists && !group.is_empty() {
         route_start::wait_for_deletion(api, &route).await?;
         notes.push(route_start::take_over(api, group, settings.group.clone(), source).await?);
@@ -141,6 +142,7 @@ pub async fn check_new(api: &Api, route: &RouteName, mut request: v1::AddRouteRe
         let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
         (settings, clusters.0, clusters.1, is_served)
     };
+    route_group::check_in_fleet(api, &settings).await?;
     let exact = is_exact.then(|| TargetTopics::new(&settings, BTreeSet::new())).transpose()?;
     // At the same time, because each waits for a cluster that does not respond.
     let (compared, engine) = tokio::join!(

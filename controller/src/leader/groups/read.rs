@@ -173,6 +173,7 @@ impl GroupReader {
         let import_prefixes = SIDES.map(|side| format!("mm2.{}-", view.cluster(side)));
         types.retain(|name, _| {
             !name.starts_with(ROUTE_GROUP_PREFIX)
+                && !view.group_ids.contains(*name)
                 && !import_prefixes.iter().any(|prefix| name.starts_with(prefix))
                 && self.own_matcher.iter().chain(&self.other_matchers).any(|matcher| matcher.selects(name) != Ok(false))
         });

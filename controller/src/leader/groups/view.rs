@@ -27,6 +27,8 @@ pub(super) struct View {
     pub target: ClusterConfig,
     /// The consumer group in which the route commits its own progress.
     pub route_group: String,
+    /// The groups that `--group-id` has given to routes. They are never synced.
+    pub group_ids: BTreeSet<String>,
     /// Selects the groups whose offsets the route commits at the target (`--groups`).
     pub filter: Option<NameFilter>,
     /// The group filters of other routes into the same target topics. This route commits nothing for those groups, but
@@ -130,6 +132,7 @@ impl View {
             source: cluster(&settings.source)?,
             target: cluster(&settings.target)?,
             route_group: settings.group.clone(),
+            group_ids: state.group_ids_around(settings),
             filter: settings.groups.clone(),
             other_filters,
             groups_at_target: route.groups_at_target.clone(),

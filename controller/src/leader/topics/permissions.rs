@@ -17,6 +17,8 @@ const OWN_GROUPS: &str = "replisome.";
 pub(crate) struct Names {
     topics: BTreeMap<String, String>,
     groups: BTreeMap<String, String>,
+    /// The group in which the route commits its offsets.
+    route_group: String,
 }
 
 impl Names {
@@ -31,11 +33,14 @@ impl Names {
         let named =
             acls.into_iter().filter(|acl| acl.resource == Resource::Group && !acl.is_prefix && acl.name != WILDCARD);
         let selected = groups.iter().chain(named.map(|acl| &acl.name)).filter(|group| {
-            !group.starts_with(OWN_GROUPS) && matcher.as_ref().is_some_and(|matcher| matcher.selects(group) == Ok(true))
+            !group.starts_with(OWN_GROUPS)
+                && **group != settings.group
+                && matcher.as_ref().is_some_and(|matcher| matcher.selects(group) == Ok(true))
         });
         Self {
             topics: topics.map(|(topic, target)| (topic.to_string(), target.to_string())).collect(),
             groups: selected.map(|group| (group.clone(), group.clone())).collect(),
+            route_group: settings.group.clone(),
         }
     }
 
@@ -46,7 +51,7 @@ impl Names {
     /// The same from the view of the other cluster.
     pub fn reversed(&self) -> Self {
         let topics = self.topics.iter().map(|(here, there)| (there.clone(), here.clone())).collect();
-        Self { topics, groups: self.groups.clone() }
+        Self { topics, groups: self.groups.clone(), route_group: self.route_group.clone() }
     }
 
     /// The ACLs for the other cluster, each with the ACL that it follows. A prefix stays one if the other name ends with this one. Other
@@ -79,7 +84,8 @@ impl Names {
         let followed: BTreeSet<&Acl> = needed.values().copied().collect();
         let principals = principals(&followed);
         let others = here.iter().filter(|acl| {
-            let is_own = acl.resource == Resource::Group && acl.name.starts_with(OWN_GROUPS);
+            let is_own =
+                acl.resource == Resource::Group && (acl.name.starts_with(OWN_GROUPS) || acl.name == self.route_group);
             acl.resource != Resource::Topic
                 && !is_own
                 && !followed.contains(acl)

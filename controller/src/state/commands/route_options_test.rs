@@ -72,6 +72,7 @@ fn the_audit_event_has_the_options_that_are_set() {
     let all = audited(EXTENDED_OPTIONS);
     assert!(EXTENDED_OPTIONS.iter().all(|option| !none.contains(option.name)), "{none}");
     for field in [
+        r#""group_id":"text""#,
         r#""provenance":"header""#,
         r#""on_delete":"keep""#,
         r#""on_delete_after_seconds":90"#,

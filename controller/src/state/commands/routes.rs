@@ -35,6 +35,7 @@ impl State {
         if let Some(retired) = self.retired.get(&name) {
             return Err(retired.pending(&name));
         }
+        self.check_group_id(&settings)?;
         if let Some(other) = &settings.way_back_of {
             self.check_not_rolling(other)?;
         }

@@ -3,6 +3,7 @@
 mod batch_filters;
 pub mod desired_state;
 pub mod direction;
+mod group_ids;
 mod handovers;
 pub mod invariants;
 mod members;

@@ -77,6 +77,11 @@ pub enum Rejection {
         /// The source cluster of the removed route.
         cluster: ClusterName,
     },
+    #[error(
+        "--group-id {group:?}: route {route} commits its offsets in this group; choose another id, or let that route copy \
+         these topics too"
+    )]
+    GroupInUse { group: String, route: RouteName },
     #[error("route {0} exists with other settings; to change them: `replisome route update {0}`")]
     RouteDiffers(RouteName),
     #[error(

@@ -201,6 +201,7 @@ impl Choices {
                 ExactlyOnce => "--delivery exactly-once",
                 Acls => "--acls on",
                 RateLimit => "--rate-limit 64KiB",
+                Continue if route == Route::MAIN => &format!("--continue --group-id {}copier", self.prefix()),
                 Continue => "--continue",
                 CheckSchemas => "--schemas check",
                 CopySchemas | CopyIntoContext => "--schemas copy",

@@ -211,6 +211,10 @@ fn continued(
     proposed: v1::AddRouteRequest,
     is_whole: bool,
 ) -> RouteSettings {
+    // A reverse route gets a `--group-id` only by being added before the switch.
+    if known.filter.include.is_empty() && !known.options.group_id.is_empty() {
+        known.way_back_of.get_or_insert_with(|| route.clone());
+    }
     if is_whole && known.filter.include.is_empty() && known.way_back_of.is_some() {
         known.filter.include = proposed.include;
         known.filter.exclude = proposed.exclude;

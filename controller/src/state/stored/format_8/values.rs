@@ -80,6 +80,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             tags_copies,
         } = self;
         let RouteOptions {
+            group_id,
             provenance,
             on_delete,
             on_delete_after,
@@ -112,6 +113,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             target: target.store(),
             pool: pool.store(),
             group: group.store(),
+            group_id,
             delivery: m::Delivery::AtLeastOnce.into(),
             engine: engine.store(),
             filter: filter.store(),
@@ -185,6 +187,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             recompresses: message.recompresses,
             tags_copies: message.tags_copies,
             options: RouteOptions::default().with(GivenOptions {
+                group_id: Some(message.group_id),
                 provenance: message.provenance.then_some(Provenance::Header),
                 on_delete: Some(Stored::load(message.on_delete)?),
                 on_delete_after: Stored::load(message.on_delete_after)?,
