@@ -20,10 +20,12 @@
 pub mod api;
 pub mod compare;
 pub mod condition;
+pub mod coverage;
 pub mod leader;
 pub mod metrics;
 pub mod name_matcher;
 pub mod node;
+pub mod pattern_syntax;
 pub mod planner;
 pub mod raft;
 #[cfg(test)]

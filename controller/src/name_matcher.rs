@@ -9,7 +9,7 @@ use common::ids::TopicName;
 use parking_lot::Mutex;
 use regex::Regex;
 
-use crate::state_topics;
+use crate::{pattern_syntax, state_topics};
 
 /// A filter ready to match. Patterns are matched whole: `test` is not `my-test-2`.
 #[derive(Clone, Debug)]
@@ -167,7 +167,10 @@ impl Pattern {
                 compile(pattern)?;
                 Ok(Self::Backtracking(Box::new(compile(&whole)?), pattern.to_owned()))
             }
-            Err(error) => Err(bad(error.to_string())),
+            Err(error) => Err(bad(match pattern_syntax::from_glob(pattern) {
+                Some(regex) => format!("it is a glob; write '{regex}'"),
+                None => error.to_string(),
+            })),
         }
     }
 

@@ -120,7 +120,7 @@ pub fn shared() -> (&'static KafkaCluster, &'static KafkaCluster) {
 /// A third shared cluster, with [`Options::users`] whose password is `secret`. Each test that changes ACLs must add its own user.
 pub fn shared_with_users() -> &'static KafkaCluster {
     static SHARED: OnceLock<KafkaCluster> = OnceLock::new();
-    let users = ["alice", "check", "clients", "helpers", "identical", "batches", "records", "tenant"]
+    let users = ["alice", "check", "clients", "coverage", "helpers", "identical", "batches", "records", "tenant"]
         .map(|user| (user, "secret"));
     let options = Options { users: &users, properties: OF_SHARED, ..Options::default() };
     SHARED.get_or_init(|| with_coordinators(KafkaCluster::start("shared-users", options)))

@@ -33,6 +33,7 @@ const NOT_IN_ISLANDS: &[&str] = &[
 const PURE: &[&str] = &[
     "common/src/continuation.rs",
     "controller/src/condition/",
+    "controller/src/coverage/",
     "controller/src/leader/groups/age.rs",
     "controller/src/leader/groups/commits.rs",
     "controller/src/leader/translation/log_index.rs",

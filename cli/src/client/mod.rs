@@ -8,6 +8,7 @@
 mod actor;
 mod args;
 pub mod attempt;
+pub mod coverage;
 mod fleet;
 mod leading_flags;
 mod retry;

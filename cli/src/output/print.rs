@@ -55,9 +55,14 @@ pub fn change(format: Format, reply: &ChangeReply, what: &str, exists: &str) -> 
         output::note(exists);
     }
     match format {
-        Format::Json => json(&Changed { revision: reply.revision, existed: reply.existed }),
+        Format::Json => {
+            json(&Changed { revision: reply.revision, existed: reply.existed, coverage: reply.coverage.clone() })
+        }
         Format::Table if reply.existed => Ok(()),
-        Format::Table => message(&format!("{what} (revision {})", reply.revision), ""),
+        Format::Table => {
+            message(&format!("{what} (revision {})", reply.revision), "")?;
+            if reply.coverage.is_empty() { Ok(()) } else { message(&output::coverage::sentence(&reply.coverage), "") }
+        }
     }
 }
 
@@ -78,6 +83,8 @@ pub fn notes(reply: &ChangeReply) {
 struct Changed {
     revision: u64,
     existed: bool,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    coverage: String,
 }
 
 /// Prints a value as JSON.

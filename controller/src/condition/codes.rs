@@ -88,6 +88,23 @@ codes! {
     TargetReplaced = "target-replaced" =>
         Rule::at_switch(Clusters).stops("target", Risk::OtherCluster).if_unknown(Effect::Stop).in_failover(Effect::Stop),
 
+    // What a route covers
+
+    /// How many topics and groups of its source a route covers. It never fails, but it can be unknown.
+    Coverage = "coverage" => Rule::at_switch(Routes).warns("coverage"),
+    /// A route selects no topic of its source.
+    NoTopics = "no-topics" => Rule::at_switch(Routes).refuses("records").noted(),
+    /// The source denies access to a topic that a route names.
+    TopicsDenied = "topics-denied" => Rule::new(Topics, Warning).refuses("records"),
+    /// The source denies access to a group that a route names.
+    GroupsDenied = "groups-denied" => Rule::new(Groups, Warning).refuses("coverage"),
+    /// A pattern matches no topic, or is a glob that misses some.
+    TopicsUnmatched = "topics-unmatched" => Rule::at_switch(Topics).warns("coverage").noted(),
+    /// A pattern matches no group, or is a glob that misses some.
+    GroupsUnmatched = "groups-unmatched" => Rule::at_switch(Groups).warns("coverage").noted(),
+    /// A release before 0.5.0 has stored a list such as `a,b` as one pattern.
+    PatternComma = "pattern-comma" => Rule::new(Routes, Warning).warns("coverage"),
+
     // Copying
 
     /// The leader cannot read the topics of a route.
@@ -285,6 +302,8 @@ codes! {
 
     // Permissions and quotas
 
+    /// The fleet may not write to the source or read the target, so the reverse route of a switch would wait.
+    ReverseDenied = "reverse-denied" => Rule::at_switch(Clusters).warns("reverse-route"),
     /// With `--acls on`, the ACLs of the target do not follow the source.
     AclsNotSynced = "acls-not-synced" => Rule::new(Topics, Warning),
     /// The target lacks ACLs that applications have at the source.

@@ -22,7 +22,8 @@ fn one_condition_is_in_each_view() {
     assert_eq!([&check.code, &check.subject, &check.risk], ["copies-deleted", "records", "lost-records"]);
     let row = &condition.plan_rows()[0];
     assert_eq!([&row.code, &row.topic, &row.detail], ["copies-deleted", "a", "topic a is wrong; mend it"]);
-    let route = |name: &str| v1::Route { name: name.into(), lag_state: "current".into(), ..Default::default() };
+    let route =
+        |name: &str| v1::Route { name: name.into(), topics: 1, lag_state: "current".into(), ..Default::default() };
     let mut routes = [route("q"), route("r")];
     add_outlook(&mut routes, &conditions);
     let [healthy, harmed] = routes.map(|route| route.failover_outlook().unwrap());
@@ -97,11 +98,13 @@ fn status_and_the_switch_show_the_same_lasting_harms() {
             SourceReaders,
             OwnTopics,
             SettingsRelaxed,
+            ReverseDenied,
             ReverseSchemas,
             KeysMove,
         ],
         // What the options of the route imply.
         &[
+            Coverage,
             RecordsFiltered,
             GroupsLeftBehind,
             GroupsRepeat,

@@ -191,8 +191,8 @@ pub(super) fn conditions(observed: &Observation, lacks_source: bool, unread_boun
         let detail = "the route has no --groups, so consumers do not continue at the target where they stopped";
         return vec![Condition::failed(Code::GroupsLeftBehind, detail, "")];
     };
-    // The check of the source has the details of its outage.
-    let outage = lacks_source.then_some("no response from the source");
+    // The check of the source has the details of its outage or denial.
+    let outage = lacks_source.then_some("the source cannot be checked");
     let mut found: BTreeMap<(Effect, String), Condition> = BTreeMap::new();
     for group in &groups.all {
         let mut conditions = Vec::from_iter(of_role(group, &observed.route, &groups.target));

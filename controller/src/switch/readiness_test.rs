@@ -56,7 +56,7 @@ fn a_sync_from_just_before_the_loss_of_the_source_leaves_the_groups_unknown() {
     let observed = Observation::of(&listing(Lag::ZERO, vec![group("a", "synced", 50, 0)]), &plan);
     let lost = RouteCheck { code: "source-replaced".into(), ..cluster("source", CheckOutcome::Unknown) };
     let first = readiness(&observed, &[lost], &plan).into_iter().find(|found| found.check == "groups").unwrap();
-    assert_eq!(first.text(), "unknown: no response from the source");
+    assert_eq!(first.text(), "unknown: the source cannot be checked");
 }
 
 #[test]

@@ -32,10 +32,17 @@ impl v1::Route {
     /// Continues "a failover".
     pub fn failover_outlook(&self) -> Option<String> {
         let loss = self.failover_loss()?;
+        let outlook =
+            if self.copies_nothing() { "would move no topic".to_owned() } else { format!("would lose {loss}") };
         Some(match self.failover_codes.join(", ") {
-            codes if codes.is_empty() => format!("would lose {loss}"),
-            codes => format!("would lose {loss}; problems: {codes}"),
+            codes if codes.is_empty() => outlook,
+            codes => format!("{outlook}; problems: {codes}"),
         })
+    }
+
+    /// Whether its source is inspected, and has no topic for it.
+    pub fn copies_nothing(&self) -> bool {
+        self.topics == 0 && self.failover_loss().is_some_and(|loss| loss.records() == Some(0))
     }
 
     pub fn is_leaving(&self) -> bool {

@@ -9,6 +9,7 @@ mod conditions;
 mod console;
 mod controller_membership;
 mod controller_storage;
+mod coverage;
 mod deleted_data;
 mod disaster_manual;
 mod distant_controllers;

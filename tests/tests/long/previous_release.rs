@@ -13,6 +13,7 @@ use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::process::Replisome;
 use replisome_tests::rolling::Rolling;
+use replisome_tests::scratch::Scratch;
 use replisome_tests::{contents, process, wait, with_both_engines};
 use serde_json::{Value, json};
 
@@ -62,6 +63,32 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
         added.switch(&rolling.fleet, new, &[]);
     }
     rolling.judge();
+}
+
+#[test]
+fn a_stored_list_keeps_its_meaning_until_the_remedy_is_run() {
+    let (west, east) = shared();
+    Admin::new(west.bootstrap()).create_topics(&["stored-a".into(), "stored-b".into()]);
+    let mut fleet = Fleet::prepare(1, 1);
+    fleet.controllers[0].set_binary(&previous());
+    fleet.start_all();
+    let flags = ["--include", "stored-a,stored-b"];
+    fleet.add_route("r", west, east, &flags);
+    fleet.controllers[0].stop(TIMEOUT);
+    fleet.controllers[0].set_binary(&process::binary());
+    fleet.controllers[0].start();
+
+    let files = Scratch::new("stored-list");
+    let file = files.write("fleet.toml", &fleet.ok(&["route", "export"]).stdout).display().to_string();
+    let assert_no_change = || assert!(!fleet.ok(&["apply", "-f", &file]).stdout.contains("update route"));
+    assert_no_change();
+    fleet.add_route("r", west, east, &flags);
+    fleet.wait_for_codes(&["pattern-comma"]);
+    fleet.cli(&["route", "switch", "r"]).expect(4, &["stored as one pattern", "selects no topic"]);
+    fleet.follow_remedy("route update r --include stored-a --include stored-b");
+    fleet.wait_until_copying(2);
+    fleet.wait_for_codes(&[]);
+    assert_no_change();
 }
 
 /// Pauses the route of the service meanwhile: `Rolling` expects the workers to copy only its own route.

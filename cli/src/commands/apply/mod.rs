@@ -11,6 +11,7 @@
 mod current;
 mod file;
 mod inherit;
+mod lists;
 mod plan;
 mod selection;
 mod steps;

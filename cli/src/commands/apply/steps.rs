@@ -10,8 +10,8 @@ use super::current::Current;
 use super::file::{FleetFile, RouteFile};
 use super::inherit::Pair;
 use super::plan::{Change, plan};
-use super::switched;
 use super::transfers::{self, Transfer};
+use super::{lists, switched};
 
 #[derive(Default)]
 pub struct Steps {
@@ -42,7 +42,8 @@ impl Steps {
     /// The conflicts between the file and the fleet.
     pub fn new(current: &Current, file: &FleetFile, prune: bool) -> Result<Self, Vec<String>> {
         let mut steps = Self::default();
-        let mut wanted = switched::corrected(current, file, &mut steps.notes);
+        let file = lists::split(&current.file, file);
+        let mut wanted = switched::corrected(current, &file, &mut steps.notes);
         steps.follow_reverse_routes(current, &wanted, prune).map_err(|why| vec![why])?;
         steps.transfers = transfers::find(current, &wanted, &steps.reverses, prune)?;
         wanted.routes.extend(steps.reverses.keys().map(|name| (name.clone(), current.file.routes[name].clone())));

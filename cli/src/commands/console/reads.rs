@@ -1,10 +1,13 @@
 //! The requests behind the pages. Each asks only for the rows that a page shows.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
+use common::route_options::RouteSpec;
 use proto::v1::{
     Assignment, Event, GetHistoryReply, GetHistoryRequest, GetStatusReply, GetTopologyReply, GetTopologyRequest, Group,
-    ListAssignmentsRequest, ListEventsRequest, ListGroupsRequest, ListTopicsRequest, RouteHistory, Topic,
+    ListAssignmentsRequest, ListEventsRequest, ListGroupsRequest, ListTopicsRequest, Route, RouteHistory, Topic,
     TopologyCluster,
 };
 use tokio::sync::Mutex;
@@ -12,22 +15,33 @@ use tokio::time::Instant;
 use tonic::{Code, Response};
 
 use super::request::query::{Part, Window};
-use crate::client::{Admin, Fleet};
+use crate::client::{Admin, Fleet, coverage};
 use crate::commands::status;
+use crate::output::coverage::CoverageFields;
 use crate::output::failure::Failure;
 
 /// The status serves all browsers for so many times as long as it took, so that a team does not keep the leader of a large fleet busy.
 const STATUS_REUSE: u32 = 4;
+/// For the coverage of a route, the leader reads the offsets of all groups of its source.
+const COVERAGE_REUSE: Duration = Duration::from_secs(30);
 
 pub struct Reads {
     pub fleet: Fleet,
     /// The last status, and until when it is used.
     status: Mutex<Option<(Rc<GetStatusReply>, Instant)>>,
+    coverages: Mutex<BTreeMap<String, CachedCoverage>>,
+}
+
+struct CachedCoverage {
+    /// The options and the number of topics that the route had.
+    version: (RouteSpec, u32),
+    read_at: Instant,
+    fields: Option<CoverageFields>,
 }
 
 impl Reads {
     pub fn new(fleet: Fleet) -> Self {
-        Self { fleet, status: Mutex::default() }
+        Self { fleet, status: Mutex::default(), coverages: Mutex::default() }
     }
 
     /// The status of the leader, or without one, what a controller knows.
@@ -45,6 +59,18 @@ impl Reads {
     /// Makes the next page show the effect of a change.
     pub async fn forget_status(&self) {
         *self.status.lock().await = None;
+    }
+
+    pub async fn coverage(&self, route: &Route) -> Result<Option<CoverageFields>, Failure> {
+        let version = (route.spec(), route.topics);
+        let mut cache = self.coverages.lock().await;
+        cache.retain(|_, cached| cached.read_at.elapsed() < COVERAGE_REUSE);
+        if let Some(cached) = cache.get(&route.name).filter(|cached| cached.version == version && !route.switched) {
+            return Ok(cached.fields.clone());
+        }
+        let fields = coverage::of_route(&self.fleet, route).await?;
+        cache.insert(route.name.clone(), CachedCoverage { version, read_at: Instant::now(), fields: fields.clone() });
+        Ok(fields)
     }
 
     /// The history of one route, or of all if the name is empty. A leader of an earlier release has none.

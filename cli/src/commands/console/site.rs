@@ -88,13 +88,22 @@ impl Site {
             }
             "/route" => {
                 let found = find_route()?;
-                let (history, cells, topics, groups) = tokio::try_join!(
+                let (history, cells, topics, groups, coverage) = tokio::try_join!(
                     reads.history(route),
                     reads.partitions(filter(route, "", ""), query.window("cells", CELLS)),
                     reads.topics(route, "", rows),
                     reads.groups(route, query.window("groups", ROWS)),
+                    reads.coverage(found),
                 )?;
-                pages::route::page(view, found, &history, &pages::map::fitted(cells), &topics, &groups)
+                pages::route::page(
+                    view,
+                    found,
+                    &history,
+                    &pages::map::fitted(cells),
+                    &topics,
+                    &groups,
+                    coverage.as_ref(),
+                )
             }
             "/switch" => {
                 let found = find_route()?;

@@ -176,7 +176,10 @@ fn add_help(option: &RouteOption) -> String {
     if option.kind == Kind::Patterns && option.value_name.is_some() {
         format!("{}. Repeatable", option.help)
     } else if option.kind == Kind::Patterns {
-        format!("{}: a regular expression that must match the whole name. Repeatable", option.help)
+        format!(
+            "{}: a regular expression that must match the whole name, or several with commas. Repeatable",
+            option.help
+        )
     } else if option.flag_without_value.is_some() || default.is_empty() {
         option.help.to_owned()
     } else {

@@ -23,8 +23,9 @@ use serde::Serialize;
 use super::apply;
 use super::switch::{SwitchArgs, switch};
 use super::topic::{TopicRow, topics};
-use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, routes};
+use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, coverage, routes};
 use crate::input::route_options;
+use crate::output::coverage::CoverageFields;
 use crate::output::failover::{LossFields, SwitchRow};
 use crate::output::failure::Failure;
 use crate::output::filtered::dropped_text;
@@ -311,6 +312,7 @@ struct RouteDetails {
     topic_list: Vec<TopicRow>,
     neighbours: Option<Vec<NeighbourRow>>,
     migration: Option<MigrationFields>,
+    coverage: Option<CoverageFields>,
 }
 
 async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
@@ -368,15 +370,18 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
     let request = ListTopicsRequest { route: name.to_string(), ..Default::default() };
     let failover = route.failover_outlook();
     let dropped = dropped_text(&route);
+    let (coverage, migration) =
+        tokio::try_join!(coverage::of_route(&fleet, &route), migration::read(&fleet, name.as_str()))?;
     let details = RouteDetails {
         engine_reason: route.engine_reason.clone(),
         route: route.into(),
         topic_list: topics(&fleet, request).await?,
         neighbours: neighbours::list(&fleet, name).await?,
-        migration: migration::read(&fleet, name.as_str()).await?,
+        migration,
+        coverage,
     };
     print::object(fleet.format, &details, || {
-        let RouteDetails { route, engine_reason, topic_list, neighbours, migration } = &details;
+        let RouteDetails { route, engine_reason, topic_list, neighbours, migration, coverage } = &details;
         let overview = [
             ("Name", route.name.clone()),
             ("Source", route.source.clone()),
@@ -386,6 +391,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Trouble", route.trouble.clone().unwrap_or_default()),
             ("Group", route.group.clone()),
         ];
+        let covered = coverage.as_ref().map(CoverageFields::lines).unwrap_or_default();
         let options = route_options::lines(&route.spec, engine_reason);
         let progress = [
             ("Lag", route.lag_cell()),
@@ -399,7 +405,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
         ];
         let switches = Vec::from_iter(route.switches.iter().map(|switch| ("Switch", switch.to_string())));
         let others = Vec::from_iter(neighbours.iter().flatten().map(NeighbourRow::line));
-        let page = print::page(&[&overview[..], &options, &progress, &switches, &others].concat());
+        let page = print::page(&[&overview[..], &covered, &options, &progress, &switches, &others].concat());
         let left_to_move = migration.as_ref().map(MigrationFields::text).unwrap_or_default();
         format!("{}\n\n{left_to_move}", print::page_above(page, topic_list).trim_end())
     })

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::client::{Fleet, check_options};
 use crate::output::failure::Failure;
 use crate::output::print::{self, Column, Format, Row};
-use crate::output::{self, units};
+use crate::output::{self, coverage, units};
 
 /// How many topics that are simply created or copied the table shows.
 const ORDINARY_MAX: usize = 10;
@@ -46,9 +46,17 @@ pub async fn plan(fleet: Fleet, route: UpdateRouteRequest) -> Result<(), Failure
     };
     let rows: Vec<ChangeRow> = reply.changes.into_iter().map(row).collect();
     if fleet.format == Format::Table && !rows.is_empty() {
-        return output::result(page(rows));
+        output::result(page(rows))?;
+    } else {
+        print::list(fleet.format, &rows, "no topic would change")?;
     }
-    print::list(fleet.format, &rows, "no topic would change: the patterns match no further topic, and nothing differs")
+    match fleet.format {
+        _ if reply.coverage.is_empty() => {}
+        Format::Table => print::message(&coverage::sentence(&reply.coverage), "")?,
+        // Scripts take an empty list for a plan without changes.
+        Format::Json => output::note(coverage::sentence(&reply.coverage)),
+    }
+    Ok(())
 }
 
 /// A summary, all exceptions, and the first ordinary rows.

@@ -157,10 +157,13 @@ impl Report {
             }
             Ending::Ready | Ending::Failed(_) => return None,
         };
-        Some(format!(
-            "{what}: use cluster {cluster}{topics} now; route {} copies new records to the other cluster",
-            plan.back
-        ))
+        let mut checks = self.reply.iter().flat_map(|reply| &reply.checks);
+        let effect = match checks.find(|check| Code::parse(&check.code) == Some(Code::ReverseDenied)) {
+            None => "copies new records to the other cluster",
+            Some(check) if check.names.is_empty() => "may lack the permission to copy back",
+            Some(_) => "cannot copy back until it gets the permission above",
+        };
+        Some(format!("{what}: use cluster {cluster}{topics} now; route {} {effect}", plan.back))
     }
 
     /// What follows the start or the planned end of a rolling switch.

@@ -31,7 +31,8 @@ use jiff::Timestamp;
 use proto::v1::Assignment;
 
 use super::event;
-use crate::client::FleetArgs;
+use crate::client::{Fleet, FleetArgs, coverage};
+use crate::output;
 use crate::output::failure::Failure;
 use plan::Plan;
 use verifier::Verifier;
@@ -69,7 +70,9 @@ impl VerifyCommand {
     pub fn run(self) -> Result<(), Failure> {
         let mut plan = None;
         let mut opposites = Vec::new();
+        let mut denied = Vec::new();
         self.fleet.run(async |fleet| {
+            denied = denied_topics(&fleet, &self.route, self.topic.as_ref()).await?;
             let own = Plan::of(&fleet, &self.route, self.topic.as_ref()).await?;
             opposites = own.opposites(&fleet).await?;
             plan = Some(own);
@@ -88,6 +91,20 @@ impl VerifyCommand {
             |row: &Assignment| row.partition.as_ref().is_some_and(|at| report.left_out.contains_key(&at.topic));
         let is_nothing = !self.allow_empty
             && (plan.partitions.iter().all(is_left_out) || report.equal == 0 && report.skipped + report.unpaired > 0);
+        report.denied = denied;
         report.print(plan.format, is_nothing)
     }
+}
+
+/// The topics that the route names and cannot see. Prints the findings on its patterns.
+async fn denied_topics(fleet: &Fleet, route: &RouteName, only: Option<&TopicName>) -> Result<Vec<String>, Failure> {
+    let Some(coverage) = coverage::of_topics(fleet, route.as_str()).await? else { return Ok(Vec::new()) };
+    let mut denied = coverage.topics.map(|topics| topics.denied).unwrap_or_default();
+    denied.retain(|topic| only.is_none_or(|only| only.as_str() == topic));
+    if only.is_none() || !denied.is_empty() {
+        for finding in coverage.findings {
+            output::note(format!("note: {finding}"));
+        }
+    }
+    Ok(denied)
 }

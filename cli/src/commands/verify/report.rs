@@ -58,6 +58,8 @@ pub struct Report {
     pub differences: Vec<DifferenceRow>,
     /// Topics that were not compared, with the reason.
     pub left_out: BTreeMap<String, String>,
+    /// Topics that the route names, and that the source hides.
+    pub denied: Vec<String>,
     #[serde(skip)]
     pub has_dismissed: bool,
     /// Notes on the partitions with more differences than are described.
@@ -201,14 +203,14 @@ impl Report {
         self.differences.iter().any(|row| row.topic == topic)
     }
 
-    /// Fails if there are differences, if copies cannot be read yet, or with `is_nothing`.
+    /// Fails if there are differences, if topics or copies cannot be read, or with `is_nothing`.
     pub fn print(&self, format: Format, is_nothing: bool) -> Result<(), Failure> {
         self.print_notes();
         let equal = records(self.equal, ["is", "are"]);
         let hidden = self.hidden_partitions;
         match format {
             Format::Json => print::json(self)?,
-            Format::Table if (is_nothing || hidden > 0) && self.differences.is_empty() => {}
+            Format::Table if (is_nothing || hidden > 0 || !self.denied.is_empty()) && self.differences.is_empty() => {}
             Format::Table if self.differences.is_empty() => {
                 let dropped = match self.dropped {
                     0 => String::new(),
@@ -225,6 +227,10 @@ impl Report {
             Format::Table => self.print_differences()?,
         }
         match self.differences.len() {
+            0 if !self.denied.is_empty() => Err(Failure::failed(format!(
+                "not compared, because access is denied: {}; of the other topics, {equal} equal",
+                listed(&self.denied)
+            ))),
             0 if hidden > 0 => Err(Failure::failed(format!(
                 "the rest of {} cannot be read yet, and {equal} equal; repeat the command when the open transactions have ended",
                 counted(hidden, "partition")

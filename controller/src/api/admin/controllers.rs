@@ -58,7 +58,7 @@ pub async fn add(api: &Api, request: v1::AddControllerRequest) -> Result<v1::Con
             let change = state.change_of(context.request);
             let revision = change.unwrap_or(state.revision()).0;
             let existed = change.is_none();
-            Ok(done(v1::ChangeReply { revision, existed, notes: notes(api) }))
+            Ok(done(v1::ChangeReply { revision, existed, notes: notes(api), ..Default::default() }))
         }
     }
 }
@@ -74,7 +74,12 @@ pub async fn remove(api: &Api, request: v1::RemoveControllerRequest) -> Result<v
             advance(api, &leading, context, &goal, step).await
         }
         (None, _) => match leading.handle.state().change_of(context.request) {
-            Some(revision) => Ok(done(v1::ChangeReply { revision: revision.0, existed: false, notes: notes(api) })),
+            Some(revision) => Ok(done(v1::ChangeReply {
+                revision: revision.0,
+                existed: false,
+                notes: notes(api),
+                ..Default::default()
+            })),
             None => Err(ApiError::NotFound(format!("there is no controller {id}"))),
         },
     }

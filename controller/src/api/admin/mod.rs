@@ -41,7 +41,7 @@ use tls::Peer;
 use tonic::{Request, Response, Status};
 
 use crate::api::base::Api;
-use crate::api::checks::{route_check, stranded};
+use crate::api::checks::{coverage, route_check, stranded};
 
 pub use cluster_check::{REGISTRY_FINDING, check_cluster};
 pub use route_recover::check_recovery_template;
@@ -88,6 +88,14 @@ macro_rules! service {
                 request: Request<v1::BackupRequest>,
             ) -> Result<Response<Self::BackupStream>, Status> {
                 self.0.respond(backup::make(&self.0, request.into_inner())).await
+            }
+
+            async fn get_coverage(
+                &self,
+                request: Request<v1::GetCoverageRequest>,
+            ) -> Result<Response<v1::GetCoverageReply>, Status> {
+                let api = self.0.of(request.extensions().get::<Peer>());
+                api.respond(coverage::get(&api, request.into_inner())).await
             }
 
             async fn get_status(

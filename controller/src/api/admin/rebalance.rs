@@ -38,7 +38,7 @@ pub async fn run(api: &Api, request: v1::RunRebalanceRequest) -> Result<v1::Chan
     };
     if count == 0 && balance == Balance::Idle {
         let notes = vec!["nothing to move: each worker has its even share".to_owned()];
-        return Ok(v1::ChangeReply { revision, existed: true, notes });
+        return Ok(v1::ChangeReply { revision, existed: true, notes, ..Default::default() });
     }
     let notes = vec![format!("partitions to move: {count}, at most {WAVE_MAX} of a pool at a time")];
     let mut reply = api.change(context, Command::Rebalance { moves_max }, notes).await?;

@@ -15,7 +15,7 @@ use crate::api::checks::filters::Sampler;
 use crate::api::checks::filters::admission::try_filter;
 use crate::api::checks::marker_check::Markers;
 use crate::api::checks::stalls::{Stall, of_stalls};
-use crate::api::checks::{existing_copies, schemas, standing};
+use crate::api::checks::{coverage, existing_copies, schemas, standing};
 use crate::condition::{Code, Condition, refresh};
 use crate::leader::now_ms;
 use crate::leader::topics::old_records;
@@ -64,12 +64,15 @@ pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRo
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes, &mut conditions);
     }
-    let (mut trial, advice, of_schemas, copies) = tokio::join!(
+    let (mut trial, advice, of_schemas, copies, checked) = tokio::join!(
         try_filter(api, sampler, topics.keys().cloned().collect()),
         speed_advice(api, view, topics.keys().cloned().collect()),
         schemas::plan(api, &route, registries, &topics, received_at),
-        copies
+        copies,
+        coverage::of_change(api, &route, &settings)
     );
+    let checked = checked?;
+    conditions.extend(checked.conditions);
     copies.add_to_plan(&mut changes, &mut conditions);
     // The preview has named each topic that is still wider.
     conditions.push(Condition::cleared(Code::TargetWider));
@@ -85,7 +88,10 @@ pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRo
     let mut conditions = refresh(earlier, conditions);
     stalls.retain(|stall| topics.contains_key(&stall.topic) && (is_unchanged || !stall.reason.heals()));
     conditions.extend(of_stalls(stalls));
-    Ok(v1::PlanRouteReply { changes: rows(Planned { changes, conditions, topics }) })
+    Ok(v1::PlanRouteReply {
+        changes: rows(Planned { changes, conditions, topics }),
+        coverage: checked.coverage.summary(),
+    })
 }
 
 async fn standing_conditions(api: &Api, route: &RouteName) -> Result<Vec<Condition>, ApiError> {

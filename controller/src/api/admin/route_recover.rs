@@ -37,7 +37,7 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
     let handle = api.confirmed().await?.handle;
     let sources = to_recover(&handle.state(), &route, handover, &active, template)?;
     if sources.is_empty() {
-        return Ok(v1::ChangeReply { revision: handle.state().revision().0, existed: true, notes: Vec::new() });
+        return Ok(v1::ChangeReply { revision: handle.state().revision().0, existed: true, ..Default::default() });
     }
     let holds_ids = {
         let state = handle.state();
@@ -83,7 +83,7 @@ pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v
         let row = lookup::route(&state, &route)?;
         let account = stranded::account(&state, &route, row, handle.stranded().last(&route));
         if row.handovers.is_empty() || account.records == Some(0) {
-            return Ok(v1::ChangeReply { revision: state.revision().0, existed: true, notes: Vec::new() });
+            return Ok(v1::ChangeReply { revision: state.revision().0, existed: true, ..Default::default() });
         }
         !account.unknown.is_empty()
     };

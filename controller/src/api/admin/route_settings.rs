@@ -14,7 +14,9 @@ use proto::{Malformed, v1};
 use super::{engines, record_options};
 use crate::api::base::errors::ApiError;
 use crate::api::base::parse;
+use crate::coverage::lists;
 use crate::leader::topics::intent::shorter_retention;
+use crate::pattern_syntax::split_lists;
 
 /// The longest grace period for deleted topics. It starts again with each leader, so a longer one would never end.
 const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
@@ -30,13 +32,15 @@ pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -
     let group = group(route, fleet, request.options.as_ref().map_or("", |options| options.group_id()))?;
     let defaults = RouteSettings::new(parse::name(&request.source)?, parse::name(&request.target)?, group);
     let way_back_of = switched_route(&request)?;
+    // A reverse route must select the same names as the route from which it has its patterns.
+    let patterns = |given: Vec<String>| if way_back_of.is_some() { given } else { split_lists(&given) };
     let settings = RouteSettings {
         pool: parse::filter(&request.pool)?.unwrap_or_default(),
-        filter: NameFilter { include: request.include, exclude: request.exclude },
+        filter: NameFilter { include: patterns(request.include), exclude: patterns(request.exclude) },
         start: start(request.start)?.unwrap_or(defaults.start),
         manage_topics: !request.leave_topics,
         accept_foreign_offsets: request.accept_foreign_offsets,
-        groups: groups(request.groups, request.exclude_groups)?,
+        groups: groups(patterns(request.groups), patterns(request.exclude_groups))?,
         rename: rename(request.rename),
         way_back_of,
         ..defaults
@@ -88,7 +92,9 @@ pub fn check_repeated(route: &RouteName, known: &RouteSettings, request: v1::Add
         way_back_of: way_back_of.or_else(|| known.way_back_of.clone()),
         ..updated(route, known, update)?
     };
-    let differences = flags(known).into_iter().zip(flags(&wanted)).filter(|(known, wanted)| known != wanted);
+    // The command that has added a list under an earlier release can still be repeated.
+    let [known, wanted] = [known.clone(), wanted].map(lists::split_settings);
+    let differences = flags(&known).into_iter().zip(flags(&wanted)).filter(|(known, wanted)| known != wanted);
     let differences: Vec<_> =
         differences.map(|((flag, known), (_, wanted))| format!("{flag} is {known}, not {wanted}")).collect();
     if differences.is_empty() {
@@ -157,7 +163,8 @@ pub fn updated(
         }
     }
     let mut to = from.clone();
-    let patterns = |request: Option<v1::TopicPatterns>, known| request.map_or(known, |request| request.patterns);
+    let patterns =
+        |request: Option<v1::TopicPatterns>, known| request.map_or(known, |request| split_lists(&request.patterns));
     to.filter.include = patterns(request.include, to.filter.include);
     to.filter.exclude = patterns(request.exclude, to.filter.exclude);
     check_delivery(request.delivery.unwrap_or_default())?;
@@ -256,7 +263,8 @@ fn with_options(mut to: RouteSettings, request: v1::RouteOptions) -> Result<Rout
     if request.widen_topics.is_some_and(|number| v1::WidenTopics::try_from(number).is_err()) {
         return Err(ApiError::Invalid("--widen-topics: must be auto, on or off".into()));
     }
-    let given = GivenOptions::from(request);
+    let mut given = GivenOptions::from(request);
+    lists::split_options(&mut given);
     if has_schemas && given.schemas.is_none() {
         return Err(ApiError::Invalid("--schemas: must be none, check, copy or translate".into()));
     }

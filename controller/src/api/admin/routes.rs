@@ -24,7 +24,9 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::task_errors::RouteErrors;
-use crate::api::checks::{admission, existing_copies, filters, identical, marker_check, schemas, standing, stranded};
+use crate::api::checks::{
+    admission, coverage, existing_copies, filters, identical, marker_check, schemas, standing, stranded,
+};
 use crate::condition::add_outlook;
 use crate::state::stored::TARGETS;
 use crate::state::{Command, Rolling, Route, State, Switch, Topic};
@@ -59,7 +61,12 @@ pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeRe
     }
     let NewRoute { settings, mut notes, has_responses } = check_new(api, &route, request).await?;
     let command = Command::AddRoute { route: route.clone(), settings: settings.clone() };
-    notes.extend(admit(api, &route, &command, has_responses && settings.way_back_of.is_none(), received_at).await?);
+    let reads_clusters = has_responses && settings.way_back_of.is_none();
+    let (admitted, (coverage, findings)) = tokio::try_join!(
+        admit(api, &route, &command, reads_clusters, received_at),
+        covered(api, &route, reads_clusters.then_some(&settings))
+    )?;
+    notes.extend([findings, admitted].concat());
     let (source, exists) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
@@ -85,7 +92,18 @@ pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeRe
     if may_get_markers {
         reply.notes.extend(marker_check::notes(api, &route, received_at).await);
     }
-    Ok(reply)
+    Ok(v1::ChangeReply { coverage, ..reply })
+}
+
+/// What the route would cover with new patterns, and notes on them. Nothing without `settings`.
+async fn covered(
+    api: &Api,
+    route: &RouteName,
+    settings: Option<&RouteSettings>,
+) -> Result<(String, Vec<String>), ApiError> {
+    let Some(settings) = settings else { return Ok(Default::default()) };
+    let checked = coverage::of_change(api, route, settings).await?;
+    Ok((checked.coverage.summary(), checked.notes()))
 }
 
 /// Refuses a change that the registries do not allow. Returns notes on them, on the filter, and on request on the
@@ -185,8 +203,15 @@ pub async fn update(api: &Api, request: v1::UpdateRouteRequest) -> Result<v1::Ch
         return Ok(reply);
     }
     let (command, mut notes) = check_update(api, request).await?;
+    let mut coverage = String::new();
     if let Command::UpdateRoute { route, from, to, .. } = &command {
-        notes.extend(admit(api, route, &command, from.filter != to.filter, received_at).await?);
+        let has_new_patterns = from.filter != to.filter || from.groups != to.groups;
+        let (admitted, (summary, findings)) = tokio::try_join!(
+            admit(api, route, &command, from.filter != to.filter, received_at),
+            covered(api, route, has_new_patterns.then_some(to))
+        )?;
+        notes.extend([findings, admitted].concat());
+        coverage = summary;
     }
     let mut reply = path_change::propose(api, context, command.clone(), notes).await?;
     if let Command::UpdateRoute { route, from, to, .. } = command
@@ -195,7 +220,7 @@ pub async fn update(api: &Api, request: v1::UpdateRouteRequest) -> Result<v1::Ch
     {
         reply.notes.extend(marker_check::notes(api, &route, received_at).await);
     }
-    Ok(reply)
+    Ok(v1::ChangeReply { coverage, ..reply })
 }
 
 /// The command for an update, and notes on it.
@@ -436,6 +461,7 @@ pub fn all(
         sum.lag = sum.lag + observed.lag_of_new_topics(state, name);
         let copied = observed.throughput(name, sum);
         let lag_time = observed.lag_time(name, sum);
+        let rpo = if sum.partitions == 0 { None } else { failover_loss::rpo(sum.lag, lag_time, route.source_seen) };
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
         let switched = state.topics_of(name).filter(|(_, topic)| route.switched || topic.switched);
         let switched = switched.filter_map(|(topic, _)| sums.get(&(name.clone(), topic.clone())));
@@ -456,7 +482,7 @@ pub fn all(
             bytes_per_second: copied.map(|copied| copied.bytes),
             records_per_second: copied.map(|copied| copied.records),
             lag_seconds: lag_time.map(|time| time.as_secs_f64()),
-            rpo_seconds: failover_loss::rpo(sum.lag, lag_time, route.source_seen).map(|time| time.as_secs_f64()),
+            rpo_seconds: rpo.map(|time| time.as_secs_f64()),
             group_age_seconds: at_source.age_max(Instant::now()).map(|age| age.as_secs_f64()),
             groups_not_current: at_source.not_current(sum.lag),
             pause_reason: pauses.reason(name, None, None),

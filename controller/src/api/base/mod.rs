@@ -181,7 +181,12 @@ impl Api {
             notes.extend(releases::note_on_format(self.raft.format(), format_of(&command, context.address.is_some())));
         }
         let outcome = handle.propose_request(context, command).await?;
-        Ok(v1::ChangeReply { revision: outcome.revision.0, existed: outcome.effect == Effect::Exists, notes })
+        Ok(v1::ChangeReply {
+            revision: outcome.revision.0,
+            existed: outcome.effect == Effect::Exists,
+            notes,
+            ..Default::default()
+        })
     }
 
     /// Proposes further commands of a request concurrently, each under a new request id.
@@ -201,7 +206,7 @@ impl Api {
     /// The reply to a repeated request that was applied before.
     pub(super) async fn repeated(&self, context: &RequestContext) -> Result<Option<v1::ChangeReply>, ApiError> {
         let change = self.leading().await?.handle.state().change_of(context.request);
-        Ok(change.map(|revision| v1::ChangeReply { revision: revision.0, existed: false, notes: Vec::new() }))
+        Ok(change.map(|revision| v1::ChangeReply { revision: revision.0, existed: false, ..Default::default() }))
     }
 
     pub(super) fn raft_status(&self) -> crate::raft::RaftStatus {

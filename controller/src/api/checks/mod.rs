@@ -12,6 +12,7 @@
 pub mod access;
 pub mod admission;
 mod batch_headers;
+pub mod coverage;
 mod deleted_records;
 mod deleted_topics;
 pub mod delivery;
@@ -30,6 +31,7 @@ mod problems_test;
 pub mod producer_ids;
 pub mod quotas;
 pub mod regular;
+mod reverse_access;
 pub mod rolling;
 pub mod rolling_start;
 pub mod route_check;

@@ -130,9 +130,11 @@ impl<'a> Outages<'a> {
         let mut what = vec![format!("cluster {cluster} does not respond")];
         let mut remedy = vec![format!("check its brokers and the network ({})", outage.cause())];
         for (target, routes) in &by_target {
-            let losses = routes.iter().filter_map(|route| route.failover_loss());
-            let mut loss =
-                losses.reduce(|sum, loss| sum + loss).expect("these routes are neither switched nor leaving");
+            let losses =
+                routes.iter().filter(|route| !route.copies_nothing()).filter_map(|route| route.failover_loss());
+            // A route without topics has no RPO, which must not hide that of the others.
+            let total = losses.reduce(|sum, loss| sum + loss).or_else(|| routes[0].failover_loss());
+            let mut loss = total.expect("these routes are neither switched nor leaving");
             // The lag stays current until the next request for it has timed out.
             loss.lag = loss.lag + Lag::new(0, Basis::LastKnown);
             what.push(format!("a failover of {} to cluster {target} would lose {loss}", named(routes)));

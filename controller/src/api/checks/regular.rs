@@ -18,7 +18,7 @@ use super::access::{Access, compare};
 use super::deleted_records::{self, Depth};
 use super::gap_check::DECIDED_WITHOUT_SOURCE;
 use super::route_check::RouteView;
-use super::{filters, settings_check, standing};
+use super::{coverage, filters, settings_check, standing};
 use crate::api::base::probes::{Probes, TIMEOUT};
 use crate::api::base::{Api, Leadership};
 use crate::condition::{Code, Condition, ConditionState};
@@ -41,6 +41,7 @@ pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
     tokio::select! {
         biased;
         never = run_rounds(api, leading) => never,
+        never = coverage::running::run(api, leading) => never,
         never = filters::running::run(api, leading) => never,
     }
 }
@@ -119,9 +120,11 @@ fn active_routes(state: &State) -> Vec<RouteName> {
     state.routes().iter().filter(|(_, route)| standing::is_active(route)).map(|(name, _)| name.clone()).collect()
 }
 
-/// Filters are checked at their own pace.
+/// Filters and patterns are checked at their own pace.
 fn has_problem(leading: &Leadership, route: &RouteName) -> bool {
-    let is_problem = |one: &Condition| one.severity().is_some() && one.code != Code::FilterDropsAll;
+    let is_problem = |one: &Condition| {
+        one.severity().is_some() && !matches!(one.code, Code::FilterDropsAll | Code::TopicsDenied | Code::GroupsDenied)
+    };
     leading.checked.lock().get(route).is_some_and(|known| known.iter().any(is_problem))
 }
 

@@ -14,8 +14,8 @@ use super::access::{Access, compare};
 use super::deleted_records::Depth;
 use super::producer_ids::{self, ScratchTopic};
 use super::{
-    deleted_records, filters, marker_check, open_transactions, own_topics, rolling_start, schema_ids, schemas,
-    settings_check, source_writes, standing, stranded, tombstones, unselected_groups,
+    coverage, deleted_records, filters, marker_check, open_transactions, own_topics, reverse_access, rolling_start,
+    schema_ids, schemas, settings_check, source_writes, standing, stranded, tombstones, unselected_groups,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -68,15 +68,17 @@ pub async fn for_step(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result
 }
 
 async fn check_all(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
-    let (of_clusters, of_records, of_topics, of_plan, of_groups, ()) = tokio::try_join!(
+    let (of_clusters, of_records, of_topics, of_plan, of_groups, of_coverage, of_reverse, ()) = tokio::try_join!(
         check_clusters(api, route),
         check_records(api, route, &plan.topics),
         check_topics(api, route, &plan.topics),
         check_plan(api, route, plan),
         unselected_groups::check(api, route, plan),
+        coverage::for_switch(api, route, plan),
+        reverse_access::check(api, route, plan),
         filters::running::refresh(api, route)
     )?;
-    Ok([of_clusters, of_topics, of_records, of_plan, of_groups].concat())
+    Ok([of_clusters, of_coverage, of_topics, of_records, of_plan, of_groups, of_reverse].concat())
 }
 
 /// Adds what the leader's tasks have found.
@@ -158,6 +160,11 @@ fn explain_outage_once(conditions: &mut Vec<Condition>) {
         _ if condition.state != ConditionState::Unknown => true,
         Code::TargetKeepsLess
         | Code::RecordsBehind
+        | Code::Coverage
+        | Code::NoTopics
+        | Code::TopicsDenied
+        | Code::GroupsDenied
+        | Code::ReverseDenied
         | Code::SettingsHidden
         | Code::StaleKeys
         | Code::TombstonesAtRisk

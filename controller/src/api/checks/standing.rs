@@ -6,7 +6,7 @@ use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 
-use super::{deleted_topics, groups, schema_ids, schemas, stranded, task_errors, tombstones};
+use super::{coverage, deleted_topics, groups, schema_ids, schemas, stranded, task_errors, tombstones};
 use crate::api::base::Leadership;
 use crate::api::base::group_homes::Homes;
 use crate::condition::{self, Code, Condition, ConditionState};
@@ -27,6 +27,7 @@ pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
     conditions.extend(schemas::left_imports(state, handle.import_errors()));
     conditions.extend(schema_ids::standing(state, handle.schema_ids()));
     let syncs = handle.groups();
+    conditions.extend(coverage::standing(state, &syncs));
     for (name, sync) in syncs.iter().filter(|(_, sync)| !sync.groups.is_empty() || !sync.unlisted.is_empty()) {
         let homes = Homes::of(state, &syncs, name);
         if let Some(homes) = homes.filter(|homes| homes.route.settings.groups.is_some() && is_active(homes.route)) {
@@ -81,7 +82,10 @@ fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
             state.topics().get(&(name.clone(), topic.clone())).is_some_and(|row| !row.switched && !row.leaving)
         };
         if state.routes().get(name).is_some_and(is_active) {
-            let applies = |one: &&Condition| one.scope.topics.is_empty() || one.scope.topics.iter().any(is_copied);
+            // The table lacks the topics that the source hides.
+            let applies = |one: &&Condition| {
+                one.code == Code::TopicsDenied || one.scope.topics.is_empty() || one.scope.topics.iter().any(is_copied)
+            };
             conditions.extend(checked.iter().filter(applies).cloned());
         }
     }

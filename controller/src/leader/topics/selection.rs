@@ -96,7 +96,7 @@ pub(crate) fn describe<'a>(
 }
 
 /// Like `describe`, with the permissions of the client.
-pub(super) fn describe_with_permissions<'a>(
+pub(crate) fn describe_with_permissions<'a>(
     admin: &dyn ClusterAdmin,
     names: impl Iterator<Item = &'a TopicName>,
 ) -> Result<BTreeMap<TopicName, Described>, Error> {

@@ -117,7 +117,8 @@ fn expect_one_per_acl<T>(results: Vec<T>, acls: &[Acl]) -> Result<Vec<T>, Error>
 
 /// The users with SCRAM credentials.
 pub(super) fn users(pool: &Pool) -> Result<BTreeSet<ScramUser>, Error> {
-    let request = |_| DescribeUserScramCredentialsRequest::default().with_users(None);
+    // Null also means all users, but a broker then fails to build its denial, and never responds.
+    let request = |_| DescribeUserScramCredentialsRequest::default().with_users(Some(Vec::new()));
     let response = pool.request(None, request, deadline_after(READ_TIMEOUT))?;
     check_code(response.error_code)?;
     let mut users = BTreeSet::new();

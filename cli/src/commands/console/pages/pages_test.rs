@@ -1,10 +1,11 @@
 use proto::v1::{
-    Assignment, Event, Group, GroupClient, Migration, Problem, Reason, RemainingGroup, Route, RoutePartition,
-    SwitchInProgress, Topic, Worker,
+    Assignment, Event, GetCoverageReply, Group, GroupClient, Migration, Problem, Reason, RemainingGroup, Route,
+    RoutePartition, SwitchInProgress, Topic, Worker,
 };
 
 use super::*;
 use crate::commands::console::request::action::Action;
+use crate::output::coverage::CoverageFields;
 
 const HOSTILE: &str = "\"><script>x</script>\u{202e}";
 
@@ -27,6 +28,7 @@ fn status(name: &str) -> GetStatusReply {
 fn route_page(view: View<'_>, cells: Vec<Assignment>, groups: Vec<Group>) -> Page {
     let window = view.query.window("rows", 2_000);
     let topics = window.of(vec![Topic { pause_reason: HOSTILE.to_owned(), ..Topic::default() }]);
+    let coverage = GetCoverageReply { summary: HOSTILE.into(), findings: vec![HOSTILE.into()], ..Default::default() };
     route::page(
         view,
         &view.status.routes[0],
@@ -34,6 +36,7 @@ fn route_page(view: View<'_>, cells: Vec<Assignment>, groups: Vec<Group>) -> Pag
         &window.of(cells),
         &topics,
         &(window.of(groups), Some(HOSTILE.to_owned())),
+        CoverageFields::of(coverage).as_ref(),
     )
 }
 

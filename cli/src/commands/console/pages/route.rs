@@ -9,6 +9,7 @@ use super::parts::{self, message, state, table};
 use super::{Page, View, map};
 use crate::commands::console::request::action::Action;
 use crate::commands::console::request::query::{Part, link};
+use crate::output::coverage::CoverageFields;
 use crate::output::failover::SwitchRow;
 use crate::output::filtered::dropped_text;
 use crate::output::switched::{shown_route_state, shown_state};
@@ -21,6 +22,7 @@ pub fn page(
     cells: &Part<Assignment>,
     topics: &Part<Topic>,
     groups: &(Part<Group>, Option<String>),
+    coverage: Option<&CoverageFields>,
 ) -> Page {
     let name = &route.name;
     let is_paused = RouteState::parse(&route.state) == Some(RouteState::Paused);
@@ -52,7 +54,15 @@ pub fn page(
         (parts::problems(parts::problems_of_route(view, route)))
         (parts::summary(&summary))
         @if let Some(dropped) = dropped_text(route) { p #dropped .notice { "Dropped by the filter: " (dropped) } }
-        @if let Some(loss) = route.failover_loss() {
+        @if let Some(coverage) = coverage {
+            div #coverage {
+                p .notice { "The route covers " (parts::text(&coverage.summary)) }
+                @for finding in &coverage.findings { p .notice.warn { (message(finding)) } }
+            }
+        }
+        @if route.copies_nothing() {
+            p #failover .notice.warn { "A failover to " (route.target) " would move no topic" }
+        } @else if let Some(loss) = route.failover_loss() {
             p #failover .notice.warn[loss.is_lower_bound() || !route.failover_codes.is_empty()] {
                 "A failover to " (route.target) " would now lose " strong { (loss) }
             }

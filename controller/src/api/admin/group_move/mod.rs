@@ -22,6 +22,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::group_homes::{Homes, NEEDS_FORMAT, home_of};
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership, lookup, parse};
+use crate::api::checks::coverage::denied_groups;
 use crate::leader::RequestContext;
 use crate::leader::groups::{Move, Verdict};
 use crate::state::{Command, Rejection, Risk};
@@ -136,8 +137,34 @@ impl<'a> Mover<'a> {
         })?;
         self.change_homes(context, &mut outcomes).await?;
         drop(order);
+        self.explain_unknown(&mut outcomes).await?;
         self.sync_again(&mut outcomes).await;
         Ok(outcomes)
+    }
+
+    /// A cluster does not list a group that it denies, so no sync finds that.
+    async fn explain_unknown(&self, outcomes: &mut [Outcome]) -> Result<(), ApiError> {
+        let unknown = Vec::from_iter(outcomes.iter_mut().filter(|one| one.state == MoveState::Unknown));
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        let from = self.with_homes(|homes| homes.other_cluster(&self.request.to).clone())?;
+        let cluster = lookup::cluster(&self.leading.handle.state(), &from)?;
+        let names = Vec::from_iter(unknown.iter().map(|one| one.group.clone()));
+        let denied = self.api.probes.send(cluster, TIMEOUT, move |admin| denied_groups(admin, &names)).await;
+        for one in unknown {
+            match &denied {
+                Ok(denied) if denied.contains(&one.group) => {
+                    let why = format!(
+                        "access to it is denied at cluster {from}; grant Describe on the group, or check the name"
+                    );
+                    *one = Outcome::new(&one.group, MoveState::Refused, why);
+                }
+                Ok(_) => {}
+                Err(error) => one.notes.push(format!("cluster {from} may hide it: {error}")),
+            }
+        }
+        Ok(())
     }
 
     /// Changes none if a group is refused or unknown.

@@ -64,7 +64,7 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
     let selection = api.look(move |leading| selector.select(leading, &name)).await??;
     if selection.topics.is_empty() {
         let revision = api.leading().await?.handle.state().revision().0;
-        return Ok(v1::ChangeReply { revision, existed: true, notes: Vec::new() });
+        return Ok(v1::ChangeReply { revision, existed: true, ..Default::default() });
     }
     let mut notes = Vec::new();
     if has_cause {

@@ -27,8 +27,8 @@ use proto::v1::advance_switch_reply::Obstacle;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::producer_ids::{self, ScratchTopic};
-use crate::api::checks::route_check;
-use crate::condition::{Code, Condition};
+use crate::api::checks::{coverage, route_check};
+use crate::condition::{Code, Condition, ConditionState};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Rejection, Risk, SwitchPlan};
 use crate::switch::request::{self, Mismatch, Validity};
@@ -90,8 +90,13 @@ async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> R
         let notes = Vec::from_iter(left.map(Condition::note));
         let Some(Obstacle::Refusal(why)) = obstacle_by(conditions, plan) else { return Ok(notes) };
         let effect = if notes.is_empty() { "nothing was changed".to_owned() } else { notes.join("; ") };
-        Err(ApiError::Conflict(format!("{why}; {effect}")))
+        let is_cause = |one: &&Condition| {
+            one.state == ConditionState::Failed && matches!(one.code, Code::TopicsUnmatched | Code::PatternComma)
+        };
+        let causes = String::from_iter(conditions.iter().filter(is_cause).map(|one| one.note() + "; "));
+        Err(ApiError::Conflict(format!("{causes}{why}; {effect}")))
     };
+    judge(&coverage::before_switch(api, route, plan).await?)?;
     let mut notes = judge(&route_check::check_plan(api, route, plan).await?)?;
     if plan.rolling {
         notes.extend(judge(&producer_ids::check(api, route, ScratchTopic::Allowed).await?)?);

@@ -1,0 +1,169 @@
+//! Reads what a route covers, for plans, changes, switches and `GetCoverage`. `crate::coverage` has the rules.
+
+mod read;
+pub mod running;
+
+use std::slice;
+use std::time::Duration;
+
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::RouteName;
+use proto::v1;
+use tls::Role;
+
+use super::standing;
+use crate::api::base::errors::ApiError;
+use crate::api::base::group_homes::Syncs;
+use crate::api::base::probes::{BRIEFLY, TIMEOUT};
+use crate::api::base::{Api, lookup, parse};
+use crate::condition::{Code, Condition, ConditionState};
+use crate::coverage::{Coverage, Neighbours, Selection, findings, lists, no_topics};
+use crate::leader::groups::GroupState;
+use crate::pattern_syntax::literal;
+use crate::state::{State, SwitchPlan};
+use read::Groups;
+
+pub use read::denied_groups;
+
+/// For commands that have more to do within the ten seconds that a CLI waits.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub struct Checked {
+    pub coverage: Coverage,
+    pub conditions: Vec<Condition>,
+}
+
+impl Checked {
+    pub fn notes(&self) -> Vec<String> {
+        self.conditions.iter().filter(|one| one.state != ConditionState::Ok).map(Condition::note).collect()
+    }
+}
+
+pub async fn get(api: &Api, request: v1::GetCoverageRequest) -> Result<v1::GetCoverageReply, ApiError> {
+    let api = &api.confirmed_once().await?.with_shared_admins();
+    let route: RouteName = parse::name(&request.route)?;
+    let mut settings = stored_settings(api, &route).await?;
+    let mut depth = Groups::Offsets;
+    if request.without_groups {
+        settings.groups = None;
+        depth = Groups::Names;
+    }
+    let is_failing = api.leading().await?.handle.topic_errors().contains_key(&route);
+    let max_wait = if is_failing { BRIEFLY } else { SHORT_TIMEOUT };
+    let view = View::read(api, &route, settings).await?;
+    let mut checked = view.check(api, depth, max_wait).await;
+    checked.conditions.extend(view.stored_lists);
+    checked.coverage.hides_uncovered = api.caller.as_ref().is_some_and(|caller| caller.member.role != Role::Operator);
+    let mut reply = checked.coverage.reply(checked.notes());
+    if request.without_groups {
+        reply.groups = None;
+    }
+    Ok(reply)
+}
+
+/// For a route that would have these settings.
+pub async fn of_change(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<Checked, ApiError> {
+    let view = View::read(api, route, settings.clone()).await?;
+    let mut checked = view.check(api, Groups::Offsets, SHORT_TIMEOUT).await;
+    checked.conditions.extend(view.stored_lists);
+    Ok(checked)
+}
+
+/// A failover sends no request, and shows the last findings.
+pub async fn for_switch(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+    let view = View::read(api, route, stored_settings(api, route).await?).await?;
+    if plan.now {
+        return Ok(view.for_switch(plan, Vec::new()));
+    }
+    let Checked { coverage, mut conditions } = view.check(api, Groups::Offsets, TIMEOUT).await;
+    conditions.insert(0, coverage.condition());
+    Ok(view.for_switch(plan, conditions))
+}
+
+/// The findings that refuse a switch before it waits. A usual route needs no request for that.
+pub async fn before_switch(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+    if plan.now {
+        return Ok(Vec::new());
+    }
+    let view = View::read(api, route, stored_settings(api, route).await?).await?;
+    let own = &view.own;
+    if own.has_topics() && own.named_topics().is_empty() && own.named_groups().is_empty() {
+        return Ok(Vec::new());
+    }
+    let checked = view.check(api, Groups::Names, SHORT_TIMEOUT).await;
+    Ok(view.for_switch(plan, checked.conditions))
+}
+
+/// The findings that need only the table.
+pub fn standing(state: &State, syncs: &Syncs) -> Vec<Condition> {
+    let active = state.routes().iter().filter(|(_, route)| standing::is_active(route) && route.recovers.is_none());
+    active.flat_map(|(name, route)| stored_lists(syncs, name, &route.settings)).collect()
+}
+
+fn stored_lists(syncs: &Syncs, route: &RouteName, settings: &RouteSettings) -> Vec<Condition> {
+    let is_synced = |name: String| syncs.get(route).is_some_and(|sync| sync.groups.iter().any(|one| one.name == name));
+    lists::stored(route, settings.clone(), |pattern| literal(pattern).is_some_and(is_synced))
+}
+
+async fn stored_settings(api: &Api, route: &RouteName) -> Result<RouteSettings, ApiError> {
+    let handle = api.confirmed().await?.handle;
+    Ok(lookup::route(&handle.state(), route)?.settings.clone())
+}
+
+fn selection(state: &State, syncs: &Syncs, route: &RouteName, settings: &RouteSettings) -> Selection {
+    let groups = syncs.get(route).into_iter().flat_map(|sync| sync.groups.iter());
+    let synced = groups.filter(|group| !matches!(group.state, GroupState::Failing(_)));
+    Selection::of(state, route, settings).with_synced_groups(synced.map(|group| group.name.clone()))
+}
+
+fn clusters(state: &State, settings: &RouteSettings) -> Result<(ClusterConfig, ClusterConfig), ApiError> {
+    Ok((lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?))
+}
+
+/// What the leader knows without a request.
+struct View {
+    own: Selection,
+    neighbours: Neighbours,
+    clusters: (ClusterConfig, ClusterConfig),
+    stored_lists: Vec<Condition>,
+}
+
+impl View {
+    async fn read(api: &Api, route: &RouteName, settings: RouteSettings) -> Result<Self, ApiError> {
+        let route = route.clone();
+        api.look(move |leading| {
+            let syncs = leading.handle.groups();
+            let state = leading.handle.state();
+            let own = selection(&state, &syncs, &route, &settings);
+            Ok(Self {
+                neighbours: Neighbours::of(&state, &own),
+                own,
+                clusters: clusters(&state, &settings)?,
+                stored_lists: stored_lists(&syncs, &route, &settings),
+            })
+        })
+        .await?
+    }
+
+    async fn check(&self, api: &Api, depth: Groups, max_wait: Duration) -> Checked {
+        let listing = read::listing(api, self.clusters.clone(), slice::from_ref(&self.own), depth, max_wait).await;
+        Checked {
+            coverage: Coverage::of(&self.own, &self.neighbours, &listing),
+            conditions: findings(&self.own, &listing),
+        }
+    }
+
+    fn for_switch(self, plan: &SwitchPlan, mut conditions: Vec<Condition>) -> Vec<Condition> {
+        let is_reported = conditions.iter().any(|one| one.code == Code::NoTopics && one.state != ConditionState::Ok);
+        if !self.own.has_topics() && !is_reported {
+            conditions.push(if self.own.settings.filter.include.is_empty() {
+                no_topics(&self.own)
+            } else {
+                Condition::unknown(Code::NoTopics, "the route has not begun to copy a topic")
+            });
+        }
+        conditions.extend(self.stored_lists);
+        conditions.retain(|condition| condition.covers_any(&plan.topics));
+        conditions
+    }
+}
