@@ -9,6 +9,7 @@ use common::command;
 use common::ids::TopicName;
 use common::plural::listed;
 use common::route_options::{GivenSpec, RouteSpec, Value, all_options};
+use controller::pattern_syntax::{alternatives, literal};
 use controller::switch::reverse;
 
 use super::current::{Current, ListedRoute};
@@ -209,6 +210,6 @@ pub fn merged(known: &[String], old: &[String], new: &[String]) -> Vec<String> {
 
 /// The topics of a pattern such as `a` or `a|b\.c`.
 fn literal_names(pattern: &str) -> Option<Vec<String>> {
-    let name = |part: &str| TopicName::new(part.replace("\\.", ".").replace("\\-", "-")).ok().map(String::from);
-    pattern.split('|').map(name).collect()
+    let name = |alternative: &String| literal(alternative).filter(|name| TopicName::new(name).is_ok());
+    alternatives(pattern).iter().map(name).collect()
 }

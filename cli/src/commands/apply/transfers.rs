@@ -152,7 +152,9 @@ impl Receiver<'_> {
         let is_new = self.old.is_none();
         let group = &self.route.take_over_group;
         if is_new && !group.is_empty() {
-            return (*group != other.route.group).then_some("take-over-group");
+            // A route with the same id is added only after that group is deleted.
+            let continues = *group == other.route.group && *group != self.route.spec.options.group_id;
+            return (!continues).then_some("take-over-group");
         }
         if self.route.spec.options.existing_copies == OnExistingCopies::CopyAgain {
             return Some("existing-copies");
