@@ -4,7 +4,7 @@
 //! ```text
 //!                                            ┌─> applications ─> model ─── harms ───┐
 //! seed ─> choices ─> steps ─> wave ─> migration                                     ├─> verdict ─> outcome
-//!                                            └─> operator ─> commands ─── reports ──┘
+//!          └ mistakes ┘                      └─> operator ─> commands ─── reports ──┘
 //!                                                   ^─────── remedies ───────┘
 //! ```
 
@@ -12,7 +12,9 @@ mod applications;
 mod choices;
 mod client;
 mod filter;
+mod fleet_file;
 mod migration;
+mod mistakes;
 mod model;
 mod numbers;
 mod operator;

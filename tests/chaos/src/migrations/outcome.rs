@@ -14,6 +14,7 @@ use super::unavoidable;
 pub struct Outcome {
     pub seed: u64,
     choices: Vec<String>,
+    mistakes: Vec<String>,
     ending: Ending,
     /// The unavoidable harms, by cause.
     harms: BTreeMap<&'static str, BTreeSet<String>>,
@@ -55,7 +56,18 @@ impl Outcome {
             }
         }
         let Transcript { lines, remedies, numbers, .. } = transcript;
-        Self { seed: choices.seed, choices: names, ending, harms, remedies, numbers, transcript: lines, failures }
+        let mistakes = choices.mistakes().iter().map(|mistake| format!("{mistake:?}")).collect();
+        Self {
+            seed: choices.seed,
+            choices: names,
+            mistakes,
+            ending,
+            harms,
+            remedies,
+            numbers,
+            transcript: lines,
+            failures,
+        }
     }
 
     pub fn has_failed(&self) -> bool {
@@ -69,6 +81,7 @@ impl fmt::Display for Outcome {
             return write!(f, "migration {} passed: {:?}", self.seed, self.ending);
         }
         writeln!(f, "=== migration {}: {}", self.seed, self.choices.join(" "))?;
+        writeln!(f, "mistakes: [{}]", self.mistakes.join(", "))?;
         for line in &self.transcript {
             writeln!(f, "  {line}")?;
         }
@@ -96,6 +109,7 @@ pub fn summary(migrations: &[Choices], outcomes: &[Outcome]) -> String {
         let harmed = outcomes.iter().filter_map(|outcome| outcome.harms.get(cause));
         lines.push(format!("{:>5}  {cause}: {}", harmed.clone().count(), counted(harmed.flatten())));
     }
+    lines.push(format!("mistakes: {}", counted(outcomes.iter().flat_map(|outcome| &outcome.mistakes))));
     lines.push(format!("remedies followed: {}", counted(outcomes.iter().flat_map(|outcome| &outcome.remedies))));
     lines.push(format!("numbers compared: {}", outcomes.iter().map(|outcome| outcome.numbers).sum::<usize>()));
     lines.join("\n")

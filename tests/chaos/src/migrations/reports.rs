@@ -6,6 +6,8 @@ use std::fmt;
 
 use super::choices::Choice::*;
 use super::choices::{COMPACTING, Choices, FAILOVERS, OLD_METADATA, PURGES, SHIFTING, TWO_WRITERS};
+use super::mistakes::Mistake::{AddAgain, MisspeltTopic};
+use super::mistakes::{MATCHING_NO_TOPIC, REDEPLOYMENTS};
 use super::model::Consumer::{External, Group, Mover};
 use super::model::Harm::{self, *};
 use super::site::{Route, Site};
@@ -99,6 +101,20 @@ const MEANINGS: &[Meaning] = &[
     says("note", "with --drop-tombstones", |choices, _| choices.has(DropTombstones)),
     says("note", "grants Read", |choices, _| choices.has(ExactlyOnce) && choices.has_any(OLD_METADATA)),
     unknown("subjects-not-found", |choices, _| choices.has(Schemaless)),
+    // Patterns, when a route is added or corrected. The groups start later. At a switch, all patterns have matches.
+    says("note", "matches no group", |choices, _| !choices.has(NoGroups)),
+    says("note", "audti", |choices, _| choices.makes(MisspeltTopic)),
+    says("note", "matches no topic", starts_without_topics),
+    says("note", "selects no topic", starts_without_topics),
+    says("note", "replaces the whole list", |choices, _| choices.typo().is_some()),
+    says("note", "restart at their committed offsets", |choices, _| choices.typo().is_some()),
+    // Existing copies.
+    says("note", "continues after", |choices, report| {
+        choices.makes(AddAgain) || choices.has(SwitchAndReplaceRoute) && report.route.source == Site::East
+    }),
+    failed("copies-incomplete", |choices, report| {
+        choices.makes_any(REDEPLOYMENTS) && lacks_first_records(choices, report)
+    }),
     // The contents of topics.
     says("event", "the source has other records than the target", compacts_during_fault).may(COPIED_TWICE),
     says("event", "the source lacks records that the target has", compacts_during_fault).may(COPIED_TWICE),
@@ -200,6 +216,7 @@ const MEANINGS: &[Meaning] = &[
     unknown(ANY_CODE, is_failover),
     says("note", "not compared with the source yet", always),
     says("note", "the schemas are not fully checked yet", |choices, _| !choices.has(NoSchemas)),
+    says("note", "the route searches for them before it writes", always),
     says(ANY_CODE, "no response within", always),
     says(ANY_CODE, "timeout while checking", always),
     says(ANY_CODE, "could not be read: the check timed out", always),
@@ -277,6 +294,12 @@ fn strands_records(choices: &Choices, _: &Report) -> bool {
 
 fn compacts(choices: &Choices) -> bool {
     choices.has_any(COMPACTING)
+}
+
+/// The second route of a chain can be added before the first one has created its source topic.
+fn starts_without_topics(choices: &Choices, report: &Report) -> bool {
+    let awaits_copy = choices.has(NewTarget) && !choices.origins().contains(&report.route.source);
+    awaits_copy || choices.makes_any(MATCHING_NO_TOPIC) && report.route == Route::MAIN
 }
 
 fn has_early_producer(choices: &Choices, report: &Report) -> bool {

@@ -8,6 +8,7 @@ const NOTES: Phrases = &[
     ("keeps all versions of a key", "target-not-compacted"),
     ("by the time of the copy", "target-restamps"),
     ("its copy starts after its first record", "start-cuts-keys"),
+    ("the existing copies of", "copies-incomplete"),
     ("send keys to other partitions", "target-wider"),
     ("markers that the source lacks", "extra-markers"),
     ("markers at the target that the source lacks", "extra-markers"),

@@ -7,6 +7,8 @@ use replisome_tests::proxy::Profile;
 use super::choices::Choice::*;
 use super::choices::{BLOCK, Choices, PURGES};
 use super::filter;
+use super::mistakes::Mistake::{CommaList, RenameRoute, SplitRoute};
+use super::mistakes::REDEPLOYMENTS;
 use super::model::Consumer;
 use super::schemas::UNKNOWN_ID;
 use super::site::Site::{East, North, West};
@@ -41,11 +43,11 @@ impl Choices {
     }
 
     /// One purge stands for the regular ones of Kafka Streams.
-    fn base_name(&self) -> &'static str {
+    pub fn base_name(&self) -> &'static str {
         if self.has_any(PURGES) { "orders-repartition" } else { "orders" }
     }
 
-    /// The topic of `OwnTopic` and `DeletedTopic`. Only the patterns of the main route match it.
+    /// The topic of `OwnTopic`, `DeletedTopic` and some mistakes. Only the patterns of the main route match it.
     pub fn other_topic(&self, site: Site) -> String {
         self.topic(site).replace(self.base_name(), "audit")
     }
@@ -70,6 +72,16 @@ impl Choices {
 
     pub fn route_name(&self, route: Route) -> String {
         format!("{}{}-{}", self.prefix(), route.source, route.target)
+    }
+
+    /// The name with which the main route is added.
+    pub fn first_main_name(&self) -> String {
+        self.route_name(Route::MAIN) + if self.makes_any(&[RenameRoute, SplitRoute]) { "-old" } else { "" }
+    }
+
+    /// The route that gets the second topic of the main route.
+    pub fn split_route_name(&self) -> String {
+        self.prefix() + "split"
     }
 
     /// The first routes, in the order in which records pass them.
@@ -163,13 +175,32 @@ impl Choices {
         settings
     }
 
+    pub fn include_flag(&self) -> String {
+        format!("--include '{}(?:new-)?(.+)'", self.prefix())
+    }
+
+    pub fn groups_flag(&self) -> String {
+        format!("--groups {}.+", self.prefix())
+    }
+
+    /// The flags of the first `route add`, with the operator's typo.
+    pub fn typed_flags(&self, route: Route) -> Vec<String> {
+        let flags = self.route_flags(route);
+        match self.typo() {
+            Some(typo) if route == Route::MAIN => {
+                flags.into_iter().map(|flag| if flag == typo.meant { typo.typed.clone() } else { flag }).collect()
+            }
+            _ => flags,
+        }
+    }
+
     /// The flags of `route add`, each with its value.
     pub fn route_flags(&self, route: Route) -> Vec<String> {
         let Route { source, target } = route;
-        let prefix = self.prefix();
         let mut flags = vec![
             format!("--source {source} --target {target} --pool {POOL}"),
-            format!("--include '{prefix}(?:new-)?(.+)' --exclude .+-recovered"),
+            if route == Route::MAIN && self.makes(CommaList) { self.comma_list() } else { self.include_flag() },
+            "--exclude .+-recovered".to_owned(),
         ];
         if route != Route::MAIN {
             flags.push(format!("--exclude {}", self.other_topic(source)));
@@ -178,7 +209,7 @@ impl Choices {
             flags.push(format!("--rename {}", self.topic(target).replace(self.base_name(), "{1}")));
         }
         if !self.has(NoGroups) {
-            flags.push(format!("--groups {prefix}.+ --exclude-groups {}", self.mirror_group()));
+            flags.extend([self.groups_flag(), format!("--exclude-groups {}", self.mirror_group())]);
         }
         for choice in &self.all {
             let flag = match choice {
@@ -222,6 +253,10 @@ impl Choices {
         flags.extend(self.schema_context(target).map(|context| format!("--schema-context {context}")));
         if route == Route::MAIN {
             flags.extend(self.all.iter().copied().filter_map(filter::flag));
+            // It must change nothing for a target without copies, and nothing at a switch or a switch back.
+            if self.seed.is_multiple_of(3) && !self.makes_any(REDEPLOYMENTS) {
+                flags.push("--existing-copies copy-again".to_owned());
+            }
         }
         flags
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
+use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
 use replisome_tests::scratch::Scratch;
@@ -24,6 +25,11 @@ impl Transcript {
             numbers: 0,
             scratch: Scratch::new(&format!("migration-{seed}")),
         }
+    }
+
+    /// Writes a file for the next command. It is named like a log, so that it is kept after a failure.
+    pub fn write_file(&self, text: &str) -> PathBuf {
+        self.scratch.write(&format!("fleet-{}.toml.log", self.lines.len()), text)
     }
 
     pub fn push(&mut self, line: String) {

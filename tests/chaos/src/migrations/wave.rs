@@ -1,6 +1,7 @@
 //! A wave: migrations with the same faults, which share a fleet of one controller and one worker. Each has a thread,
 //! and they meet at each fault. So a migration has the same steps in a wave as alone.
 
+use std::sync::RwLock;
 use std::thread;
 
 use replisome_tests::fleet::{Fleet, Node};
@@ -31,9 +32,12 @@ pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
     }
     let registries = schemas::start_registries(wave[0].registry_rule());
     let has_schemas = wave.iter().any(|choices| !choices.has(Choice::NoSchemas));
-    let mut fleet = start_fleet(addresses, has_schemas.then_some(&registries));
+    let start = |fleet: &mut Fleet| start_fleet(fleet, addresses, has_schemas.then_some(&registries));
+    let mut fleet = prepare_fleet();
+    start(&mut fleet);
+    let changes = RwLock::new(());
     let mut members = Vec::from_iter(wave.iter().map(|choices| Member {
-        migration: Migration::new(choices, brokers, &registries, fleet.addresses().join(",")),
+        migration: Migration::new(choices, brokers, &registries, fleet.addresses().join(","), &changes),
         steps: steps::of(choices),
     }));
     let next_fault = |steps: &[Step]| steps.iter().position(|step| step.fault().is_some()).expect("a fault");
@@ -42,6 +46,12 @@ pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
         // All take their last step together, so that the fault hits records in flight.
         advance(&mut members, |steps| next_fault(steps) + 1);
         match fault {
+            Fault::ReplaceFleet => {
+                fleet.workers[0].kill();
+                fleet.controllers[0].kill();
+                fleet.controllers[0].wipe();
+                start(&mut fleet);
+            }
             Fault::KillLeader => {
                 restart(&mut fleet.controllers[0]);
                 fleet.leader();
@@ -95,12 +105,16 @@ fn advance(members: &mut [Member<'_>], count: impl Fn(&[Step]) -> usize) {
     });
 }
 
-fn start_fleet(addresses: [&str; 3], registries: Option<&Registries>) -> Fleet {
+fn prepare_fleet() -> Fleet {
     let mut fleet = Fleet::prepare(1, 1);
     // A busy machine must not look like a lost worker.
     fleet.controllers[0].set_environment("REPLISOME_TIMING_LEASE", "60s");
     fleet.workers[0].set_environment("REPLISOME_POOL", POOL);
     fleet.workers[0].set_environment("REPLISOME_LANES", "1");
+    fleet
+}
+
+fn start_fleet(fleet: &mut Fleet, addresses: [&str; 3], registries: Option<&Registries>) {
     fleet.start_all();
     for (site, address) in Site::ALL.iter().zip(addresses) {
         let add = ["cluster", "add", &site.to_string(), "--bootstrap", address, "--timeout", "50s"];
@@ -108,7 +122,6 @@ fn start_fleet(addresses: [&str; 3], registries: Option<&Registries>) -> Fleet {
         let of_registry = registry.as_deref().map_or(Vec::new(), |registry| vec![registry, REGISTRY_RATE]);
         fleet.ok(&[&add[..], &of_registry[..]].concat());
     }
-    fleet
 }
 
 fn restart(node: &mut Node) {

@@ -3,7 +3,7 @@
 
 mod consumers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -233,6 +233,26 @@ impl<'a> Applications<'a> {
     pub fn check_log(&mut self, site: Site) {
         let log = self.read(site);
         self.model.check_log(site, &log);
+    }
+
+    /// Unlike `check_log`, it leaves out the harms that a remedy can still undo.
+    pub fn check_duplicates(&mut self, site: Site) {
+        let mut seen = BTreeSet::new();
+        for record in self.read(site).into_iter().filter(|record| !seen.insert(record.id)) {
+            self.model.add(site, Harm::Duplicated, record.id);
+        }
+    }
+
+    /// The operator means to copy the other topic too, so both sites must have its record once. It passes all filters.
+    pub fn check_second_topic(&self) -> Result<(), String> {
+        for site in [Site::West, Site::East] {
+            let topic = self.choices.other_topic(site);
+            let records = self.client(site).read(&topic, &mut |_, _| String::new()).len();
+            if records != 1 {
+                return Err(format!("topic {topic} at {site} has {records} records instead of 1"));
+            }
+        }
+        Ok(())
     }
 
     /// The other topic belongs at east alone by now.

@@ -5,10 +5,12 @@
 //!    └────── a route is refused, or a step fails ──> ended
 //! ```
 
+mod careless;
 mod moves;
 
 use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
+use std::sync::RwLock;
 use std::time::{Duration, Instant};
 
 use replisome_tests::proxy::Operation;
@@ -16,6 +18,8 @@ use replisome_tests::{scratch, wait};
 
 use super::applications::Applications;
 use super::choices::{Choice, Choices, SHIFTING};
+use super::fleet_file::FleetFile;
+use super::mistakes::WITH_SECOND_TOPIC;
 use super::model::{Consumer, Harm};
 use super::numbers;
 use super::operator::{Operator, Result, TIMEOUT};
@@ -24,7 +28,7 @@ use super::remedies::{self, Remedy};
 use super::reports::Report;
 use super::schemas::Registries;
 use super::site::{Route, Site};
-use super::steps::{Action, Step};
+use super::steps::{Action, Fault, Step};
 use super::transcript::Transcript;
 use super::unavoidable;
 use super::verdict::Verdict;
@@ -45,23 +49,41 @@ pub struct Migration<'a> {
     followed: BTreeSet<Report>,
     /// The sites behind a route that holds its topic.
     unfed: BTreeSet<Site>,
+    /// The last export, unless a remedy has changed a setting since.
+    file: Option<FleetFile>,
+    /// Whether the worker was killed or cut off.
+    was_interrupted: bool,
     /// Whether the applications have moved since the last check.
     has_moved: bool,
     has_ended: bool,
 }
 
 impl<'a> Migration<'a> {
-    pub fn new(choices: &'a Choices, brokers: [&str; 3], registries: &'a Registries, controllers: String) -> Self {
+    pub fn new(
+        choices: &'a Choices,
+        brokers: [&str; 3],
+        registries: &'a Registries,
+        controllers: String,
+        changes: &'a RwLock<()>,
+    ) -> Self {
         let mut verdict = Verdict::default();
         verdict.routes = choices.routes();
         Self {
             choices,
             applications: Applications::new(choices, brokers, registries),
-            operator: Operator { choices, controllers, transcript: Transcript::new(choices.seed) },
+            operator: Operator {
+                choices,
+                controllers,
+                changes,
+                main_name: choices.first_main_name(),
+                transcript: Transcript::new(choices.seed),
+            },
             verdict,
             reports: BTreeSet::new(),
             followed: BTreeSet::new(),
             unfed: BTreeSet::new(),
+            file: None,
+            was_interrupted: false,
             has_moved: false,
             has_ended: false,
         }
@@ -117,7 +139,11 @@ impl<'a> Migration<'a> {
                 let done = self.applications.act(action);
                 self.comment(&done);
             }
-            Step::Fleet(fault) => self.comment(&format!("{fault:?}")),
+            Step::Fleet(fault) => {
+                self.was_interrupted |= matches!(fault, Fault::KillWorker | Fault::LoseWest);
+                self.comment(&format!("{fault:?}"));
+            }
+            Step::Careless(step) => self.take_careless(step)?,
             Step::Add(route) => self.add(route)?,
             Step::Remove(route) => self.operator.change("remove", route)?,
             Step::Pause(route) => self.operator.pause(route)?,
@@ -159,7 +185,7 @@ impl<'a> Migration<'a> {
             let rows = self.operator.plan_new(route)?;
             self.follow_remedies(&rows, remedies::at_once)?;
         }
-        let (is_added, reports) = self.operator.add(route)?;
+        let (is_added, reports) = self.operator.add(route, &self.choices.typed_flags(route))?;
         self.on_reports(reports);
         self.has_ended = !is_added;
         if route == Route::MAIN && self.choices.has_any(&[Choice::StartLatest, Choice::ShorterTarget]) {
@@ -269,6 +295,9 @@ impl<'a> Migration<'a> {
                     result => result?,
                 };
                 self.on_reports(notes);
+                if command.starts_with("route update") {
+                    self.file = None;
+                }
                 if command.ends_with("--from-start") {
                     self.applications.model.on_copy_from_start(route.target);
                 }
@@ -351,6 +380,9 @@ impl<'a> Migration<'a> {
         }
         if self.unfed.is_empty() && !self.choices.has(Choice::NoOtherTopic) {
             self.applications.check_other_topic();
+        }
+        if self.unfed.is_empty() && self.choices.makes_any(WITH_SECOND_TOPIC) {
+            self.applications.check_second_topic()?;
         }
         let started = Instant::now();
         loop {

@@ -4,21 +4,26 @@
 //! fill topics ─> add routes ─> pause, change and kill in any order ─> rehearse ─> single moves ─> switch ─> back
 //! ```
 
+mod careless;
 mod moves;
 
 use replisome_tests::random::Random;
 
 use super::choices::Choice::*;
 use super::choices::{COMPACTING, Choices, FAILOVERS, WAVE};
+use super::mistakes::{Mistake, WITH_SECOND_TOPIC};
 use super::model::Consumer;
 use super::setup::PARTITIONS;
 use super::site::Site::{East, North, West};
 use super::site::{Route, Site};
 
+pub use careless::Careless;
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
     Kafka(Action),
     Fleet(Fault),
+    Careless(Careless),
     /// Follows the remedies of the plan, and adds the route.
     Add(Route),
     Remove(Route),
@@ -123,6 +128,8 @@ pub enum Action {
 /// What happens to all migrations of a fleet at once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
+    /// All its processes are killed, and start with empty disks.
+    ReplaceFleet,
     KillLeader,
     KillWorker,
     /// The fleet no longer reaches west. The applications there still do.
@@ -148,7 +155,9 @@ pub fn of(choices: &Choices) -> Vec<Step> {
         has_late_kill: false,
     };
     script.fill_topics();
+    script.await_new_fleet();
     script.add_routes();
+    script.make_early_mistakes();
     // The migrations of a wave wait for each other at a kill, so they have it at about the same position.
     let is_kill_first = (choices.seed / WAVE) % 3 == 1;
     if is_kill_first {
@@ -161,6 +170,7 @@ pub fn of(choices: &Choices) -> Vec<Step> {
     for episode in episodes {
         episode(&mut script);
     }
+    script.make_late_mistakes();
     script.has_late_kill = !is_kill_first && script.has_faults_between_moves();
     if !is_kill_first && !script.has_late_kill {
         script.kill();
@@ -194,7 +204,7 @@ impl Script<'_> {
                 self.act(Action::CreateTopic { site, partitions });
             }
         }
-        if choices.has(DeletedTopic) {
+        if choices.has(DeletedTopic) || choices.makes_any(WITH_SECOND_TOPIC) {
             self.act(Action::CreateOtherTopic(West));
         }
         if choices.has(OwnTopic) {
@@ -243,6 +253,9 @@ impl Script<'_> {
                 self.act(Action::CommitMirrorGroup);
             }
             self.steps.push(Step::Add(route));
+            if route == Route::MAIN {
+                self.switch_empty_route();
+            }
             if route == Route::MAIN && is_east_unfit {
                 self.steps.push(Step::Wait(route));
             }
@@ -344,6 +357,7 @@ impl Script<'_> {
         if !choices.has(Provenance) {
             self.steps.push(Step::Rehearse);
         }
+        self.export();
         if choices.has(TryUnsupported) {
             self.steps.push(Step::TryUnsupported);
         }
@@ -354,6 +368,7 @@ impl Script<'_> {
             self.leave_west();
         } else if choices.has(Rolling) {
             self.switch(Route::MAIN.reverse(), Mode::Cancel);
+            self.apply_old_file();
             self.check_move(West);
             self.move_after_switch();
         } else {
@@ -385,6 +400,7 @@ impl Script<'_> {
             self.switch(Route::MAIN, Mode::Planned);
         }
         self.steps.extend(paused.map(Step::Resume));
+        self.apply_old_file();
         if choices.has(OpenTransaction) && is_lost {
             // West cannot be read to its end.
             self.wait_for(|route| route.source != West);
@@ -406,6 +422,9 @@ impl Script<'_> {
     }
 
     fn return_to_west(&mut self) {
+        if self.choices.makes(Mistake::PruneSwitchedFile) {
+            self.export();
+        }
         if self.choices.has(Failback) {
             // The failback stops for a group that has not read far enough, but it cannot know this consumer.
             self.act(Action::CatchUp(Consumer::External, East));
@@ -413,6 +432,7 @@ impl Script<'_> {
             self.start_rolling(Route::MAIN.reverse());
         }
         self.switch(Route::MAIN.reverse(), Mode::Planned);
+        self.apply_old_file();
         self.check_move(West);
     }
 
@@ -433,6 +453,9 @@ impl Script<'_> {
             self.act(Action::BeginTransaction);
         }
         self.move_along(Route::MAIN, Mode::Now);
+        if !self.choices.has(PauseOther) {
+            self.apply_old_file();
+        }
         self.steps.push(Step::Fleet(Fault::RestoreWest));
     }
 

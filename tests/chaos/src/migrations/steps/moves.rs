@@ -94,6 +94,7 @@ impl Script<'_> {
     pub(super) fn start_rolling(&mut self, route: Route) {
         self.produce();
         self.steps.push(Step::Switch(route, Mode::Rolling));
+        self.apply_old_file();
         self.running.insert(0, route.reverse());
         self.rolling_sites = Some([route.source; 2]);
         self.move_producer(1);

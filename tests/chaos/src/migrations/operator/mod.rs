@@ -1,6 +1,9 @@
 //! Runs the commands of one migration, and turns their output into reports. Never judges a report.
 
+mod careless;
+
 use std::process::Command;
+use std::sync::RwLock;
 use std::time::{Duration, Instant};
 
 use replisome_tests::fleet::Output;
@@ -9,6 +12,7 @@ use replisome_tests::wait;
 use serde_json::Value;
 
 use super::choices::Choices;
+use super::mistakes::Mistake;
 use super::model::Offsets;
 use super::reports::Report;
 use super::sentences;
@@ -23,10 +27,16 @@ const FAILED: i32 = 1;
 const NOT_FOUND: i32 = 3;
 const CONFLICT: i32 = 4;
 const TIMED_OUT: i32 = 7;
+/// The second words of the commands that change a fleet, besides `apply`.
+const CHANGING_VERBS: [&str; 8] = ["add", "update", "remove", "pause", "resume", "switch", "recover", "move"];
 
 pub struct Operator<'a> {
     pub choices: &'a Choices,
     pub controllers: String,
+    /// The migrations of a fleet share it while they change routes. `apply --prune` needs it alone.
+    pub changes: &'a RwLock<()>,
+    /// The current name of the main route.
+    pub main_name: String,
     pub transcript: Transcript,
 }
 
@@ -40,6 +50,10 @@ pub struct Comparison {
 }
 
 impl Operator<'_> {
+    pub fn name(&self, route: Route) -> String {
+        if route == Route::MAIN { self.main_name.clone() } else { self.choices.route_name(route) }
+    }
+
     /// The conditions in the plan of a route that is about to be added.
     pub fn plan_new(&mut self, route: Route) -> Result<Vec<Report>> {
         let mut flags = self.choices.route_flags(route);
@@ -49,7 +63,7 @@ impl Operator<'_> {
 
     /// Empty if the route would be refused.
     pub fn plan(&mut self, route: Route, flags: &[String]) -> Result<Vec<Report>> {
-        let command = format!("route plan {} {}", self.choices.route_name(route), flags.join(" "));
+        let command = format!("route plan {} {}", self.name(route), flags.join(" "));
         let output = self.repeat_while(is_slow, command.trim_end(), &[CONFLICT])?;
         if output.code == CONFLICT {
             return Ok(Vec::new());
@@ -62,9 +76,9 @@ impl Operator<'_> {
     }
 
     /// Returns whether the route is added, and the notes or the refusal.
-    pub fn add(&mut self, route: Route) -> Result<(bool, Vec<Report>)> {
-        let flags = self.choices.route_flags(route).join(" ");
-        let command = format!("route add {} {flags}", self.choices.route_name(route));
+    pub fn add(&mut self, route: Route, flags: &[String]) -> Result<(bool, Vec<Report>)> {
+        let flags = flags.join(" ");
+        let command = format!("route add {} {flags}", self.name(route));
 
         // A slow broker leaves the outcome open, and the command asks to be repeated.
         let is_open = |output: &Output| output.stderr.contains("some offsets may be taken over");
@@ -86,31 +100,31 @@ impl Operator<'_> {
     /// Returns when no worker copies the route any more.
     pub fn pause(&mut self, route: Route) -> Result<()> {
         self.change("pause", route)?;
-        let command = format!("assignment list --route {}", self.choices.route_name(route));
+        let command = format!("assignment list --route {}", self.name(route));
         self.query_until(&command, |rows| items(rows).iter().all(|row| row["worker"].is_null()))
     }
 
     pub fn await_lag(&self, route: Route) -> Result<()> {
-        let command = format!("route describe {}", self.choices.route_name(route));
+        let command = format!("route describe {}", self.name(route));
         self.query_until(&command, |route| route["failover_loss"]["records"].as_u64() > Some(0))
     }
 
     pub fn await_deletion(&self, route: Route) -> Result<()> {
-        let command = format!("topic list --route {}", self.choices.route_name(route));
+        let command = format!("topic list --route {}", self.name(route));
         let topic = self.choices.other_topic(route.source);
         let is_unnoticed = |row: &Value| row["topic"] == topic && row["reason"]["kind"] != "topic-missing";
         self.query_until(&command, |rows| !items(rows).iter().any(is_unnoticed))
     }
 
     pub fn change(&mut self, verb: &str, route: Route) -> Result<()> {
-        self.run(&format!("route {verb} {}", self.choices.route_name(route)), &[]).map(drop)
+        self.run(&format!("route {verb} {}", self.name(route)), &[]).map(drop)
     }
 
     /// Returns `None` if all records are copied, and otherwise the reasons.
     pub fn wait(&mut self, route: Route, timeout: Duration) -> Result<Option<Vec<Report>>> {
         /// A slow leader looks like none.
         const NO_LEADER: i32 = 6;
-        let name = self.choices.route_name(route);
+        let name = self.name(route);
         let output = self.run(&format!("route wait {name} --timeout {timeout:?}"), &[TIMED_OUT, NO_LEADER])?;
         if output.code == 0 {
             return Ok(None);
@@ -137,7 +151,7 @@ impl Operator<'_> {
 
     /// The checks of a dry run that are not `ok`.
     pub fn rehearse(&mut self, route: Route) -> Result<Vec<Report>> {
-        let [name, back] = [route, route.reverse()].map(|route| self.choices.route_name(route));
+        let [name, back] = [route, route.reverse()].map(|route| self.name(route));
         let output =
             self.repeat_while(is_slow, &format!("route switch {name} --back {back} --dry-run"), &[CONFLICT])?;
         let result: Value = serde_json::from_str(&output.stdout).map_err(|_| output.to_string())?;
@@ -147,13 +161,16 @@ impl Operator<'_> {
     /// Switches, and accepts each risk that a refusal names. Returns the checks that are not `ok`, or `None` if groups
     /// must first read on.
     pub fn switch(&mut self, route: Route, mode: Mode) -> Result<Option<Vec<Report>>> {
-        let [name, back] = [route, route.reverse()].map(|route| self.choices.route_name(route));
+        let [name, back] = [route, route.reverse()].map(|route| self.name(route));
         let mut command = match mode {
             Mode::Planned => format!("route switch {name} --back {back} --wait {TIMEOUT:?}"),
             Mode::Now => format!("route switch {name} --back {back} --now"),
             Mode::Rolling => format!("route switch {name} --back {back} --rolling --wait {TIMEOUT:?}"),
             Mode::Cancel => format!("route switch {back} --cancel --wait {TIMEOUT:?}"),
         };
+        if self.choices.makes(Mistake::PruneAfterTopicSwitch) {
+            command += &format!(" --topic {}", self.choices.topic(route.source));
+        }
         let mut refusal = None;
         let switched = loop {
             let output = self.run(&command, &[CONFLICT])?;
@@ -178,7 +195,7 @@ impl Operator<'_> {
 
     /// Returns how many records the group is said to repeat at most. It names the main route, also if that is switched.
     pub fn move_group(&mut self, group: &str, site: Site) -> Result<usize> {
-        let command = format!("group move {group} --route {} --to {site}", self.choices.route_name(Route::MAIN));
+        let command = format!("group move {group} --route {} --to {site}", self.name(Route::MAIN));
         let output = self.run(&command, &[])?;
         let rows = output.json();
         let row = &rows[0];
@@ -197,7 +214,7 @@ impl Operator<'_> {
     /// Returns the offsets at the target, and the reasons why some are not exact.
     pub fn translate(&mut self, route: Route, offsets: &Offsets, is_failover: bool) -> Result<(Offsets, Vec<Report>)> {
         let wait = if is_failover { Duration::from_secs(1) } else { TIMEOUT };
-        let mut command = format!("offset translate --route {} --wait {wait:?}", self.choices.route_name(route));
+        let mut command = format!("offset translate --route {} --wait {wait:?}", self.name(route));
         for (partition, offset) in offsets {
             command += &format!(" {}:{partition}:{offset}", self.choices.topic(route.source));
         }
@@ -210,8 +227,7 @@ impl Operator<'_> {
 
     /// Returns whether the command says that it has recovered all records.
     pub fn recover(&mut self, route: Route, template: &str) -> Result<bool> {
-        let output =
-            self.run(&format!("route recover {} --to {template}", self.choices.route_name(route)), &[FAILED])?;
+        let output = self.run(&format!("route recover {} --to {template}", self.name(route)), &[FAILED])?;
         if output.code == FAILED && !output.stderr.contains("open transaction") {
             return Err(output.to_string());
         }
@@ -219,7 +235,7 @@ impl Operator<'_> {
     }
 
     pub fn verify(&mut self, route: Route) -> Result<Comparison> {
-        let command = format!("verify --route {} --allow-empty", self.choices.route_name(route));
+        let command = format!("verify --route {} --allow-empty", self.name(route));
         let output = self.run(&command, &[FAILED])?;
         let result: Value = serde_json::from_str(&output.stdout).map_err(|_| output.to_string())?;
         let differences = items(&result["differences"]).to_vec();
@@ -254,7 +270,7 @@ impl Operator<'_> {
         let described = self.query("route list")?;
         let mut statements = Vec::new();
         for &route in routes {
-            let name = self.choices.route_name(route);
+            let name = self.name(route);
             let Some(row) = items(&described).iter().find(|row| row["name"] == name) else { continue };
             statements.push(Report::new(route, "delivery", text(&row["delivery"])));
             for event in items(&self.query(&format!("event list --route {name}"))?) {
@@ -276,6 +292,33 @@ impl Operator<'_> {
     }
 
     fn run(&mut self, command: &str, other_codes: &[i32]) -> Result<Output> {
+        if !is_change(command) {
+            return self.run_once(command, other_codes);
+        }
+        // Neither changes what `route export` writes, and both can take long.
+        if command.starts_with("group move") || command.starts_with("route recover") {
+            return self.run_change(command, other_codes);
+        }
+        let _shared = self.changes.read().map_err(|_| "another migration has panicked during `apply`")?;
+        self.run_change(command, other_codes)
+    }
+
+    /// A repeated command may be refused. The later steps show whether it has done harm.
+    fn run_change(&mut self, command: &str, other_codes: &[i32]) -> Result<Output> {
+        let output = self.run_once(command, other_codes)?;
+        if output.code == 0 && self.choices.makes(Mistake::RepeatCommands) {
+            let before = self.directions()?;
+            let code = self.run_once(command, &[NOT_FOUND, CONFLICT])?.code;
+            self.transcript.push(format!("# repeated, with exit code {code}"));
+            let after = self.directions()?;
+            if before != after {
+                return Err(format!("the repeated command has changed routes\nbefore: {before:?}\nafter: {after:?}"));
+            }
+        }
+        Ok(output)
+    }
+
+    fn run_once(&mut self, command: &str, other_codes: &[i32]) -> Result<Output> {
         self.transcript.push(format!("replisome {command}"));
         self.execute(command, other_codes)
     }
@@ -321,6 +364,11 @@ impl Operator<'_> {
         };
         if output.code == 0 || other_codes.contains(&output.code) { Ok(output) } else { Err(output.to_string()) }
     }
+}
+
+fn is_change(command: &str) -> bool {
+    let has_verb = command.split(' ').nth(1).is_some_and(|verb| CHANGING_VERBS.contains(&verb));
+    command.starts_with("apply") || has_verb && !command.contains("--dry-run")
 }
 
 /// Whether a slow broker has left a check without its result, and so without its remedy.
