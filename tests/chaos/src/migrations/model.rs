@@ -191,6 +191,12 @@ impl Model {
         }
     }
 
+    /// Whether the operator has chosen not to copy the record at this offset of the route's source.
+    pub fn is_left_out(&self, route: Route, source_log: &[Record], partition: i32, offset: i64) -> bool {
+        let record = source_log.iter().find(|record| record.partition == partition && record.offset == offset);
+        record.is_some_and(|record| self.left_out.contains(&(route.target, record.id)))
+    }
+
     /// The operator has the topic of this site filled anew, with all records.
     pub fn on_copy_from_start(&mut self, site: Site) {
         self.left_out.retain(|(other, _)| *other != site);

@@ -9,6 +9,7 @@ const NOTES: Phrases = &[
     ("by the time of the copy", "target-restamps"),
     ("its copy starts after its first record", "start-cuts-keys"),
     ("the existing copies of", "copies-incomplete"),
+    ("is the latest at the source", "schema-details"),
     ("send keys to other partitions", "target-wider"),
     ("markers that the source lacks", "extra-markers"),
     ("markers at the target that the source lacks", "extra-markers"),

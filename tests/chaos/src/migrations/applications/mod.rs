@@ -272,6 +272,10 @@ impl<'a> Applications<'a> {
         self.choices.sites().iter().flat_map(of_site).filter(|(_, id)| self.model.is_purged(*id)).collect()
     }
 
+    pub fn is_left_out(&self, route: Route, partition: i32, offset: i64) -> bool {
+        self.model.is_left_out(route, &self.read(route.source), partition, offset)
+    }
+
     pub fn count(&self, quantity: Quantity, route: Route) -> RangeInclusive<usize> {
         self.model.count(quantity, route, &self.read(route.target))
     }

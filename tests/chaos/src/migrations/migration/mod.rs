@@ -19,7 +19,7 @@ use replisome_tests::{scratch, wait};
 use super::applications::Applications;
 use super::choices::{Choice, Choices, SHIFTING};
 use super::fleet_file::FleetFile;
-use super::mistakes::WITH_SECOND_TOPIC;
+use super::mistakes::{REDEPLOYMENTS, WITH_SECOND_TOPIC};
 use super::model::{Consumer, Harm};
 use super::numbers;
 use super::operator::{Operator, Result, TIMEOUT};
@@ -347,6 +347,14 @@ impl<'a> Migration<'a> {
         let mut comparison = self.operator.verify(route)?;
         if self.choices.has_any(SHIFTING) {
             comparison.differences.retain(|difference| difference["kind"] != "other-offset");
+        }
+        // A new route cannot know that the late start of its predecessor was meant.
+        if self.choices.has(Choice::StartLatest) && self.choices.makes_any(REDEPLOYMENTS) {
+            comparison.differences.retain(|difference| {
+                let first = difference["partition"].as_i64().zip(difference["source_offset"].as_i64());
+                let is_left_out = |(partition, offset)| self.applications.is_left_out(route, partition as i32, offset);
+                difference["kind"] != "missing" || !first.is_some_and(is_left_out)
+            });
         }
         // Applications that move must be warned by the switch.
         self.on_reports(comparison.deleted.filter(|_| self.choices.has(Choice::Stay)));
