@@ -59,23 +59,32 @@ fn fetch(rows: &Rows, from: i64) -> Fetched {
     Fetched { batches, last_stable_offset: end(rows), ..Fetched::default() }
 }
 
-fn search_and_count(source: &Rows, target: &Rows, fetches: &Cell<usize>) -> Option<ExistingCopies> {
-    let [source_log, target_log] = [source, target].map(|rows| {
-        Log::from_fn(0..end(rows), move |offset| {
+/// `log_starts` has the log start offsets of source and target.
+fn search_and_count(
+    source: &Rows,
+    target: &Rows,
+    log_starts: [i64; 2],
+    fetches: &Cell<usize>,
+) -> Option<ExistingCopies> {
+    let [source_log, target_log] = [(source, log_starts[0]), (target, log_starts[1])].map(|(rows, start)| {
+        Log::from_fn(start..end(rows), move |offset| {
             fetches.set(fetches.get() + 1);
             Ok(fetch(rows, offset))
         })
     });
     let offset_for_time = async |side: Side, timestamp_ms: i64| {
-        let rows = if side == Side::Source { source } else { target };
-        Ok(rows.iter().find(|(_, row)| row.timestamp_ms >= timestamp_ms).map_or(end(rows), |(offset, _)| *offset))
+        let (rows, start) = if side == Side::Source { (source, log_starts[0]) } else { (target, log_starts[1]) };
+        Ok(rows
+            .range(start..)
+            .find(|(_, row)| row.timestamp_ms >= timestamp_ms)
+            .map_or(end(rows), |(offset, _)| *offset))
     };
     let transform = Transform::default();
     Search::new(&source_log, &target_log, &transform, offset_for_time).run(1 << 20).now_or_never().unwrap().unwrap()
 }
 
 fn search(source: &Rows, target: &Rows) -> Option<ExistingCopies> {
-    search_and_count(source, target, &Cell::new(0))
+    search_and_count(source, target, [0, 0], &Cell::new(0))
 }
 
 fn start(source: &[Vec<Row>], target: &[Vec<Row>]) -> Result<i64, Ambiguity> {
@@ -85,7 +94,8 @@ fn start(source: &[Vec<Row>], target: &[Vec<Row>]) -> Result<i64, Ambiguity> {
 #[test]
 fn a_long_copy_is_read_only_at_its_ends() {
     let fetches = Cell::new(0);
-    let copies = search_and_count(&rows(&[numbered(0..50_000)]), &rows(&[numbered(0..30_001)]), &fetches).unwrap();
+    let copies =
+        search_and_count(&rows(&[numbered(0..50_000)]), &rows(&[numbered(0..30_001)]), [0, 0], &fetches).unwrap();
     assert_eq!((copies.next_offset, copies.records, copies.ambiguity), (30_001, 30_001, None));
     assert_eq!((copies.beginning, copies.is_middle_short), (Beginning::Complete, false));
     assert!(fetches.get() < 50, "{} fetches", fetches.get());
@@ -108,6 +118,42 @@ fn the_start_follows_the_last_copy() {
         ("one batch of many", vec![others(0..200), numbered(200..400)], Err(Ambiguity::Scattered)),
     ] {
         assert_eq!(start(&source, &target), expected, "{case}");
+    }
+}
+
+#[test]
+fn the_last_copy_is_found_far_before_the_end_of_an_aggregate() {
+    let mixed = |numbers: Range<i64>| {
+        Vec::from_iter(numbered(numbers.clone()).into_iter().zip(others(numbers)).flat_map(<[Row; 2]>::from))
+    };
+    let target = rows(&[mixed(0..2_000), others(2_000..90_000)]);
+    let found = |source: &[Vec<Row>], target: &Rows| {
+        let copies = search(&rows(source), target).unwrap();
+        (copies.next_offset, copies.ambiguity)
+    };
+    assert_eq!(found(&[numbered(0..2_000)], &target), (2_000, None), "a quiet source");
+    assert_eq!(found(&[numbered(0..2_000), numbered(89_990..90_100)], &target), (2_000, None), "new records");
+    assert_eq!(found(&[numbered(0..9_000)], &target), (2_000, Some(Ambiguity::EndNotFound)), "a long pause");
+    let with_gap = rows(&[mixed(0..1_995), mixed(1_996..2_000), others(2_000..90_000)]);
+    assert_eq!(found(&[numbered(0..2_000)], &with_gap), (2_000, Some(Ambiguity::MissingCopy { offset: 1_995 })));
+    // The timestamps of a backlog do not lead to its copies.
+    let joined = rows(&[others(0..20_000), numbered(0..20_000), mixed(20_000..21_000), others(21_000..90_000)]);
+    assert_eq!(found(&[numbered(0..21_000)], &joined), (21_000, Some(Ambiguity::Scattered)));
+}
+
+#[test]
+fn retention_on_either_side_keeps_the_end() {
+    let source = rows(&[numbered(0..5_000)]);
+    let target = rows(&[numbered(0..4_000)]);
+    for (log_starts, expected) in [
+        ([1_000, 1_000], Some((4_000, Beginning::Complete))),
+        ([3_990, 0], Some((4_000, Beginning::Complete))),
+        ([0, 3_000], Some((4_000, Beginning::Deleted))),
+        ([4_000, 0], None),
+    ] {
+        let copies = search_and_count(&source, &target, log_starts, &Cell::new(0));
+        assert_eq!(copies.and_then(|copies| copies.ambiguity), None, "{log_starts:?}");
+        assert_eq!(copies.map(|copies| (copies.next_offset, copies.beginning)), expected, "{log_starts:?}");
     }
 }
 
@@ -155,6 +201,8 @@ struct History {
     cleaned: Option<[i64; 2]>,
     has_offset_gaps: bool,
     has_other_producer: bool,
+    /// The records that another producer has written after the last copy.
+    later_records: i64,
     /// Another partitioner sends runs of so many records to one of two partitions.
     partitioner_run: Option<usize>,
 }
@@ -170,11 +218,12 @@ prop_compose! {
         cleaned in prop::option::weighted(0.3, [0..1_000_i64, 0..1_000]),
         has_offset_gaps in prop::bool::weighted(0.3),
         has_other_producer in prop::bool::weighted(0.3),
+        later_records in prop_oneof![3 => Just(0), 1 => 100..1_500_i64],
         partitioner_run in prop::option::weighted(0.2, 1..40_usize),
     ) -> History {
         History {
             draws, copied, starts_late, records_per_ms, disorder_ms, distinct_values, has_offset_gaps,
-            has_other_producer, partitioner_run,
+            has_other_producer, later_records, partitioner_run,
             // If compaction removes one of two equal records, no log tells which one was copied.
             cleaned: if distinct_values.is_some() { None } else { cleaned },
         }
@@ -207,6 +256,10 @@ impl History {
                 target.insert(end(&target), Row { key: -1 - number, ..row });
             }
         }
+        let last_ms = target.last_key_value().map_or(0, |(_, row)| row.timestamp_ms);
+        for number in 0..self.later_records {
+            target.insert(end(&target), Row { key: i64::MIN + number, value: 0, timestamp_ms: last_ms + number });
+        }
         if let Some([at_source, at_target]) = self.cleaned {
             compact(&mut source, at_source);
             compact(&mut target, at_target);
@@ -222,7 +275,8 @@ fn compact(rows: &mut Rows, thousandths: i64) {
 }
 
 proptest! {
-    #![proptest_config(crate::seeded_test::cases(400))]
+    // Each step of shrinking repeats a search.
+    #![proptest_config(ProptestConfig { max_shrink_time: 10_000, ..crate::seeded_test::cases(400) })]
 
     #[test]
     fn copying_never_continues_beyond_the_last_copy(history in histories()) {
@@ -232,7 +286,8 @@ proptest! {
         if found.is_some_and(|copies| copies.ambiguity.is_some()) {
             let has_cause = history.distinct_values.is_some()
                 || history.partitioner_run.is_some()
-                || history.starts_late && (history.has_other_producer || history.cleaned.is_some());
+                || history.starts_late && (history.has_other_producer || history.cleaned.is_some())
+                || history.later_records > 0 && (history.starts_late || history.cleaned.is_some());
             prop_assert!(has_cause, "it waits without a cause: {found:?}");
             return Ok(());
         }

@@ -13,6 +13,7 @@
 //! Invariant: without an ambiguity, `next_offset` is not beyond the last source record that was copied.
 
 mod align;
+mod before_tail;
 mod excerpt;
 #[cfg(test)]
 mod existing_test;
@@ -22,6 +23,7 @@ use kafka::error::Error;
 use kafka::transform::Transform;
 
 use self::align::{Alignment, Pair, align, first_pair};
+use self::before_tail::Prober;
 use self::excerpt::{Excerpt, ExcerptReader, HashedRecord};
 use super::Log;
 
@@ -35,6 +37,8 @@ const SIZE_MAX: usize = 65_536;
 const ATTEMPT_BYTES_MAX: usize = 64 << 20;
 /// The size for a target that merely has other records.
 const OPTIONAL_SIZE_MAX: usize = 8_192;
+/// Probes read tens of excerpts, so only the first attempts make them.
+const PROBING_ATTEMPTS: usize = 2;
 const EXCERPT_BYTES_MAX: usize = 16 << 20;
 /// The source is read for the records before the tail's originals, for those, and for later ones.
 const SOURCE_SIZES: usize = 3;
@@ -90,8 +94,11 @@ pub struct Search<'a, F> {
     target: ExcerptReader<'a>,
     /// Returns the first offset with this timestamp or a later one, or the end of the log.
     offset_for_time: F,
-    /// What the current attempt has read.
+    /// What the current attempt has read, without its probes.
     bytes: usize,
+    attempts: usize,
+    /// What the latest probes have found.
+    before_tail: Option<ExistingCopies>,
 }
 
 /// What the first records of both logs show.
@@ -110,7 +117,14 @@ struct Attempt {
 impl<'a, F: AsyncFn(Side, i64) -> Result<i64, Error>> Search<'a, F> {
     pub fn new(source: &'a Log<'a>, target: &'a Log<'a>, transform: &'a Transform, offset_for_time: F) -> Self {
         let reader = |log, side| ExcerptReader { log, side, transform, ignores_timestamps: false };
-        Self { source: reader(source, Side::Source), target: reader(target, Side::Target), offset_for_time, bytes: 0 }
+        Self {
+            source: reader(source, Side::Source),
+            target: reader(target, Side::Target),
+            offset_for_time,
+            bytes: 0,
+            attempts: 0,
+            before_tail: None,
+        }
     }
 
     /// `None` if the target has no copies. `optional_bytes` limits an attempt that only other records cause.
@@ -147,12 +161,18 @@ impl<'a, F: AsyncFn(Side, i64) -> Result<i64, Error>> Search<'a, F> {
     }
 
     async fn attempt(&mut self, target_head: Excerpt, size: usize) -> Result<Attempt, Error> {
+        self.attempts += 1;
         let Some(heads) = self.compare_heads(target_head, size).await? else {
             return Ok(Attempt { copies: None, has_other_records: false });
         };
         let tail = self.read_tail(size).await?;
         let Some(mut alignment) = self.align_tail(&tail, heads.pair, size).await? else {
-            return Ok(Attempt { copies: heads.without_end(), has_other_records: true });
+            if self.attempts <= PROBING_ATTEMPTS {
+                let found = Prober { search: self, heads: &heads, tail: &tail, size }.run().await?;
+                self.before_tail = found.or(self.before_tail);
+            }
+            let copies = self.before_tail.or(heads.without_end());
+            return Ok(Attempt { copies, has_other_records: copies.is_none() });
         };
         if alignment.ambiguity.is_none()
             && let Some(next) = alignment.next
@@ -267,18 +287,21 @@ impl<'a, F: AsyncFn(Side, i64) -> Result<i64, Error>> Search<'a, F> {
     }
 
     async fn read(&mut self, side: Side, from: i64, records_max: usize) -> Result<Excerpt, Error> {
-        let reader = match side {
-            Side::Source => &self.source,
-            Side::Target => &self.target,
-        };
-        let excerpt = reader.read(from, records_max, EXCERPT_BYTES_MAX).await?;
+        let excerpt = self.reader(side).read(from, records_max, EXCERPT_BYTES_MAX).await?;
         self.bytes += excerpt.bytes;
         Ok(excerpt)
+    }
+
+    fn reader(&self, side: Side) -> &ExcerptReader<'a> {
+        match side {
+            Side::Source => &self.source,
+            Side::Target => &self.target,
+        }
     }
 }
 
 impl Heads {
-    /// The result if the tail has no copy.
+    /// The result if only the heads have a copy.
     fn without_end(&self) -> Option<ExistingCopies> {
         let first = self.pair?;
         Some(ExistingCopies {
