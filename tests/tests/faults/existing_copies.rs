@@ -102,6 +102,53 @@ fn a_topic_moves_to_another_route_and_back() {
 }
 
 #[test]
+fn a_switch_waits_for_a_further_topic_whose_target_has_copies() {
+    let topic = "merged-later";
+    let sites = Sites::start();
+    sites.create_topic(West, "merged-first", 1, 0);
+    sites.add_route("r", "merged", &format!("--exclude {topic}"));
+    let all = timed("order", 100);
+    create_both(&sites, topic, &all, &all[..60]);
+    let late = sites.json(&format!("route plan q {WEST_TO_EAST} --include {topic} --start latest")).to_string();
+    assert!(late.contains("has a late start, so it does not continue after the copies"), "{late}");
+    sites.ok("route update r --no-exclude");
+    sites.ok("route switch r");
+    assert_same_records(&sites, topic);
+}
+
+#[test]
+fn a_renamed_route_into_an_aggregate_continues_although_other_records_bury_its_copies() {
+    let topic = "buried-orders";
+    let sites = Sites::start();
+    sites.create_topic(West, topic, 1, 200);
+    sites.add_route("old", "buried", "");
+    fill(sites.bootstrap(East), topic, 1, 70_000, 0);
+    remove(&sites, "old", West);
+    sites.write(West, topic, 10);
+    sites.add_route("renamed", "buried", "");
+    assert_eq!(target_end(&sites, topic), 70_210);
+}
+
+#[test]
+fn a_new_fleet_with_the_group_id_of_a_lost_one_continues_beyond_its_last_commit() {
+    let topic = "regranted-orders";
+    let group = "regranted-copier";
+    let mut lost = Sites::start();
+    lost.create_topic(West, topic, 1, 20);
+    lost.add_route("r", "regranted", &format!("--group-id {group}"));
+    let earlier = lost.admin(West).committed(group, topic).remove(&0).unwrap();
+    lost.write_and_wait(West, topic, 20);
+    lost.fleet.worker("w1").kill();
+    lost.fleet.kill_controllers();
+    // The fleet was lost before its next commit.
+    lost.admin(West).commit(group, topic, 0, earlier.offset, &earlier.metadata);
+
+    let sites = Sites::start();
+    sites.add_route("r", "regranted", &format!("--group-id {group} --continue"));
+    assert_same_records(&sites, topic);
+}
+
+#[test]
 fn an_ambiguous_end_waits_for_a_choice_and_other_targets_do_not() {
     let sites = Sites::start();
     let all = timed("order", 100);

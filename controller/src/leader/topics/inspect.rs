@@ -124,6 +124,9 @@ impl Inspector {
         inspection.source_partitions = listing.values().sum();
         self.memory.lock().acls.begin(view, source);
         let mut observed = self.observer.observe(view, clusters, &mut inspection)?;
+        // A topic that is added again has the copies of its first time.
+        let targets = BTreeSet::from_iter(observed.selected.topics.values());
+        self.creator.created.retain(|name| targets.contains(name));
         self.recognize_created(view, target, &mut observed);
         let left_out = tool_state::remove_observed(view, &mut observed, &self.creator.created);
         inspection.warnings.extend(self.advisor.left_out(view, &left_out));

@@ -96,7 +96,7 @@ impl State {
     /// Where the copies of the switched route end in a source partition of its reverse route. The switch has committed
     /// that offset, but Kafka expires it if the reverse route cannot start for a week. `None` unless both topics are
     /// known to be those of the switch.
-    pub fn reverse_start(&self, id: &RoutePartition, target: &TopicName, facts: TopicFacts) -> Option<NextOffset> {
+    pub fn start_after_switch(&self, id: &RoutePartition, target: &TopicName, facts: TopicFacts) -> Option<NextOffset> {
         let route = self.routes.get(&id.route)?.settings.way_back_of.clone()?;
         let original = self.topics.get(&(route.clone(), target.clone()))?;
         let switched = self.routes.get(&route)?;
@@ -120,7 +120,7 @@ impl State {
         let route = self.routes.get(&id.route)?;
         if route.recovers.is_none() {
             let start = if grant.start == StartPosition::Earliest { route.start_after_return(&grant) } else { None };
-            let after_copies = topic.facts.and_then(|facts| self.reverse_start(id, &topic.target, facts));
+            let after_copies = topic.facts.and_then(|facts| self.start_after_switch(id, &topic.target, facts));
             let reverse_start = after_copies.map(|offset| offset.max(start.unwrap_or(offset)));
             return Some(Grant {
                 start: start.map_or(grant.start, StartPosition::Offset),

@@ -80,6 +80,7 @@ impl Forecast {
         let Reporter { view, topic, .. } = *reporter;
         let copies = match copies {
             Ok(copies) => copies,
+            Err(_) if starts_late(view, topic) => return,
             Err(error) if is_refusal(&error) => {
                 let remedy = "grant Read on the target topic before the route starts".to_owned();
                 let detail = report::unreadable(reporter, &error);
@@ -91,6 +92,10 @@ impl Forecast {
                 return;
             }
         };
+        if starts_late(view, topic) {
+            self.conditions.extend((!copies.is_empty()).then(|| report::ignored(reporter)));
+            return;
+        }
         match report::ambiguous(reporter, &copies) {
             Some(_) if is_left_to_workers(view, &copies) => {}
             Some(reason) => _ = self.waiting.insert(topic.clone(), reason.to_string()),
@@ -139,14 +144,18 @@ fn not_searched(error: &Error) -> Condition {
     Condition::unknown(Code::CopiesNotSearched, detail)
 }
 
-/// The partitions that both clusters have, and that would start at their first records.
+fn starts_late(view: &RouteView, topic: &TopicName) -> bool {
+    let route_start = if view.surveyed { StartPosition::Earliest } else { view.settings.start };
+    added_start(view, topic).unwrap_or(route_start) != StartPosition::Earliest
+}
+
+/// The partitions of new topics that both clusters have.
 fn subjects(view: &RouteView, source: &dyn ClusterAdmin, target: &dyn ClusterAdmin) -> Result<Vec<Subject>, Error> {
     let at_source = source.topics()?;
     let at_target = target.topics()?;
-    let route_start = if view.surveyed { StartPosition::Earliest } else { view.settings.start };
     let mut subjects = Vec::new();
     for (topic, name) in Selected::of(view, &at_source)?.topics {
-        if !is_searched(view, &topic) || added_start(view, &topic).unwrap_or(route_start) != StartPosition::Earliest {
+        if !is_searched(view, &topic) {
             continue;
         }
         let count = at_source.get(&topic).min(at_target.get(&name)).copied().unwrap_or(0);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::RouteConfig;
-use common::identity::{CommittedBy, CommittedOffset};
+use common::identity::{CommittedBy, CommittedOffset, Identity};
 use common::ids::{RoutePartition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::Reason;
@@ -51,21 +51,30 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) struct CopyFinder {
     is_mirror: bool,
     log: Arc<dyn CommandLog>,
-    topics: BTreeMap<TopicName, NewTopic>,
+    topics: BTreeMap<TopicName, StartingTopic>,
     searches_max: usize,
 }
 
 /// A topic whose start is not decided.
-struct NewTopic {
+struct StartingTopic {
     facts: TopicFacts,
-    partitions: Vec<NewPartition>,
+    partitions: Vec<StartingPartition>,
 }
 
-struct NewPartition {
+struct StartingPartition {
     subject: Subject,
+    committed: Option<Committed>,
     progress: Progress,
     /// As of this inspection; `None` if they are unknown.
     target_offsets: Option<LogOffsets>,
+}
+
+/// An offset that the route's group has from an earlier time.
+#[derive(Clone, Copy)]
+struct Committed {
+    next_offset: i64,
+    /// A worker finds the later copies with this producer id itself.
+    own_producer: Option<i64>,
 }
 
 enum Decision {
@@ -107,13 +116,19 @@ impl CopyFinder {
         }
         self.search(&config, clusters, now);
         for (topic, new) in &self.topics {
-            decisions.insert(topic.clone(), new.decide(&self.reporter(view, observed, topic), observed, now));
+            decisions.insert(topic.clone(), new.decide(&self.reporter(view, observed, topic), now));
         }
         let mut commits = Vec::new();
         for (topic, decision) in decisions {
             let reporter = self.reporter(view, observed, &topic);
             let event = |text: String| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic);
             match decision {
+                // Without a row, a switch of a running route would leave the topic behind.
+                Decision::Pending if view.surveyed && !view.topics.contains_key(&topic) => {
+                    let text = "its target is being searched for existing copies".to_owned();
+                    findings.insert(topic, Finding::Waiting(Reason::Waiting { text }));
+                    inspection.awaits_topics = true;
+                }
                 Decision::Pending => {
                     findings.remove(&topic);
                     inspection.awaits_topics = true;
@@ -161,14 +176,25 @@ impl CopyFinder {
             let mut partitions = Vec::new();
             for (&partition, new) in new_partitions {
                 let id = RoutePartition { route: view.route.clone(), topic: topic.clone(), partition };
-                let needs_search = match observed.stored.get(&id.source()) {
-                    // Another route may have copied the topic since this one had it.
-                    Some(committed) => !self.is_mirror && is_own(config, committed),
-                    None => !created.contains(name) && state.reverse_start(&id, name, *facts).is_none(),
+                let stored = observed.stored.get(&id.source());
+                let needs_search = match stored.map(|stored| &stored.committed_by) {
+                    // Another route may have copied the topic since, or a lost fleet beyond its last commit.
+                    Some(CommittedBy::Us(identity)) => {
+                        !self.is_mirror && (is_own(config, identity) || config.accept_foreign_offsets)
+                    }
+                    Some(_) => false,
+                    None if created.contains(name) => false,
+                    None => view.surveyed || state.start_after_switch(&id, name, *facts).is_none(),
                 };
                 if needs_search && new.start == StartPosition::Earliest {
                     let subject = Subject { source: id.source(), target: TopicPartition::new(name.clone(), partition) };
-                    partitions.push(NewPartition { subject, progress: Progress::default(), target_offsets: None });
+                    let committed = stored.map(|stored| Committed::of(config, stored));
+                    partitions.push(StartingPartition {
+                        subject,
+                        committed,
+                        progress: Progress::default(),
+                        target_offsets: None,
+                    });
                 }
             }
             if partitions.is_empty() {
@@ -178,15 +204,16 @@ impl CopyFinder {
                 decisions.insert(topic.clone(), decision);
                 continue;
             }
-            let new = NewTopic { facts: *facts, partitions };
-            let known =
-                earlier.remove(topic).filter(|known| known.facts == new.facts && known.sources().eq(new.sources()));
-            self.topics.insert(topic.clone(), known.unwrap_or(new));
+            let mut new = StartingTopic { facts: *facts, partitions };
+            if let Some(known) = earlier.remove(topic) {
+                new.keep_progress(known);
+            }
+            self.topics.insert(topic.clone(), new);
         }
         decisions
     }
 
-    fn partitions(&mut self) -> Vec<&mut NewPartition> {
+    fn partitions(&mut self) -> Vec<&mut StartingPartition> {
         self.topics.values_mut().flat_map(|topic| &mut topic.partitions).collect()
     }
 
@@ -243,30 +270,31 @@ impl Decision {
     }
 }
 
-impl NewTopic {
+impl StartingTopic {
     fn has_target_records(&self) -> bool {
-        self.partitions.iter().any(NewPartition::has_target_records)
+        self.partitions.iter().any(StartingPartition::has_target_records)
     }
 
     fn sources(&self) -> impl Iterator<Item = &TopicPartition> {
         self.partitions.iter().map(|partition| &partition.subject.source)
     }
 
-    fn decide(&self, reporter: &Reporter<'_>, observed: &Observed, now: Instant) -> Decision {
+    fn keep_progress(&mut self, earlier: Self) {
+        if earlier.facts == self.facts && earlier.sources().eq(self.sources()) {
+            for (partition, earlier) in self.partitions.iter_mut().zip(earlier.partitions) {
+                partition.progress = earlier.progress;
+            }
+        }
+    }
+
+    fn decide(&self, reporter: &Reporter<'_>, now: Instant) -> Decision {
         let Reporter { view, topic, name, .. } = *reporter;
         let mut all = TopicCopies::new();
         let mut is_pending = false;
         for partition in &self.partitions {
-            let committed = observed.stored.get(&partition.subject.source);
-            let is_news = |copies: &ExistingCopies| committed.is_none_or(|committed| supersede(copies, committed));
             match partition.stage(now) {
-                Stage::Final(Some(copies)) if is_news(&copies) => {
-                    _ = all.insert(partition.subject.source.partition, copies)
-                }
-                Stage::Final(_) => {}
+                Stage::Final(copies) => all.extend(copies.map(|copies| (partition.subject.source.partition, copies))),
                 Stage::Settling => is_pending = true,
-                // An owner of this route may still write, and only a claim stops it.
-                _ if committed.is_some() => {}
                 Stage::Failed(error) if is_refusal(&error) => return Decision::StartUnchecked(error),
                 Stage::Failed(error) => {
                     return Decision::wait(format!(
@@ -296,16 +324,41 @@ impl NewTopic {
     }
 }
 
-impl NewPartition {
+impl StartingPartition {
     fn has_target_records(&self) -> bool {
         self.target_offsets.as_ref().is_some_and(|offsets| !offsets.is_empty())
     }
 
+    /// `Final(None)` also stands for a committed offset that stays.
     fn stage(&self, now: Instant) -> Stage {
-        match &self.target_offsets {
+        let stage = match &self.target_offsets {
             Some(offsets) if offsets.is_empty() => Stage::Final(None),
             Some(offsets) => self.progress.stage(offsets, now),
             None => self.progress.stage_of_failure(now).unwrap_or(Stage::Settling),
+        };
+        if self.committed.is_some_and(|committed| committed.stays(&stage, self.progress.copies())) {
+            return Stage::Final(None);
+        }
+        stage
+    }
+}
+
+impl Committed {
+    fn of(config: &RouteConfig, stored: &CommittedOffset) -> Self {
+        let is_own = matches!(&stored.committed_by, CommittedBy::Us(identity) if is_own(config, identity));
+        let own_producer = if is_own { stored.offset_syncs.map(|syncs| syncs.producer) } else { None };
+        Self { next_offset: stored.position.next_offset.0, own_producer }
+    }
+
+    /// Whether nobody else has copied beyond this offset. `copies` is the latest result of the search.
+    fn stays(self, stage: &Stage, copies: Option<ExistingCopies>) -> bool {
+        match stage {
+            Stage::Settling => false,
+            Stage::Failed(error) => is_refusal(error),
+            // An earlier owner of this route may still write, and only a claim stops it.
+            Stage::Final(_) | Stage::Growing | Stage::OpenTransaction => copies.is_none_or(|copies| {
+                copies.next_offset <= self.next_offset || self.own_producer == Some(copies.last_producer)
+            }),
         }
     }
 }
@@ -328,16 +381,8 @@ fn is_left_to_workers(view: &RouteView, copies: &TopicCopies) -> bool {
     view.settings.options.keeps_offsets() && copies.values().all(|copies| copies.target_end == copies.next_offset)
 }
 
-fn is_own(config: &RouteConfig, committed: &CommittedOffset) -> bool {
-    let CommittedBy::Us(identity) = &committed.committed_by else { return false };
+fn is_own(config: &RouteConfig, identity: &Identity) -> bool {
     identity.fleet == config.fleet && identity.route_incarnation >= config.offsets_since
-}
-
-/// Whether somebody else has copied beyond the route's own offset.
-fn supersede(copies: &ExistingCopies, committed: &CommittedOffset) -> bool {
-    copies.ambiguity.is_none()
-        && copies.next_offset > committed.position.next_offset.0
-        && committed.offset_syncs.is_none_or(|syncs| syncs.producer != copies.last_producer)
 }
 
 /// `None` if no other route of the fleet can change the result of a search.
@@ -390,4 +435,33 @@ fn commit(
             .insert(partition, CommittedOffset::new(Position::at(offset.next_offset), CommittedBy::OtherTool));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compare::existing::Ambiguity;
+
+    #[test]
+    fn an_earlier_offset_stays_only_if_nobody_else_has_copied_beyond_it() {
+        let copies = |next_offset, last_producer| ExistingCopies {
+            next_offset,
+            ambiguity: Some(Ambiguity::EqualRecords),
+            beginning: Beginning::Complete,
+            target_end: next_offset,
+            last_producer,
+            ends_with_copy: true,
+            records: 1,
+            is_middle_short: false,
+        };
+        let committed = Committed { next_offset: 10, own_producer: Some(1) };
+        for (copies, stays) in [(copies(10, 2), true), (copies(11, 1), true), (copies(11, 2), false)] {
+            for stage in [Stage::Final(Some(copies)), Stage::Growing, Stage::OpenTransaction] {
+                assert_eq!(committed.stays(&stage, Some(copies)), stays, "{stage:?} {copies:?}");
+            }
+        }
+        let failed = |kind| Stage::Failed(Error::new(kind, "failed"));
+        assert!(!committed.stays(&failed(ErrorKind::Unreachable), None));
+        assert!(committed.stays(&failed(ErrorKind::TopicDenied), None));
+    }
 }

@@ -121,6 +121,11 @@ impl Progress {
         Some(if is_lasting { Stage::Failed(error.clone()) } else { Stage::Settling })
     }
 
+    /// The latest result, which need not be final.
+    pub fn copies(&self) -> Option<ExistingCopies> {
+        self.found.as_ref()?.last.copies
+    }
+
     pub fn searched_at(&self) -> Option<Instant> {
         self.failure.as_ref().map(|failure| failure.last_at).or(self.found.as_ref().map(|found| found.last_at))
     }

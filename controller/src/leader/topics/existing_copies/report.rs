@@ -9,6 +9,7 @@ use common::reason::Reason;
 use kafka::error::Error;
 
 use crate::compare::existing::{Ambiguity, Beginning, ExistingCopies};
+use crate::condition::{Code, Condition};
 use crate::leader::topics::gap_report::Reporter;
 
 /// The partitions of a topic whose targets have copies.
@@ -44,6 +45,16 @@ pub(super) fn incomplete(reporter: &Reporter<'_>, copies: &TopicCopies) -> Optio
     Some(format!("{text}; to compare all copies: {}", command!("replisome verify --route {}", view.route)))
 }
 
+/// For a topic whose start an operator has chosen, as a file does that a new fleet gets from a lost one.
+pub(super) fn ignored(reporter: &Reporter<'_>) -> Condition {
+    let detail = format!(
+        "topic {} has a late start, so it does not continue after the copies that its target already has, and records \
+         can be skipped or arrive twice",
+        reporter.topic
+    );
+    reporter.failed(Code::CopiesIncomplete, detail, "to continue after them, leave out the start".to_owned())
+}
+
 /// Why the topic waits for an operator, with the choices.
 pub(super) fn ambiguous(reporter: &Reporter<'_>, copies: &TopicCopies) -> Option<Reason> {
     let Reporter { view, topic, name, is_mirror } = *reporter;
@@ -58,7 +69,7 @@ pub(super) fn ambiguous(reporter: &Reporter<'_>, copies: &TopicCopies) -> Option
             "they begin late and are mixed with other records, as with another partitioner".to_owned()
         }
         Ambiguity::Altered => "they have other headers or timestamps than the source's records".to_owned(),
-        Ambiguity::EndNotFound => "the last copy was not found near the end of the target".to_owned(),
+        Ambiguity::EndNotFound => "later source records may have copies among its other records".to_owned(),
     };
     let choices = if is_mirror {
         let reset = command!(
