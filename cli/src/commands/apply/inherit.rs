@@ -68,6 +68,7 @@ impl<'a> Pair<'a> {
         }
         if !self.reverse.route.switched {
             notes.extend(self.note_on_patterns());
+            notes.extend(self.note_on_missing_patterns(&wanted));
         }
         Ok((wanted, steps))
     }
@@ -183,6 +184,31 @@ impl<'a> Pair<'a> {
         topics.retain(|topic| new.target_of(topic).as_ref() == Some(*topic));
         let add = command!("replisome topic add --route {} {}", reverse.name, topics.first()?);
         Some(format!("route {} still leaves out {}; to copy one: {add}", reverse.name, listed(topics)))
+    }
+
+    /// An `apply` that has failed between the two routes leaves its change in the reverse route, also after a rollback.
+    fn note_on_missing_patterns(&self, wanted: &RouteFile) -> Option<String> {
+        let reverse = &self.reverse.route.name;
+        let inherited = self.inheritable(&self.new.spec);
+        let mut update = command!("replisome route update {}", reverse);
+        let mut missing = Vec::new();
+        for (flag, of_file, own) in [
+            ("--include", &inherited.include, &wanted.spec.include),
+            ("--groups", &inherited.groups, &wanted.spec.groups),
+        ] {
+            let lacking = Vec::from_iter(of_file.iter().filter(|pattern| !own.contains(pattern)));
+            if !lacking.is_empty() {
+                update = update.with(flag, of_file);
+                missing.extend(lacking);
+            }
+        }
+        if missing.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "route {reverse} lacks these patterns of the file: {}; to give it those: {update}",
+            listed(missing)
+        ))
     }
 
     fn note_on_patterns(&self) -> Option<String> {

@@ -73,6 +73,18 @@ fn a_reverse_route_gets_only_the_changes_and_no_filter() {
 }
 
 #[test]
+fn a_running_reverse_route_that_differs_from_the_file_is_named() {
+    let keys = "include = ['a']; groups = ['g']";
+    let notes = |reverse: &str, text: &str| {
+        let fleet = fleet(&(forward("r", keys) + &back(reverse)), &["r"]);
+        Steps::new(&fleet, &file(&forward("r", text)), true).unwrap().notes.concat()
+    };
+    assert!(!notes(keys, keys).contains("replisome route"));
+    assert!(notes("include = ['typo']; groups = ['g']", keys).contains("`replisome route update r-back --include a`"));
+    assert!(notes(keys, &format!("{keys}; paused = true")).contains("`replisome route pause r-back`"));
+}
+
+#[test]
 fn a_route_keeps_what_a_switch_back_has_given_it() {
     let keys = "include = ['a']; schemas = 'translate'; topics.own = {}";
     let fleet = fleet(&(forward("r", keys) + &back(keys)), &["r", "r-back"]);

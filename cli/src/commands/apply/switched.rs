@@ -65,9 +65,19 @@ impl Entry<'_> {
         }
         if route.switched {
             wanted.paused = self.in_fleet.paused;
+            if self.in_file.paused {
+                let running = self.partners.iter().find(|partner| partner.route.state != "paused")?;
+                let reverse = &running.route.name;
+                let pause = command!("replisome route pause {}", reverse);
+                let note =
+                    format!("route {reverse} runs in place of route {name}, and is not paused; to pause it: {pause}");
+                return self.named_partners.is_empty().then_some(note);
+            }
             let rest = if self.partners.is_empty() { "; its reverse route was removed" } else { "" };
-            let note = format!("route {name} stays paused, because it was switched to cluster {}{rest}", route.target);
-            return (!self.in_file.paused).then_some(note);
+            return Some(format!(
+                "route {name} stays paused, because it was switched to cluster {}{rest}",
+                route.target
+            ));
         }
         let (partner, _) = self.named_partners.iter().find(|(_, partner)| !partner.paused)?;
         let has_switched_back = self.listed.has_taken_over() && partner.has_taken_over();
