@@ -99,6 +99,12 @@ impl VerifyCommand {
 /// The topics that the route names and cannot see. Prints the findings on its patterns.
 async fn denied_topics(fleet: &Fleet, route: &RouteName, only: Option<&TopicName>) -> Result<Vec<String>, Failure> {
     let Some(coverage) = coverage::of_topics(fleet, route.as_str()).await? else { return Ok(Vec::new()) };
+    if coverage.topics.is_none() && only.is_none() && !coverage.findings.is_empty() {
+        return Err(Failure::failed(format!(
+            "it is not known whether the source hides a topic of the route: {}; repeat the command when it responds",
+            coverage.findings.join("; ")
+        )));
+    }
     let mut denied = coverage.topics.map(|topics| topics.denied).unwrap_or_default();
     denied.retain(|topic| only.is_none_or(|only| only.as_str() == topic));
     if only.is_none() || !denied.is_empty() {

@@ -60,6 +60,9 @@ pub struct Report {
     pub left_out: BTreeMap<String, String>,
     /// Topics that the route names, and that the source hides.
     pub denied: Vec<String>,
+    /// Whether the route is switched, so that `lag` stays.
+    #[serde(skip)]
+    pub is_switched: bool,
     #[serde(skip)]
     pub has_dismissed: bool,
     /// Notes on the partitions with more differences than are described.
@@ -307,8 +310,13 @@ impl Report {
             let records = counted(grouped(self.deleted), "record");
             output::note(format!("note: the target has deleted {about}{records} that the source still has"));
         }
+        let of_lag = if self.is_switched {
+            "not copied, and a switched route copies no more; `replisome status` lists stranded records"
+        } else {
+            "not copied yet, which is no difference"
+        };
         for (count, verbs, text) in [
-            (self.lag, ["was", "were"], "not copied yet, which is no difference"),
+            (self.lag, ["was", "were"], of_lag),
             (self.skipped, ["was", "were"], "not compared, because the target begins later than the source"),
             (
                 self.unpaired,

@@ -110,7 +110,7 @@ impl<'a> Verifier<'a> {
 
     pub fn run(mut self) -> Result<Report, Failure> {
         let plan = self.plan;
-        let mut report = Report { left_out: plan.left_out.clone(), ..Report::default() };
+        let mut report = Report { left_out: plan.left_out.clone(), is_switched: plan.is_switched, ..Report::default() };
         let jobs = self.jobs(&mut report.left_out)?;
         self.connect_other_sources(&jobs);
         let mut source_blocked = BTreeMap::new();
