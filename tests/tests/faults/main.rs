@@ -38,6 +38,7 @@ mod mirror_command;
 mod mirror_crashes;
 mod mirror_discovery;
 mod mirror_groups;
+mod mistakes;
 mod offset_translation;
 mod old_records;
 mod other_brokers;

@@ -1,6 +1,6 @@
 //! Adds, updates, removes and lists Kafka clusters. The list shows whether each responds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClusterConfig, Engine};
 use common::ids::ClusterName;
@@ -8,9 +8,10 @@ use futures_util::future::join_all;
 use kafka::client::admin::ClusterAdmin;
 use kafka::engines::notes_on_unused;
 use kafka::error::{Error, ErrorKind};
-use kafka::properties::{self, registry};
+use kafka::properties::{self, registry, shown_bootstrap};
 use proto::{Malformed, v1};
 
+use super::same_cluster::{self, Comparison};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
@@ -67,14 +68,53 @@ pub async fn update(api: &Api, request: v1::UpdateClusterRequest) -> Result<v1::
     } else if !in_batches.is_empty() {
         notes.extend(unused.iter().map(|note| format!("no effect on these routes: {}; {note}", in_batches.join(", "))));
     }
-    let (of_access, checked) =
-        tokio::join!(notes_on_access(api, &to, "updated"), super::rolling_limits::check_cluster(api, &from, &to));
-    checked?;
+    let (of_access, of_rolling, of_address) = tokio::join!(
+        notes_on_access(api, &to, "updated"),
+        super::rolling_limits::check_cluster(api, &from, &to),
+        check_address(api, &from, &to)
+    );
+    of_rolling?;
+    notes.extend(of_address?);
     notes.extend(of_access);
     if from != to && !routes.is_empty() {
         notes.push(format!("the partitions of these routes restart at their committed offsets: {}", routes.join(", ")));
     }
     api.change(context, Command::UpdateCluster { from, to }, notes).await
+}
+
+/// Refuses the address of a cluster at the other end of a route. Any other cluster gets a note, because it can be the
+/// successor of a lost one.
+async fn check_address(api: &Api, from: &ClusterConfig, to: &ClusterConfig) -> Result<Option<String>, ApiError> {
+    let name = &to.name;
+    let address = shown_bootstrap(&to.properties);
+    let other_ends = other_ends(&api.leading().await?.handle.state(), name);
+    if address == shown_bootstrap(&from.properties) || other_ends.is_empty() {
+        return Ok(None);
+    }
+    let compare = |other: &ClusterConfig| same_cluster::compare(&api.probes, to.clone(), other.clone());
+    let (with_earlier, with_ends) = tokio::join!(compare(from), join_all(other_ends.iter().map(compare)));
+    if let Some((other, _)) = other_ends.iter().zip(with_ends).find(|(_, found)| matches!(found, Comparison::One)) {
+        return Err(ApiError::Conflict(format!(
+            "cluster {name}: bootstrap.servers={address} leads to cluster {}, and a route copies between the two; correct \
+             the address, or, to change the direction, switch the route",
+            other.name
+        )));
+    }
+    Ok(matches!(with_earlier, Comparison::Two(..)).then(|| {
+        format!(
+            "bootstrap.servers={address} leads to another Kafka cluster than the earlier address, {}, so the copied topics of \
+             its routes stop; if that is a mistake, set the earlier address again",
+            shown_bootstrap(&from.properties)
+        )
+    }))
+}
+
+/// The clusters that a route connects with this one.
+fn other_ends(state: &State, cluster: &ClusterName) -> Vec<ClusterConfig> {
+    let ends = state.routes().values().map(|route| [&route.settings.source, &route.settings.target]);
+    let mut names = BTreeSet::from_iter(ends.filter(|ends| ends.contains(&cluster)).flatten());
+    names.remove(cluster);
+    names.into_iter().filter_map(|name| state.clusters().get(name).cloned()).collect()
 }
 
 async fn notes_on_access(api: &Api, cluster: &ClusterConfig, done: &str) -> Vec<String> {

@@ -193,7 +193,15 @@ fn decide(position: &Position, translated: NextOffset, standby: &Standby<'_>, re
         position.purged_from.is_some_and(|from| (from + 1..translated.0).contains(&current.next_offset.0))
             && standby.synced.author(&position.target, current) != Author::Known
             && current.metadata != purge_note(current.next_offset);
-    if was_reset || was_metadata_replaced || reads_purged { Step::InUse } else { Step::Commit(new) }
+    // Neither may it lose the records that the target had before the route began.
+    let reads_own_records = position.preexisting_offsets > 0
+        && current.next_offset.0 < position.target_start.saturating_add_unsigned(position.preexisting_offsets)
+        && standby.synced.author(&position.target, current) != Author::Known;
+    if was_reset || was_metadata_replaced || reads_purged || reads_own_records {
+        Step::InUse
+    } else {
+        Step::Commit(new)
+    }
 }
 
 /// For an offset at the standby that is greater than the translated one.

@@ -93,6 +93,18 @@ fn a_new_leader_moves_a_group_past_a_second_purge_unless_it_has_read_at_the_stan
 }
 
 #[test]
+fn an_offset_among_the_own_records_of_the_target_is_replaced_only_on_request() {
+    let outcome = |current, commits| {
+        let mut case = Case::at(current);
+        case.position.preexisting_offsets = 20;
+        case.outcome(commits)
+    };
+    assert_eq!(outcome(19, Commits::Known), (None, GroupState::InUse));
+    assert_eq!(outcome(19, Commits::All), replaced());
+    assert_eq!(outcome(20, Commits::Known), replaced());
+}
+
+#[test]
 fn an_unknown_offset_is_replaced_only_by_the_end_or_on_request() {
     for (end, commits, is_committed) in
         [(60, Commits::Known, false), (50, Commits::Known, true), (60, Commits::All, true)]
