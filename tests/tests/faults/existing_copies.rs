@@ -103,10 +103,10 @@ fn a_topic_moves_to_another_route_and_back() {
 
 #[test]
 fn a_switch_waits_for_a_further_topic_whose_target_has_copies() {
-    let topic = "merged-later";
+    let topic = "joining-later";
     let sites = Sites::start();
-    sites.create_topic(West, "merged-first", 1, 0);
-    sites.add_route("r", "merged", &format!("--exclude {topic}"));
+    sites.create_topic(West, "joining-first", 1, 0);
+    sites.add_route("r", "joining", &format!("--exclude {topic}"));
     let all = timed("order", 100);
     create_both(&sites, topic, &all, &all[..60]);
     let late = sites.json(&format!("route plan q {WEST_TO_EAST} --include {topic} --start latest")).to_string();
@@ -118,14 +118,14 @@ fn a_switch_waits_for_a_further_topic_whose_target_has_copies() {
 
 #[test]
 fn a_renamed_route_into_an_aggregate_continues_although_other_records_bury_its_copies() {
-    let topic = "buried-orders";
+    let topic = "outnumbered-orders";
     let sites = Sites::start();
     sites.create_topic(West, topic, 1, 200);
-    sites.add_route("old", "buried", "");
+    sites.add_route("old", "outnumbered", "");
     fill(sites.bootstrap(East), topic, 1, 70_000, 0);
     remove(&sites, "old", West);
     sites.write(West, topic, 10);
-    sites.add_route("renamed", "buried", "");
+    sites.add_route("renamed", "outnumbered", "");
     assert_eq!(target_end(&sites, topic), 70_210);
 }
 

@@ -79,23 +79,23 @@ fn a_group_of_somebody_else_is_refused_unless_it_is_taken_over() {
 
 #[test]
 fn a_route_that_is_renamed_in_its_file_keeps_its_group_id() {
-    let topic = "filed-orders";
+    let topic = "regrouped-orders";
     let sites = Sites::start();
     sites.create_topic(West, topic, 1, 0);
-    sites.add_route("r", "filed", "--group-id filed-copier");
+    sites.add_route("r", "regrouped", "--group-id regrouped-copier");
     sites.fleet.wait_until_copying(1);
     let exported = sites.ok("route export").stdout;
-    assert!(exported.contains("group-id = \"filed-copier\""), "{exported}");
-    let files = Scratch::new("filed");
+    assert!(exported.contains("group-id = \"regrouped-copier\""), "{exported}");
+    let files = Scratch::new("regrouped");
     let file = files.write("fleet.toml", &exported.replace("[routes.r]", "[routes.q]"));
     sites.ok(&format!("apply --prune -f {}", file.display()));
     sites.write(West, topic, 10);
     // Meanwhile, the leader looks for late commits of the removed route.
     sites.fleet.settle("q");
-    assert_eq!(sites.json("route describe q")["group"], "filed-copier");
-    assert_eq!(sites.offset(West, "filed-copier", topic), Some(10));
+    assert_eq!(sites.json("route describe q")["group"], "regrouped-copier");
+    assert_eq!(sites.offset(West, "regrouped-copier", topic), Some(10));
     sites.ok("route remove q");
-    sites.wait_for_offset(West, "filed-copier", topic, None);
+    sites.wait_for_offset(West, "regrouped-copier", topic, None);
 }
 
 #[test]

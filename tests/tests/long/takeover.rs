@@ -19,7 +19,7 @@ use replisome_tests::random::Random;
 use replisome_tests::sites::{Side, Sites};
 use replisome_tests::{mirror_maker_2, wait};
 
-const TOPICS: [&str; 3] = ["taken-plain", "taken-ledger", "taken-table"];
+const TOPICS: [&str; 3] = ["succeeded-plain", "succeeded-ledger", "succeeded-table"];
 const PARTITIONS: i32 = 2;
 const LOAD_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -50,7 +50,7 @@ fn a_fleet_continues_after_a_killed_mirror_maker_2_and_a_new_fleet_after_that_on
     };
     let start_fleet = || {
         let fleet = Fleet::start(1, 1);
-        fleet.add_route("r", west, east, &["--include", "taken-.*", "--groups", "taken-.*"]);
+        fleet.add_route("r", west, east, &["--include", "succeeded-.*", "--groups", "succeeded-.*"]);
         wait_for_copies("the fleet");
         fleet
     };
@@ -58,12 +58,12 @@ fn a_fleet_continues_after_a_killed_mirror_maker_2_and_a_new_fleet_after_that_on
         let (_stop_on_drop, stopped) = channel::<()>();
         scope.spawn(move || {
             let plain = Producer::new(west.bootstrap());
-            let transactional = Producer::transactional(west.bootstrap(), "taken");
+            let transactional = Producer::transactional(west.bootstrap(), "succeeded");
             for round in (0..).take_while(|_| stopped.recv_timeout(LOAD_INTERVAL) == Err(RecvTimeoutError::Timeout)) {
                 write_round(&plain, &transactional, round);
             }
         });
-        let mut mirror_maker = mirror_maker_2::start(west.bootstrap(), east.bootstrap(), "taken-.*", &[]);
+        let mut mirror_maker = mirror_maker_2::start(west.bootstrap(), east.bootstrap(), "succeeded-.*", &[]);
         wait_for_copies("MirrorMaker 2");
         mirror_maker.kill();
         let mut lost = start_fleet();
@@ -86,7 +86,7 @@ fn a_fleet_continues_after_a_killed_mirror_maker_2_and_a_new_fleet_after_that_on
         "the cleaner has run"
     );
     fleet.ok(&["verify", "--route", "r"]);
-    let groups = Vec::from_iter((0..6).map(|number| format!("taken-{number}")));
+    let groups = Vec::from_iter((0..6).map(|number| format!("succeeded-{number}")));
     advance(&mut Random::for_test(), west.bootstrap(), &TOPICS, &groups);
     wait_for_offsets(&fleet, clusters, &TOPICS, &groups);
 }

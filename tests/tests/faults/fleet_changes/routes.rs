@@ -89,8 +89,8 @@ fn a_removed_route_loses_its_offsets_and_starts_again_under_the_same_name() {
     wait::until_true("its group is gone", TIMEOUT, || !admin.groups().contains(&group));
     fill(source.bootstrap(), topic, PARTITIONS, 100, 0);
 
-    // By default a route starts at the first record: it copies all old records again, and then the new ones.
-    add_again(&fleet, route, topic, &[]);
+    // Without an offset, it copies all old records again on request, and then the new ones.
+    add_again(&fleet, route, topic, &["--existing-copies", "copy-again"]);
     fleet.wait_until_copying(PARTITIONS as usize);
     wait_for_stored(&group, topic, 600);
     let (expected, found) = hashes(topic);

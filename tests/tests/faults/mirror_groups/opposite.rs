@@ -64,8 +64,7 @@ fn the_newer_of_two_opposite_mirrors_pauses_the_topic_and_names_the_other() {
     assert_eq!(back.stop(MINUTE).code, Some(0), "{}", back.tail());
     let mut back = start(east.bootstrap(), west.bootstrap(), "groups-back");
     Producer::new(east.bootstrap()).send_all(topic, &[NewRecord::new(0, "k", "third")]);
-    wait::until_true("the topic is copied from its first record", MINUTE, || {
-        at_west.offsets(topic, 0, false).1 == 2 + 3
-    });
+    wait::until_true("the new record is copied", MINUTE, || at_west.offsets(topic, 0, false).1 > 2);
     assert_eq!(back.stop(MINUTE).code, Some(0), "{}", back.tail());
+    assert_eq!(at_west.offsets(topic, 0, false).1, 3, "the copies of its own records do not return");
 }
