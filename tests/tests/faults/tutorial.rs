@@ -2,10 +2,10 @@
 //!
 //! `make test-one NAME=tutorial` shows the real output of each command.
 
+use std::fs;
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
-use std::{fs, thread};
 
 use replisome_tests::admin::Admin;
 use replisome_tests::child::{self, Child, Signal};
@@ -30,17 +30,14 @@ struct User {
 #[test]
 fn the_tutorial_and_the_readme_work_on_the_playground() {
     let mut user = User::starts_the_playground();
-    let west = user.west.clone();
-    let east = user.east.clone();
-    thread::scope(|scope| {
-        scope.spawn(|| follow_the_readme(&west, &east));
-        user.copies();
-        user.kills_a_worker();
-        user.moves_a_group();
-        user.moves_the_producers();
-        user.finishes();
-        user.moves_back();
-    });
+    user.copies();
+    user.kills_a_worker();
+    user.moves_a_group();
+    user.moves_the_producers();
+    user.finishes();
+    user.moves_back();
+    // Its topics would appear in the tutorial's output, as those that no route covers.
+    follow_the_readme(&user.west, &user.east);
     user.has_each_record_once();
     user.kills_a_site();
     user.makes_mistakes();
