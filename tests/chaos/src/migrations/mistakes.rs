@@ -6,7 +6,7 @@
 use replisome_tests::random::Random;
 
 use super::choices::Choice::*;
-use super::choices::{Choices, WAVE};
+use super::choices::{Choices, PURGES, WAVE};
 use super::model::Consumer::Group;
 use super::site::Site::West;
 use Mistake::*;
@@ -66,6 +66,8 @@ impl Mistake {
         }
         // Without the main route, the other one can move a group past its copies.
         let can_be_absent = !choices.has(Aggregate) || choices.has(NoGroups);
+        // A route neither deletes nor reports the purged copies of its predecessor.
+        let can_be_absent = can_be_absent && !choices.has_any(PURGES);
         // Another start counts only for the topics that a route finds when it is added.
         let can_start_empty = choices.has(StartEarliest) && !choices.has_any(&[Aggregate, Provenance]);
         match self {

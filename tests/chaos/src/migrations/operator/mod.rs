@@ -80,8 +80,9 @@ impl Operator<'_> {
         let flags = flags.join(" ");
         let command = format!("route add {} {flags}", self.name(route));
 
-        // A slow broker leaves the outcome open, and the command asks to be repeated.
-        let is_open = |output: &Output| output.stderr.contains("some offsets may be taken over");
+        // With a slow broker, the command asks to be repeated.
+        const REQUESTS: [&str; 2] = ["some offsets may be taken over", "are not deleted from cluster"];
+        let is_open = |output: &Output| REQUESTS.iter().any(|text| output.stderr.contains(text));
         let output = self.repeat_while(is_open, &command, &[CONFLICT])?;
         if output.code == CONFLICT {
             return Ok((false, vec![Report::new(route, "refusal", output.stderr.trim())]));
