@@ -8,14 +8,27 @@ use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::plural::counted_with;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::leader::topics::selection::describe;
+use crate::state::State;
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// It leaves time for the checks of a new route within the ten seconds that a CLI waits.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Gives a route that was just removed the time to leave the table. If it stays, the table refuses its name.
+pub async fn wait_for_removal(api: &Api, route: &RouteName) -> Result<(), ApiError> {
+    let handle = api.leading().await?.handle;
+    let is_gone = |state: &State| {
+        state.routes().get(route).is_none_or(|known| !known.leaving) && !state.retired().contains_key(route)
+    };
+    let _ = timeout(REMOVAL_TIMEOUT, handle.wait_until(is_gone)).await;
+    Ok(())
+}
 
 /// Waits until the offsets of an earlier route with this name are deleted. New ones would be deleted with them.
 pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiError> {

@@ -59,6 +59,7 @@ pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeRe
         let notes = if group.is_empty() { Vec::new() } else { vec![note] };
         return api.change(context, Command::AddRoute { route, settings }, notes).await;
     }
+    route_start::wait_for_removal(api, &route).await?;
     let NewRoute { settings, mut notes, has_responses } = check_new(api, &route, request).await?;
     let command = Command::AddRoute { route: route.clone(), settings: settings.clone() };
     let reads_clusters = has_responses && settings.way_back_of.is_none();
