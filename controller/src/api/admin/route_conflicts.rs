@@ -208,7 +208,7 @@ async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) ->
     let leading = api.leading().await?;
     let sources = uninspected_sources(&leading.handle.state(), settings);
     let mut requests = Vec::new();
-    for source in sources.values() {
+    for (source, _) in &sources {
         requests.push(api.probes.send(source.clone(), LISTING_TIMEOUT, |admin: &dyn ClusterAdmin| admin.topics()));
     }
     let listings = join_all(requests).await;
@@ -216,12 +216,15 @@ async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) ->
         let state = leading.handle.state();
         let mut topology = Topology::of(&state);
         let mut notes = Vec::new();
-        for (other, listing) in sources.keys().zip(listings) {
-            match listing {
-                Ok(topics) => topology.add_source_topics(other, &Vec::from_iter(topics.into_keys())),
-                Err(error) => notes.push(format!(
-                    "the topics of route {other} are not known yet ({error}); a topic that both routes write will wait"
-                )),
+        for ((_, routes), listing) in sources.iter().zip(listings) {
+            let topics = listing.map(|topics| Vec::from_iter(topics.into_keys()));
+            for other in routes {
+                match &topics {
+                    Ok(topics) => topology.add_source_topics(other, topics),
+                    Err(error) => notes.push(format!(
+                        "the topics of route {other} are not known yet ({error}); a topic that both routes write will wait"
+                    )),
+                }
             }
         }
         let remedy = "give each route its own target topic, or use --offsets translated on both";
@@ -236,15 +239,19 @@ async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) ->
     .await?
 }
 
-/// The sources of routes that were added a moment ago, as by `apply`, and must not share a topic with this one.
-fn uninspected_sources(state: &State, settings: &RouteSettings) -> BTreeMap<RouteName, ClusterConfig> {
+/// The routes that were added a moment ago, as by `apply`, and must not share a topic with this one, by their sources.
+fn uninspected_sources(state: &State, settings: &RouteSettings) -> Vec<(ClusterConfig, Vec<RouteName>)> {
     let topology = Topology::of(state);
     let others = topology.routes_into(&settings.target).filter(|(_, other)| {
         let keeps_offsets = settings.options.keeps_offsets() || other.settings.options.keeps_offsets();
         keeps_offsets && !other.surveyed && !other.switched && other.settings != *settings
     });
+    let mut by_source = BTreeMap::<_, Vec<RouteName>>::new();
+    for (name, other) in others {
+        by_source.entry(&other.settings.source).or_default().push(name.clone());
+    }
     let sources =
-        others.filter_map(|(name, other)| Some((name.clone(), state.clusters().get(&other.settings.source)?.clone())));
+        by_source.into_iter().filter_map(|(name, routes)| Some((state.clusters().get(name)?.clone(), routes)));
     sources.take(LISTINGS_MAX).collect()
 }
 
