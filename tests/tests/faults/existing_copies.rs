@@ -14,7 +14,7 @@ use replisome_tests::wait;
 const WEST_TO_EAST: &str = "--source west --target east";
 
 fn remove(sites: &Sites, route: &str, source: Side) {
-    let group = sites.json(&format!("route describe {route}"))["group"].as_str().unwrap().to_owned();
+    let group = sites.json(&format!("route describe {route}"))["group"].as_str().expect("a group").to_owned();
     sites.ok(&format!("route remove {route}"));
     wait::until_true("its offsets are deleted", TIMEOUT, || !sites.admin(source).groups().contains(&group));
 }

@@ -27,7 +27,7 @@ const LOAD_INTERVAL: Duration = Duration::from_millis(50);
 fn write_round(plain: &Producer, transactional: &Producer, round: usize) {
     let new_records = || Vec::from_iter((0..20).map(|index| numbered(index % PARTITIONS, 20)));
     plain.send_all(TOPICS[0], &new_records());
-    transactional.try_transaction(TOPICS[1], &new_records(), !round.is_multiple_of(4)).unwrap();
+    transactional.try_transaction(TOPICS[1], &new_records(), !round.is_multiple_of(4)).expect("a transaction");
     let update = |(index, record)| NewRecord { key: Some(format!("hot {index}").into_bytes()), ..record };
     plain.send_all(TOPICS[2], &Vec::from_iter(new_records().into_iter().enumerate().map(update).chain(new_records())));
 }
