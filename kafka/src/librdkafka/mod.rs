@@ -19,6 +19,8 @@ mod errors;
 mod ffi;
 pub mod mock;
 mod outage;
+#[cfg(test)]
+mod properties_test;
 mod sink;
 mod source;
 mod topics;

@@ -47,6 +47,8 @@ use kind::Kind;
 use table::Action;
 
 pub use java_file::PropertiesFile;
+#[cfg(feature = "fake")]
+pub use table::passed;
 pub use tls::{Identity, Location, Source, Tls, Trust};
 
 /// What a client is for. A property for another role is allowed, because a cluster can be source and target at once,

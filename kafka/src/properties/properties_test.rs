@@ -440,18 +440,6 @@ fn the_table_of_a_fleet_takes_references_and_no_secrets() {
     }
 }
 
-/// The C library knows every name that the table lets through, and takes the bounds that it sets.
-#[cfg(feature = "librdkafka")]
-#[test]
-fn librdkafka_knows_every_name_that_is_passed() {
-    for (name, values) in table::passed() {
-        for value in values {
-            let config = rdkafka::ClientConfig::new().set(name, &value).create_native_config();
-            assert!(config.is_ok(), "{name}={value}: {:?}", config.err());
-        }
-    }
-}
-
 /// The configuration of Java's consumer, producer and admin client (Kafka 4.3) and of librdkafka (2.16), without what
 /// is no text.
 const KNOWN_ELSEWHERE: &str = "
@@ -522,35 +510,6 @@ const KNOWN_ELSEWHERE: &str = "
 fn every_property_of_javas_clients_and_librdkafka_has_its_rule() {
     let unknown: Vec<_> = KNOWN_ELSEWHERE.split_whitespace().filter(|name| table::find(name).is_none()).collect();
     assert_eq!(unknown, Vec::<&str>::new());
-}
-
-/// librdkafka rejects some values for the sake of others. A client has both the user's settings and its own.
-#[cfg(feature = "librdkafka")]
-#[test]
-fn whatever_is_accepted_makes_every_client() {
-    use crate::client::Clients;
-    use crate::client::sink::SinkBounds;
-    use crate::client::source::SourceBounds;
-
-    let passed: Vec<_> =
-        table::passed().filter(|(name, _)| !name.starts_with("ssl.") && *name != "bootstrap.servers").collect();
-    let all = |pick: fn(&Vec<String>) -> Option<&String>| {
-        passed.iter().map(|(name, values)| (*name, pick(values).unwrap().as_str())).collect::<Vec<_>>()
-    };
-    let each = passed.iter().flat_map(|(name, values)| values.iter().map(|value| vec![(*name, value.as_str())]));
-    let fetched = [("fetch.max.bytes", "500000"), ("reconnect.backoff.ms", "20000")].map(|pair| vec![pair]);
-    for pairs in each.chain([all(|values| values.first()), all(|values| values.last())]).chain(fetched) {
-        let pairs: Vec<_> = pairs.into_iter().filter(|(name, _)| *name != "debug").collect();
-        let cluster = cluster(&[&[("bootstrap.servers", "127.0.0.1:1")], &pairs[..]].concat());
-        let clients = crate::clients::KafkaClients;
-        let outcomes = [
-            clients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).err(),
-            clients.sink(&cluster, SinkBounds { queued_bytes: 1 << 20, batch_bytes: 1 << 20 }).err(),
-            clients.offsets(&cluster, "g").err(),
-            clients.admin(&cluster).err(),
-        ];
-        assert_eq!(outcomes, [None, None, None, None], "{pairs:?}");
-    }
 }
 
 #[test]

@@ -58,8 +58,8 @@ pub(super) fn all_names() -> impl Iterator<Item = &'static str> {
 }
 
 /// The names that librdkafka gets, with values that it must accept.
-#[cfg(all(test, feature = "librdkafka"))]
-pub(super) fn passed() -> impl Iterator<Item = (&'static str, Vec<String>)> {
+#[cfg(feature = "fake")]
+pub fn passed() -> impl Iterator<Item = (&'static str, Vec<String>)> {
     TABLE.iter().filter_map(|rule| match rule.action {
         Action::Pass(name, Kind::Within(min, max)) => Some((name, vec![min.to_string(), max.to_string()])),
         Action::Pass(name, Kind::UpTo(max)) => Some((name, vec!["0".to_owned(), max.to_string()])),
