@@ -17,7 +17,7 @@ install -D "$(tools/target-directory.sh)/debug/replisome-fuzz" "$out/replisome-f
 fuzz() {
   local log=$out/$1.log inputs=("$out/$1")
   case $1 in
-    certificates) inputs+=(kafka/tests/stores) ;;
+    certificates) inputs+=(kafka/net/tests/stores) ;;
     files) inputs+=(tests/fuzz/examples/files deploy/trial) ;;
     messages) inputs+=(tests/fuzz/examples/messages) ;;
     tables) inputs+=(cli/tests/commands/released) ;;

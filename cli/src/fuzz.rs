@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kafka::properties::{PropertiesFile, check_for_table, shown_bootstrap};
+use kafka_core::properties::{PropertiesFile, check_for_table, shown_bootstrap};
 
 use crate::commands::apply::FleetFile;
 use crate::commands::import::files::Files;

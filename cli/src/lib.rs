@@ -96,7 +96,7 @@ enum Verb {
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
-    kafka::librdkafka::start_openssl();
+    kafka_net::librdkafka::start_openssl();
     let words = client::behind_the_noun(std::env::args_os());
     let matches = command().try_get_matches_from(words);
     let outcome = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {

@@ -31,6 +31,6 @@ pub mod raft;
 #[cfg(test)]
 mod seeded_test;
 pub mod state;
-pub mod state_topics;
+mod state_topics;
 pub mod switch;
 pub mod topology;

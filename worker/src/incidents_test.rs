@@ -1,6 +1,6 @@
 //! Tests that a lane notices other writers and lost records, and takes no owner of the partition for another writer.
 
-use kafka::fake::Faults;
+use kafka_core::fake::Faults;
 
 use crate::world_test::*;
 

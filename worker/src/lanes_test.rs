@@ -1,7 +1,7 @@
 //! Tests how the lanes of both engines react to each kind of failure.
 
 use common::ids::Epoch;
-use kafka::client::offsets::GroupOffset;
+use kafka_core::client::offsets::GroupOffset;
 
 use crate::world_test::*;
 
@@ -411,7 +411,8 @@ fn group_members_hold_partitions_with_any_commit_interval<L: Tested>() {
     world.commit_interval = Duration::from_secs(10);
     world.start(1);
     world.run_for(Duration::from_secs(11));
-    let member = kafka::client::admin::GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() };
+    let member =
+        kafka_core::client::admin::GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() };
     world.source.set_members(GROUP, vec![member]);
     fill(&world, 0, 10..20);
     world.run_until("it is held", |world| world.held(0).is_some());

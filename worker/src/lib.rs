@@ -49,20 +49,21 @@ use std::sync::Arc;
 use common::assignment::{Abilities, Hello, PROTOCOL};
 use common::ids::{PoolName, SessionId, WorkerId};
 use common::weight::Weight;
-use kafka::client::Clients;
+use kafka_core::client::Clients;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::Moment;
-pub use crate::dial::Dial;
-pub use crate::engine::Bounds;
 use crate::engine::{Environment, LaneEngine};
 use crate::host::Host;
 use crate::lease::Lease;
 use crate::rates::Rates;
-pub use crate::session::RunError;
 use crate::session::{Session, SessionEnd};
 use crate::supervisor::Supervisor;
+
+pub use crate::dial::Dial;
+pub use crate::engine::Bounds;
+pub use crate::session::RunError;
 
 #[derive(Clone, Debug)]
 pub struct WorkerConfig {

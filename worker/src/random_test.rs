@@ -1,6 +1,6 @@
 //! Tests the invariants of a lane under random combinations of failures.
 
-use kafka::fake::Faults;
+use kafka_core::fake::Faults;
 use proptest::prelude::*;
 
 use crate::world_test::*;

@@ -14,12 +14,12 @@ use common::config::RouteConfig;
 use common::ids::{Revision, RouteName};
 use common::record_rules::IdMode;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
-use kafka::client::Clients;
-use kafka::client::batches::RequestId;
-use kafka::client::schemas::{KeyIds, Resolved, SchemaResolver, TopicPair};
-use kafka::error::{Error, ErrorKind};
-use kafka::registry::{KeyedTopic, map_in_threads};
-use kafka::transform::{Field, SchemaId, SchemaUse};
+use kafka_core::client::Clients;
+use kafka_core::client::batches::RequestId;
+use kafka_core::client::schemas::{KeyIds, Resolved, SchemaResolver, TopicPair};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::{Field, SchemaId, SchemaUse};
+use kafka_registry::{KeyedTopic, map_in_threads};
 use parking_lot::Mutex;
 
 use crate::host::{Turn, Work, receive};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::ids::TopicName;
-use kafka::error::{Error, ErrorKind};
-use kafka::registry::KeyedTopic;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_registry::KeyedTopic;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

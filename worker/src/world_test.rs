@@ -1,9 +1,7 @@
 //! The environment for the tests of a lane: two in-memory clusters, and at most one process that copies between them.
 
 use std::sync::Arc;
-pub(crate) use std::time::Duration;
 
-pub(crate) use common::assignment::Phase;
 use common::assignment::{Grant, Renewal};
 use common::batch_filter::BatchFilter;
 use common::config::{ClientProperties, ClusterConfig, Engine, RouteConfig};
@@ -11,15 +9,13 @@ use common::ids::{
     ClusterName, Epoch, FleetId, Partition, Revision, RouteName, RoutePartition, SessionId, TopicId, TopicName,
     TopicPartition,
 };
-pub(crate) use common::offsets::NextOffset;
 use common::offsets::StartPosition;
 use common::origin_tag::OriginTag;
-pub(crate) use common::reason::{Reason, Side};
 use common::route_options::RouteOptions;
-use kafka::client::Clients;
-use kafka::client::admin::OffsetQuery;
-use kafka::client::source::SourceBounds;
-use kafka::fake::{FakeBatchClient, FakeClients, FakeCluster};
+use kafka_core::client::Clients;
+use kafka_core::client::admin::OffsetQuery;
+use kafka_core::client::source::SourceBounds;
+use kafka_core::fake::{FakeBatchClient, FakeClients, FakeCluster};
 use tokio::time::Instant;
 
 use crate::batches::BatchLane;
@@ -34,6 +30,12 @@ use crate::offsets::request::{Assignment, Response};
 use crate::rates::Rates;
 use crate::records::RecordLane;
 use crate::schemas::SchemaQueue;
+
+pub(crate) use std::time::Duration;
+
+pub(crate) use common::assignment::Phase;
+pub(crate) use common::offsets::NextOffset;
+pub(crate) use common::reason::{Reason, Side};
 
 pub(super) const GROUP: &str = "g";
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
@@ -395,7 +397,7 @@ impl<K: Tested> WorldOf<K> {
     pub(super) fn check_order(&self, partition: u32) -> usize {
         let mut first = Vec::new();
         for record in self.target.records("t", partition) {
-            if !first.iter().any(|known: &kafka::fake::StoredRecord| known.same_content(&record)) {
+            if !first.iter().any(|known: &kafka_core::fake::StoredRecord| known.same_content(&record)) {
                 first.push(record);
             }
         }

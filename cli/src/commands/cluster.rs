@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use common::config::ClientProperties;
 use common::ids::ClusterName;
-use kafka::properties::{registry, shown_bootstrap};
+use kafka_core::properties::{registry, shown_bootstrap};
 use proto::v1::{
     AddClusterRequest, ChangeReply, Cluster, ClusterStatus, ListClustersRequest, RemoveClusterRequest, Route,
     UpdateClusterRequest,
@@ -131,7 +131,9 @@ impl From<ClusterStatus> for ClusterRow {
         let mut properties = ClientProperties(properties.into_iter().collect());
         let schema_registry = registry::shown_url(&properties);
         // Earlier releases have stored addresses with credentials.
-        properties.0.retain(|key, value| !(registry::is_property(key) && kafka::properties::holds_secret(key, value)));
+        properties
+            .0
+            .retain(|key, value| !(registry::is_property(key) && kafka_core::properties::holds_secret(key, value)));
         Self {
             name,
             bootstrap: shown_bootstrap(&properties),

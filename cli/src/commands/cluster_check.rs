@@ -9,12 +9,12 @@ use common::config::ClusterConfig;
 use common::ids::{ClusterName, SCRATCH_TOPIC, TopicName};
 use controller::api::{REGISTRY_FINDING, check_cluster};
 use jiff::SignedDuration;
-use kafka::check::conclusions::AT_LEAST_ONCE;
-use kafka::check::findings::{Outcome, Probe};
-use kafka::client::Clients;
-use kafka::clients::KafkaClients;
-use kafka::engines::producer_state_retention;
-use kafka::error::ErrorKind;
+use kafka_core::check::conclusions::AT_LEAST_ONCE;
+use kafka_core::check::findings::{Outcome, Probe};
+use kafka_core::client::Clients;
+use kafka_core::engines::producer_state_retention;
+use kafka_core::error::ErrorKind;
+use kafka_net::clients::KafkaClients;
 use proto::v1::{CheckClusterReply, CheckClusterRequest, ClusterFinding};
 use serde::Serialize;
 

@@ -9,8 +9,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use common::ids::TopicPartition;
-use kafka::error::Error;
-use kafka::librdkafka::mock::PlainReader;
+use kafka_core::error::Error;
+use kafka_net::librdkafka::mock::PlainReader;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 

@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::thread;
 
 use common::ids::TopicPartition;
-use kafka::error::Error;
-use kafka::librdkafka::mock::{PlainRead, PlainReader};
+use kafka_core::error::Error;
+use kafka_net::librdkafka::mock::{PlainRead, PlainReader};
 
 use crate::output::failure::Failure;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common::ids::{Partition, TopicName, TopicPartition};
-use kafka::librdkafka::mock::{EmbeddedCluster, PlainReader, PlainWriter};
+use kafka_net::librdkafka::mock::{EmbeddedCluster, PlainReader, PlainWriter};
 
 use crate::output::failure::Failure;
 
@@ -70,8 +70,8 @@ fn topic_name(topic: &str) -> TopicName {
     TopicName::new(topic).expect("the demo's topics have legal names")
 }
 
-impl From<kafka::error::Error> for Failure {
-    fn from(error: kafka::error::Error) -> Self {
+impl From<kafka_core::error::Error> for Failure {
+    fn from(error: kafka_core::error::Error) -> Self {
         Self::failed(error)
     }
 }

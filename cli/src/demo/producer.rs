@@ -6,8 +6,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use common::ids::TopicPartition;
-use kafka::error::Error;
-use kafka::librdkafka::mock::{PlainRecord, PlainWriter};
+use kafka_core::error::Error;
+use kafka_net::librdkafka::mock::{PlainRecord, PlainWriter};
 use tokio::time::Instant;
 
 use super::clusters::{self, Clusters};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use common::config::ClientProperties;
-use kafka::properties::{Role, check, check_for_table, is_needless_secret, registry};
+use kafka_core::properties::{Role, check, check_for_table, is_needless_secret, registry};
 
 use super::properties_file::PropertiesFile;
 use crate::output::failure::Failure;

@@ -7,7 +7,7 @@ use std::path::Path;
 use common::config::ClientProperties;
 use common::file::{self, SETTINGS_MIB_MAX};
 use common::text::Place;
-use kafka::properties::{self, Refusal};
+use kafka_core::properties::{self, Refusal};
 
 use super::other_tools;
 

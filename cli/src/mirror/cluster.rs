@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::reason::Side;
-use kafka::client::Clients;
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::{Error, ErrorKind};
-use kafka::properties::bootstrap;
+use kafka_core::client::Clients;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::properties::bootstrap;
 use tokio::time::{Instant, sleep};
 
 use crate::output::failure::Failure;

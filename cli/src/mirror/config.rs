@@ -8,7 +8,7 @@ use common::ids::{ClusterName, FleetId, InvalidName, RouteName};
 use common::offsets::StartPosition;
 use common::route_options::{EngineChoice, Offsets, RouteOptions};
 use controller::leader::topics::NameMatcher;
-use kafka::properties::{self, Refusal, Refusals, Role};
+use kafka_core::properties::{self, Refusal, Refusals, Role};
 
 use super::args::MirrorArgs;
 use super::whitelist;
@@ -97,7 +97,7 @@ fn route_options(args: &MirrorArgs) -> Result<RouteOptions, Failure> {
         ..RouteOptions::default()
     }
     .with_record_filter(args.filter.record_filter());
-    kafka::transform::check_options(&options).map_err(Failure::usage)?;
+    kafka_core::transform::check_options(&options).map_err(Failure::usage)?;
     if let Some(flag) = options.record_rule_flag().filter(|_| args.offsets == Offsets::Identical) {
         return Err(Failure::usage(format!(
             "{flag} leaves records out, so later ones get other offsets: remove it, or --offsets identical"
@@ -145,7 +145,7 @@ mod tests {
     use std::path::PathBuf;
 
     use clap::Parser;
-    use kafka::properties::bootstrap;
+    use kafka_core::properties::bootstrap;
 
     use super::*;
     use crate::output::failure::Exit;

@@ -14,11 +14,11 @@ use common::offsets::{NextOffset, StartPosition};
 use common::plural::counted;
 use common::reason::Side;
 use controller::leader::topics::is_provisional;
-use kafka::client::Clients;
-use kafka::client::admin::OffsetQuery;
-use kafka::client::offsets::GroupOffset;
-use kafka::engines::{self, EngineConflict, EngineDecision, Wanted};
-use kafka::error::ErrorKind;
+use kafka_core::client::Clients;
+use kafka_core::client::admin::OffsetQuery;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::engines::{self, EngineConflict, EngineDecision, Wanted};
+use kafka_core::error::ErrorKind;
 use tokio::time::{Instant, sleep};
 
 use super::args::MirrorArgs;

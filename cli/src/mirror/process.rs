@@ -14,7 +14,7 @@ use controller::leader::net::{self, Dialer};
 use controller::leader::tombstones::{Finding, describe_stale_keys};
 use controller::leader::{Leader, LeaderConfig, LeaderHandle, now_ms};
 use controller::state::{Command, Envelope, TopicState};
-use kafka::client::Clients;
+use kafka_core::client::Clients;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

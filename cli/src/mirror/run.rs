@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::command;
 use common::config::{Engine, RouteSettings};
 use common::ids::TopicName;
 use common::pace::display_interval;
 use common::plural::counted;
-use common::telemetry;
-use kafka::client::Clients;
-use kafka::clients::KafkaClients;
-use kafka::properties::bootstrap;
+use common::{command, telemetry};
+use kafka_core::client::Clients;
+use kafka_core::properties::bootstrap;
+use kafka_net::clients::KafkaClients;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::args::MirrorArgs;
@@ -82,7 +81,7 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
     if found.engine == Engine::Batches {
         let is_set =
             |key: &str| [&config.source, &config.target].iter().any(|side| side.properties.0.contains_key(key));
-        kafka::engines::notes_on_unused(is_set).iter().for_each(|note| tracing::info!("{note}"));
+        kafka_core::engines::notes_on_unused(is_set).iter().for_each(|note| tracing::info!("{note}"));
     }
     tracing::info!(topics = found.topics.len(), partitions, %group, to_copy, skipped, engine, why, "starting to mirror");
     if skipped > 0 {

@@ -1,6 +1,6 @@
 //! Checks that source and target are different clusters.
 
-use kafka::same_cluster::{ClusterIdentity, topic_ids};
+use kafka_core::same_cluster::{ClusterIdentity, topic_ids};
 
 use super::cluster::Cluster;
 use crate::output::failure::Failure;

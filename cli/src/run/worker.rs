@@ -9,12 +9,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ::worker::dial::Controllers;
-use ::worker::host::ThisHost;
-use ::worker::{RunError, WorkerConfig};
-use kafka::clients::KafkaClients;
+use kafka_net::clients::KafkaClients;
 use tls::Secure;
 use tokio_util::sync::CancellationToken;
+use worker::dial::Controllers;
+use worker::host::ThisHost;
+use worker::{RunError, WorkerConfig};
 
 use crate::client::host;
 use crate::config_file::WorkerFile;

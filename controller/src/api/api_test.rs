@@ -524,7 +524,7 @@ async fn a_port_in_use_is_named() {
     let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = holder.local_addr().unwrap().to_string();
     let dir = tempfile::tempdir().unwrap();
-    let clients = std::sync::Arc::new(kafka::fake::FakeClients::default());
+    let clients = std::sync::Arc::new(kafka_core::fake::FakeClients::default());
     let (readiness, _) = tokio::sync::watch::channel(None);
     let shutdown = tokio_util::sync::CancellationToken::new();
     let error = crate::node::run(config(1, std::slice::from_ref(&address), &dir), clients, &readiness, shutdown)

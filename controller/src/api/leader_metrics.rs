@@ -8,7 +8,7 @@ use common::lag::Lag;
 use common::reason::Side;
 use common::scrape::{Label, Scrape};
 use common::states::{self, RouteState, Severity};
-use kafka::error::ErrorKind;
+use kafka_core::error::ErrorKind;
 use proto::v1;
 
 use super::admin::status::{self, Survey};
@@ -349,7 +349,7 @@ mod tests {
         };
         let empty = SyncResult { started_at: Some(Instant::now()), ..SyncResult::default() };
         let starting = SyncResult { awaits_topics: true, ..empty.clone() };
-        let error = kafka::error::Error::new(kafka::error::ErrorKind::Unreachable, "timeout");
+        let error = kafka_core::error::Error::new(kafka_core::error::ErrorKind::Unreachable, "timeout");
         let failing = GroupStatus { state: GroupState::Failing(error.clone()), ..group(0) };
         let partial = SyncResult { groups: [failing].into(), list_error: Some(error), ..empty.clone() };
         let groups = [

@@ -1,6 +1,6 @@
 //! Routes that are added again, and the reverse route of a switch to a cluster that has changed.
 
-use kafka::fake::FakeCluster;
+use kafka_core::fake::FakeCluster;
 use proto::v1::{self, CheckOutcome};
 use tonic::Code;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use common::assignment::{Abilities, Down, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up};
 use common::ids::{ClusterName, PoolName, SessionId, WorkerId};
 use common::weight::Weight;
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::fake::{FakeClients, FakeCluster};
 use proto::v1;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::fleet_client::FleetClient;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::batches::BatchClient;
-use kafka::client::offsets::OffsetStore;
-use kafka::client::reader::ReadClusters;
-use kafka::error::Error;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::batches::BatchClient;
+use kafka_core::client::offsets::OffsetStore;
+use kafka_core::client::reader::ReadClusters;
+use kafka_core::error::Error;
 use tokio::time::timeout;
 
 use super::CurrentLeader;

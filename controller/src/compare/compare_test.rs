@@ -7,11 +7,11 @@ use common::offsets::{NextOffset, StartPosition};
 use common::origin_tag::OriginTag;
 use common::record_rules::{RecordFilter, RecordRules, RuleHistory};
 use futures_util::FutureExt;
-use kafka::batch::{Builder, Codec, RawRecord, body};
-use kafka::client::batches::Fetched;
-use kafka::error::{Error, ErrorKind};
-use kafka::record::Record;
-use kafka::transform::Transform;
+use kafka_core::batch::{Builder, Codec, RawRecord, body};
+use kafka_core::client::batches::Fetched;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::record::Record;
+use kafka_core::transform::Transform;
 
 use super::deleted::{Age, Counter, Deleted, Expiry, Location, locate};
 use super::filtered::{FilterCounts, Sample};

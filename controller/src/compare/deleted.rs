@@ -14,10 +14,10 @@ use std::ops::{ControlFlow, Range};
 use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::offsets::StartPosition;
 use common::reason::Side;
-use kafka::batch::{Damaged, RawRecord};
-use kafka::client::reader::MemoryGuard;
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::IdComparison;
+use kafka_core::batch::{Damaged, RawRecord};
+use kafka_core::client::reader::MemoryGuard;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::IdComparison;
 
 use super::keys::key_hash;
 use super::{CopiedPartition, Log};

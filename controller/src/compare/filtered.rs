@@ -4,9 +4,9 @@ use std::iter::Sum;
 use std::ops::{AddAssign, ControlFlow, Range};
 
 use common::offset_syncs::OffsetSyncs;
-use kafka::batch::{Batch, Damaged};
-use kafka::error::Error;
-use kafka::transform::Transform;
+use kafka_core::batch::{Batch, Damaged};
+use kafka_core::error::Error;
+use kafka_core::transform::Transform;
 
 use super::Log;
 

@@ -12,7 +12,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use common::reason::Side;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::filtered::FilterCounts;
 

@@ -14,12 +14,12 @@ use std::hash::{DefaultHasher, Hasher};
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged};
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::reader::{Budget, Reader};
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::{ComparableId, IdComparison, Transform};
+use kafka_core::batch::{Batch, Damaged};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka_core::client::reader::{Budget, Reader};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::{ComparableId, IdComparison, Transform};
 
 use super::filtered::FilterCounts;
 use super::key_table::{Entry, KeyTable, Last, Origin};

@@ -6,11 +6,11 @@ use std::ops::{ControlFlow, Range};
 use common::ids::TopicPartition;
 use common::reason::Side;
 use futures_util::future::LocalBoxFuture;
-use kafka::batch::{Batch, Damaged};
-use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::batches::Fetched;
-use kafka::client::reader::{MemoryGuard, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::{Batch, Damaged};
+use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka_core::client::batches::Fetched;
+use kafka_core::client::reader::{MemoryGuard, Reader};
+use kafka_core::error::{Error, ErrorKind};
 
 /// How often `follow` fetches records that were written since it began.
 const FOLLOW_FETCHES_MAX: u32 = 1_000;

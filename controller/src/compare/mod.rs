@@ -10,7 +10,7 @@
 #[cfg(test)]
 mod compare_test;
 pub mod deleted;
-pub mod existing;
+pub(crate) mod existing;
 pub mod filtered;
 pub mod key_table;
 pub mod keys;

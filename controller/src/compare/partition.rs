@@ -7,10 +7,10 @@ use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::Side;
-use kafka::batch::Batch;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
-use kafka::transform::Transform;
+use kafka_core::batch::Batch;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::error::Error;
+use kafka_core::transform::Transform;
 
 use crate::state::{State, TwoWay};
 use crate::topology::{OtherWriters, Topology, Writer};

@@ -1,9 +1,9 @@
 //! Lets the searches of a reader share their requests for the offsets of timestamps.
 
 use common::ids::{ClusterName, TopicPartition};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{Lookup, Reader};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::reader::{Lookup, Reader};
+use kafka_core::error::Error;
 
 /// Finds the offset of a timestamp in a partition.
 pub type TimeLookup<'a> = Lookup<'a, (TopicPartition, i64), i64>;

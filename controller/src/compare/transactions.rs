@@ -9,8 +9,8 @@ use std::time::Duration;
 use common::command;
 use common::ids::{ClusterName, TopicPartition};
 use common::plural::counted;
-use kafka::client::admin::{ActiveProducer, ClusterAdmin, KEYS_MAX, OffsetQuery};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ActiveProducer, ClusterAdmin, KEYS_MAX, OffsetQuery};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 /// A transaction that ends or grows within this time is an ordinary one. Its age alone does not tell, because

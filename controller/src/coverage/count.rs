@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use common::ids::{ClusterName, TopicName};
 use common::plural::{counted, listed, listed_up_to};
 use common::shell::word;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use proto::v1;
 
 use super::findings::{GROUPS, Kind, TOPICS};

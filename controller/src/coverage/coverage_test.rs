@@ -1,7 +1,7 @@
 //! The sentence and the findings for one source.
 
 use common::config::{NameFilter, RouteSettings};
-use kafka::error::ErrorKind;
+use kafka_core::error::ErrorKind;
 
 use super::*;
 use crate::condition::{Condition, ConditionState};

@@ -7,7 +7,7 @@ use common::config::{NameFilter, RouteSettings};
 use common::ids::TopicName;
 use common::plural::{counted, listed};
 use common::shell::word;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use super::selection::{Patterns, Selection, has_match};
 use super::{Listing, SourceTopics, cause};

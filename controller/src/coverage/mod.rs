@@ -11,14 +11,14 @@ mod cause;
 mod count;
 #[cfg(test)]
 mod coverage_test;
-mod findings;
+pub(crate) mod findings;
 pub mod lists;
 mod selection;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::TopicName;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 pub use count::Coverage;
 pub use findings::{CODES, findings, no_topics};

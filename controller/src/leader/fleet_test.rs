@@ -16,8 +16,8 @@ use common::ids::{
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::weight::Weight;
 use futures_util::future::BoxFuture;
-use kafka::client::offsets::GroupOffset;
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::fake::{FakeClients, FakeCluster};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

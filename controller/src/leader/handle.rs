@@ -308,7 +308,7 @@ impl LeaderHandle {
     }
 
     /// The current error of each route in the inspection of its topics. For a removed route, in the deletion of its offsets.
-    pub fn topic_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+    pub fn topic_errors(&self) -> BTreeMap<RouteName, kafka_core::error::Error> {
         self.topics.errors.all()
     }
 
@@ -318,7 +318,7 @@ impl LeaderHandle {
     }
 
     /// The current error of each route that cannot look for purges.
-    pub fn purge_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+    pub fn purge_errors(&self) -> BTreeMap<RouteName, kafka_core::error::Error> {
         self.purges.errors.all()
     }
 
@@ -421,12 +421,12 @@ impl LeaderHandle {
     }
 
     /// The current error of each route in claiming the partitions of lost workers.
-    pub fn claim_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+    pub fn claim_errors(&self) -> BTreeMap<RouteName, kafka_core::error::Error> {
         self.claim_errors.all()
     }
 
     /// The current error of each route in keeping consumer groups at the target.
-    pub fn group_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+    pub fn group_errors(&self) -> BTreeMap<RouteName, kafka_core::error::Error> {
         self.groups.errors.all()
     }
 

@@ -33,21 +33,21 @@ mod claims;
 pub mod clusters;
 #[cfg(test)]
 pub(crate) mod fleet_test;
-pub mod groups;
+pub(crate) mod groups;
 mod handle;
 mod lag;
 pub(crate) mod last_copy;
 #[cfg(test)]
 mod leader_test;
-pub mod observed;
+pub(crate) mod observed;
 #[cfg(test)]
 mod operators_test;
 pub(crate) mod purges;
 mod retire;
-pub mod schema_ids;
-pub mod schemas;
+pub(crate) mod schema_ids;
+pub(crate) mod schemas;
 mod sessions;
-pub mod stranded;
+pub(crate) mod stranded;
 pub mod tombstones;
 pub mod topics;
 pub(crate) mod translation;

@@ -6,12 +6,12 @@ use common::config::{ClientProperties, ClusterConfig, RouteSettings};
 use common::ids::{ClusterName, Epoch, FleetId, Partition, RouteName, TopicId, WorkerId};
 use common::reason::{Reason, Side};
 use common::weight::Weight;
-use kafka::client::admin::{ClusterAdmin, GroupMember};
-use kafka::client::batches::BatchClient;
-use kafka::client::offsets::OffsetStore;
-use kafka::client::reader::ReadClusters;
-use kafka::error::{Error, ErrorKind};
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::client::admin::{ClusterAdmin, GroupMember};
+use kafka_core::client::batches::BatchClient;
+use kafka_core::client::offsets::OffsetStore;
+use kafka_core::client::reader::ReadClusters;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::fake::{FakeClients, FakeCluster};
 use parking_lot::{Condvar, Mutex};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 

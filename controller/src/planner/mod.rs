@@ -36,7 +36,7 @@ mod level;
 mod loads;
 #[cfg(test)]
 mod operators_test;
-mod preview;
+pub(crate) mod preview;
 #[cfg(test)]
 mod properties_test;
 mod traffic;

@@ -18,15 +18,15 @@ mod machine;
 #[cfg(test)]
 mod machine_test;
 mod neighbours;
-pub mod next_step;
+pub(crate) mod next_step;
 mod observation;
 mod own_topics;
-mod readiness;
+pub mod readiness;
 #[cfg(test)]
 mod readiness_test;
 pub mod request;
 pub mod reverse;
-pub mod rolling;
+pub(crate) mod rolling;
 #[cfg(test)]
 mod rolling_test;
 

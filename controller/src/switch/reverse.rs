@@ -8,7 +8,7 @@ use common::ids::WorkerId;
 use common::plural::listed;
 use common::record_rules::RecordFilter;
 use common::route_options::{ReplicationFactor, RouteOptions, Schemas};
-use kafka::registry::{Contexts, NamePatterns};
+use kafka_core::schema_names::{Contexts, NamePatterns};
 use proto::v1;
 
 use super::observation::Listing;

@@ -7,7 +7,7 @@ use common::config::{Engine, RouteSettings};
 use common::ids::{ClusterName, TopicId, TopicName};
 use common::route_options::Schemas;
 use common::states::TopicState;
-use kafka::client::admin::TopicDescription;
+use kafka_core::client::admin::TopicDescription;
 use proto::v1;
 
 use crate::condition::{Code, Condition};

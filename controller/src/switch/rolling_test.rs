@@ -1,6 +1,6 @@
 use common::ids::TopicId;
 use common::lag::{Basis, Lag};
-use kafka::client::admin::TopicDescription;
+use kafka_core::client::admin::TopicDescription;
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 

@@ -17,7 +17,7 @@
 mod conflicts;
 mod flow;
 mod neighbours;
-pub mod origins;
+pub(crate) mod origins;
 mod partners;
 #[cfg(test)]
 pub(crate) mod topology_test;

@@ -19,11 +19,13 @@ type Decoder = fn(&[u8]);
 
 static TARGET: LazyLock<Decoder> =
     LazyLock::new(|| match std::env::var("REPLISOME_FUZZ").unwrap_or_default().as_str() {
-        "batches" => |bytes| one_of(&[batches, kafka::batch::fuzz::changed_batch, kafka::transform::fuzz::body], bytes),
+        "batches" => {
+            |bytes| one_of(&[batches, kafka_core::batch::fuzz::changed_batch, kafka_core::transform::fuzz::body], bytes)
+        }
         "certificates" => certificates,
         "files" => replisome::fuzz::file,
         "messages" => |bytes| one_of(&[of_worker, of_leader, of_operator, committed_offset], bytes),
-        "responses" => |bytes| one_of(kafka::wire::fuzz::DECODERS, bytes),
+        "responses" => |bytes| one_of(kafka_net::wire::fuzz::DECODERS, bytes),
         "tables" => controller::raft::fuzz::stored,
         other => panic!("REPLISOME_FUZZ={other:?} is no target: run make fuzz"),
     });
@@ -36,11 +38,11 @@ fn one_of(decoders: &[Decoder], bytes: &[u8]) {
 }
 
 fn batches(bytes: &[u8]) {
-    kafka::batch::fuzz::response(bytes.to_vec().into());
+    kafka_core::batch::fuzz::response(bytes.to_vec().into());
 }
 
 fn certificates(bytes: &[u8]) {
-    kafka::fuzz_store(bytes);
+    kafka_net::fuzz_store(bytes);
     tls::fuzz(bytes);
 }
 

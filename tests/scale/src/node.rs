@@ -8,7 +8,7 @@ use anyhow::Result;
 use controller::leader::LeaderConfig;
 use controller::node::ControllerConfig;
 use controller::raft::RaftSettings;
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::fake::{FakeClients, FakeCluster};
 use tls::Doors;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Partition, TopicPartition};
-use kafka::client::record::{Header, Record};
+use kafka_core::client::record::{Header, Record};
 
 use crate::brokers::{Brokers, Direction};
 use crate::dice::Dice;

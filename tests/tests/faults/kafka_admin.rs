@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::Clients;
-use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, NewTopic, OffsetQuery, TopicDescription};
-use kafka::client::offsets::GroupOffset;
-use kafka::clients::KafkaClients;
-use kafka::error::ErrorKind;
+use kafka_core::client::Clients;
+use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin, NewTopic, OffsetQuery, TopicDescription};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::ErrorKind;
+use kafka_net::clients::KafkaClients;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::{Admin, client_config};
 use replisome_tests::child::Signal;
@@ -94,7 +94,7 @@ fn permissions_are_reported_and_topics_without_any_are_hidden() {
     let own = |name| describe(&*admin(), name).map(|topic| (topic.may_read, topic.may_write));
     assert_eq!(own("hidden"), Ok((true, true)));
 
-    let denied = |result: Result<(), kafka::error::Error>| result.expect_err("denied").kind;
+    let denied = |result: Result<(), kafka_core::error::Error>| result.expect_err("denied").kind;
     let new = NewTopic { name: topic("alices-own"), partitions: 1, replication_factor: None, configs: BTreeMap::new() };
     assert_eq!(denied(alice.create_topic(&new)), ErrorKind::TopicDenied);
     assert_eq!(denied(alice.grow_topic(&topic("to-read"), 5)), ErrorKind::TopicDenied);
@@ -123,7 +123,7 @@ fn topics_are_created_grown_and_configured() {
     let configs = settings(&[("cleanup.policy", "compact"), ("retention.ms", "1000000000000")]);
     let new = NewTopic { name: topic("made"), partitions: 3, replication_factor: None, configs };
     admin.create_topic(&new).expect("create");
-    let kind = |result: Result<(), kafka::error::Error>| result.expect_err("refused").kind;
+    let kind = |result: Result<(), kafka_core::error::Error>| result.expect_err("refused").kind;
     assert_eq!(kind(admin.create_topic(&new)), ErrorKind::TopicExists);
     admin.grow_topic(&topic("made"), 5).expect("grow");
     assert_eq!(kind(admin.grow_topic(&topic("made"), 2)), ErrorKind::InvalidConfig);

@@ -88,7 +88,7 @@ fn logins_are_renewed(strict: &KafkaCluster) {
     Admin::new(source).create_topic(topic, 1, &[]);
     let mirror = Mirror::new(source, strict.sasl_bootstrap(), topic, topic).producer("sasl.password", "p");
     let mirror = LOGIN.iter().fold(mirror, |mirror, (key, value)| mirror.producer(key, value));
-    let running = mirror.start_with(&[("RUST_LOG", "replisome_kafka::wire=debug")]);
+    let running = mirror.start_with(&[("RUST_LOG", "replisome_kafka_net::wire=debug")]);
     for count in 1..=3 {
         fill(source, topic, 1, 1, 0);
         wait::until_true("the record arrives", TIMEOUT, || admin.offsets(topic, 0, true).1 == count);

@@ -4,12 +4,12 @@ use common::config::RouteConfig;
 use common::identity::CommittedOffset;
 use common::ids::{Partition, RouteName, TopicPartition};
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
-use kafka::batch::{Builder, Codec, Header, ProducerSequence, RawRecord, body};
-use kafka::client::Clients;
-use kafka::client::batches::{BatchClient, Event, RequestId};
-use kafka::client::record::Record;
-use kafka::client::source::SourceBounds;
-use kafka::fake::Faults;
+use kafka_core::batch::{Builder, Codec, Header, ProducerSequence, RawRecord, body};
+use kafka_core::client::Clients;
+use kafka_core::client::batches::{BatchClient, Event, RequestId};
+use kafka_core::client::record::Record;
+use kafka_core::client::source::SourceBounds;
+use kafka_core::fake::Faults;
 
 use crate::clock::Now;
 use crate::world_test::*;

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use common::id_ranges::IdRanges;
-use kafka::client::schemas::{KeyIds, Resolved};
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::SchemaUse;
+use kafka_core::client::schemas::{KeyIds, Resolved};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::SchemaUse;
 
 /// No registry counts this far, so a lookup returns the index.
 const UNASSIGNED_KEY: SchemaUse = SchemaUse::kept_key(i32::MAX);

@@ -1,6 +1,6 @@
 //! Tracks the compression codecs that the target cluster rejects, and chooses substitutes. It does no I/O.
 
-use kafka::batch::Codec;
+use kafka_core::batch::Codec;
 
 /// The substitutes in the order in which they are tried: those that need little CPU time first, and no compression
 /// last.

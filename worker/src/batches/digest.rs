@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
 use common::bug::{self, Bug};
-use kafka::batch::{Batch, Damaged, HEADER_BYTES, RawRecord};
+use kafka_core::batch::{Batch, Damaged, HEADER_BYTES, RawRecord};
 
 /// A hash of a series of records. It depends on their order, but not on their offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

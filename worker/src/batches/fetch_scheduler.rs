@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::RouteName;
-use kafka::budget::fetch_bytes_at_rate;
-use kafka::client::record::PartitionIndex;
+use kafka_core::budget::fetch_bytes_at_rate;
+use kafka_core::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use crate::rates::Rates;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use common::route_options::Rate;
-use kafka::client::record::PartitionIndex;
+use kafka_core::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use super::fetch_scheduler::FetchDemand::{self, CaughtUp, Lagging};

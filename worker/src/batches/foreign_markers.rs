@@ -5,8 +5,8 @@
 //! example, after a failover the old source aborts a transaction that was left open.
 
 use common::offset_syncs::is_computed;
-use kafka::batch::Batch;
-use kafka::client::batches::{Fetched, RequestId};
+use kafka_core::batch::Batch;
+use kafka_core::client::batches::{Fetched, RequestId};
 
 use crate::lane::foreign_writes::UnexplainedRange;
 

@@ -24,9 +24,9 @@ use std::time::Duration;
 
 use common::bug::{self, Bug};
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
-use kafka::batch::{Codec, FILLERS_MAX, SequencedBatch, fillers};
-use kafka::client::batches::{LogOperation, MARKERS_MAX, RequestId, Written};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::{Codec, FILLERS_MAX, SequencedBatch, fillers};
+use kafka_core::client::batches::{LogOperation, MARKERS_MAX, RequestId, Written};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::codecs::RefusedCodecs;

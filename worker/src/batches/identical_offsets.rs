@@ -16,8 +16,8 @@
 use common::assignment::Progress;
 use common::offset_syncs::OffsetSyncs;
 use common::reason::Reason;
-use kafka::client::batches::{Fetched, RequestId, Written};
-use kafka::error::Error;
+use kafka_core::client::batches::{Fetched, RequestId, Written};
+use kafka_core::error::Error;
 
 use super::gaps::{Gaps, Observation, Outcome};
 use super::prefix::PrefixComparison;

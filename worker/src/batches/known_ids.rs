@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use common::offset_syncs::OffsetSync;
 use common::schema_id::{IdPair, PAIRS_MAX};
-use kafka::transform::{SchemaId, SchemaUse};
+use kafka_core::transform::{SchemaId, SchemaUse};
 
 /// With more ids, all are forgotten. A batch of 1 MB has fewer records with a schema.
 const KNOWN_MAX: usize = 100_000;

@@ -11,9 +11,9 @@ use std::time::Duration;
 use common::ids::TopicName;
 use common::offsets::NextOffset;
 use common::reason::Side;
-use kafka::budget::fetch_bytes_at_rate;
-use kafka::client::batches::{BatchClient, Event as Response};
-use kafka::client::record::PartitionIndex;
+use kafka_core::budget::fetch_bytes_at_rate;
+use kafka_core::client::batches::{BatchClient, Event as Response};
+use kafka_core::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use super::fetch_scheduler::{FetchScheduler, Permit, ScheduledFetch};

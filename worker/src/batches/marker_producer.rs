@@ -9,9 +9,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use common::offset_syncs::computed_producer_id;
-use kafka::batch::ProducerSequence;
-use kafka::client::batches::LogOperation;
-use kafka::error::ErrorKind;
+use kafka_core::batch::ProducerSequence;
+use kafka_core::client::batches::LogOperation;
+use kafka_core::error::ErrorKind;
 use tokio::time::Instant;
 
 use crate::clock::Now;

@@ -2,7 +2,7 @@
 
 use common::identity::CommittedOffset;
 use common::route_options::Offsets;
-use kafka::fake::Faults;
+use kafka_core::fake::Faults;
 
 use crate::world_test::*;
 

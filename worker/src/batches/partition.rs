@@ -48,11 +48,11 @@ use common::ids::{RouteName, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::batch::{Codec, SequencedBatch};
-use kafka::client::batches::{Event as Response, FetchPosition, Fetched, LogOperation, RequestId, Written};
-use kafka::client::record::PartitionIndex;
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::SchemaUse;
+use kafka_core::batch::{Codec, SequencedBatch};
+use kafka_core::client::batches::{Event as Response, FetchPosition, Fetched, LogOperation, RequestId, Written};
+use kafka_core::client::record::PartitionIndex;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::SchemaUse;
 use tokio::time::Instant;
 use tracing::Level;
 

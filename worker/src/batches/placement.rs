@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
-use kafka::batch::{Batch, Header};
+use kafka_core::batch::{Batch, Header};
 
 #[derive(Clone, Debug)]
 pub(super) struct Placement {

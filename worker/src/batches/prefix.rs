@@ -16,8 +16,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged, RawRecord, Transactions};
-use kafka::client::batches::{FetchPosition, Fetched};
+use kafka_core::batch::{Batch, Damaged, RawRecord, Transactions};
+use kafka_core::client::batches::{FetchPosition, Fetched};
 
 use super::digest::hash;
 use crate::offsets::limits::Limits;

@@ -13,9 +13,9 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use kafka::batch::{Batch, SequencedBatch};
-use kafka::client::batches::{Fetched, RequestId, Written};
-use kafka::error::ErrorKind;
+use kafka_core::batch::{Batch, SequencedBatch};
+use kafka_core::client::batches::{Fetched, RequestId, Written};
+use kafka_core::error::ErrorKind;
 
 use super::digest::Digest;
 

@@ -1,4 +1,4 @@
-use kafka::batch::{Builder, Codec, ProducerSequence, RawRecord};
+use kafka_core::batch::{Builder, Codec, ProducerSequence, RawRecord};
 
 use super::*;
 

@@ -9,9 +9,9 @@ use common::bug::{self, Bug};
 use common::offsets::{NextOffset, Position};
 use common::origin_tag::OriginTag;
 use common::record_rules::IdMode;
-use kafka::batch::{Batch, Damaged, Transactions};
-use kafka::client::batches::{FetchPosition, Fetched};
-use kafka::transform::Outcome;
+use kafka_core::batch::{Batch, Damaged, Transactions};
+use kafka_core::client::batches::{FetchPosition, Fetched};
+use kafka_core::transform::Outcome;
 
 use super::digest::{Comparison, RecordsToSkip};
 use super::splitter::Splitter;

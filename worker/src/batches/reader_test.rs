@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use kafka::batch::{Builder, Codec, RawRecord, body};
-use kafka::client::record::Record;
+use kafka_core::batch::{Builder, Codec, RawRecord, body};
+use kafka_core::client::record::Record;
 
 use super::*;
 use crate::batches::writer::merge;

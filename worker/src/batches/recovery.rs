@@ -14,8 +14,8 @@ use common::bug::{self, Bug};
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, Position};
 use common::origin_tag::OriginTag;
-use kafka::batch::ProducerSequence;
-use kafka::client::batches::Written;
+use kafka_core::batch::ProducerSequence;
+use kafka_core::client::batches::Written;
 use tokio::time::Instant;
 use tracing::Level;
 

@@ -6,8 +6,8 @@
 //! to time.
 
 use common::reason::Reason;
-use kafka::batch::Footprint;
-use kafka::client::batches::Fetched;
+use kafka_core::batch::Footprint;
+use kafka_core::client::batches::Fetched;
 
 /// Estimates the size that the source offsets `start_offset..next_offset` take at the target.
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,7 +65,7 @@ impl RetentionGuard {
 
 #[cfg(test)]
 mod tests {
-    use kafka::batch::{Builder, Codec, RawRecord};
+    use kafka_core::batch::{Builder, Codec, RawRecord};
 
     use super::*;
 

@@ -11,8 +11,8 @@
 
 use std::time::Duration;
 
-use kafka::batch::Batch;
-use kafka::client::batches::{Fetched, RequestId};
+use kafka_core::batch::Batch;
+use kafka_core::client::batches::{Fetched, RequestId};
 use tokio::time::Instant;
 
 use crate::clock::Now;

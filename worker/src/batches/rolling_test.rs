@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use common::identity::CommittedOffset;
 use common::offset_syncs::OffsetSyncs;
 use common::origin_tag::OriginTag;
-use kafka::client::offsets::GroupOffset;
-use kafka::fake::FakeCluster;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::fake::FakeCluster;
 
 use crate::world_test::*;
 

@@ -2,7 +2,7 @@
 
 use common::identity::CommittedOffset;
 use common::record_rules::RuleHistory;
-use kafka::fake::Faults;
+use kafka_core::fake::Faults;
 use proptest::prelude::*;
 
 use crate::world_test::*;

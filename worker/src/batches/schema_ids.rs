@@ -12,9 +12,9 @@
 use std::time::Duration;
 
 use common::reason::Reason;
-use kafka::client::batches::RequestId;
-use kafka::client::schemas::Resolved;
-use kafka::transform::{SchemaId, SchemaUse};
+use kafka_core::client::batches::RequestId;
+use kafka_core::client::schemas::Resolved;
+use kafka_core::transform::{SchemaId, SchemaUse};
 use tokio::time::Instant;
 
 use super::binary_keys::BinaryKeys;
@@ -164,9 +164,9 @@ mod tests {
 
     use common::offset_syncs::OffsetSync;
     use common::schema_id::IdPair;
-    use kafka::client::schemas::KeyIds;
-    use kafka::error::{Error, ErrorKind};
-    use kafka::transform::Field;
+    use kafka_core::client::schemas::KeyIds;
+    use kafka_core::error::{Error, ErrorKind};
+    use kafka_core::transform::Field;
 
     use super::*;
 

@@ -18,8 +18,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use common::bug::{self, Bug};
 use common::offset_syncs::{OffsetSync, OffsetSyncs, is_computed, is_successor};
-use kafka::batch::{Batch, Header, ProducerSequence};
-use kafka::client::batches::Fetched;
+use kafka_core::batch::{Batch, Header, ProducerSequence};
+use kafka_core::client::batches::Fetched;
 
 use super::digest::Digest;
 use super::placement::{Placement, PlacementResult};

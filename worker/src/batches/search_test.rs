@@ -1,5 +1,5 @@
 use bytes::BytesMut;
-use kafka::batch::{Builder, Codec, RawRecord};
+use kafka_core::batch::{Builder, Codec, RawRecord};
 
 use super::*;
 

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use kafka::batch::{Batch, Header, SequencedBatch};
-use kafka::client::batches::{Fetched, RequestId};
-use kafka::error::Error;
+use kafka_core::batch::{Batch, Header, SequencedBatch};
+use kafka_core::client::batches::{Fetched, RequestId};
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use super::digest::Digest;

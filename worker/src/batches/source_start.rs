@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use common::offset_syncs::is_computed;
-use kafka::batch::Batch;
-use kafka::client::batches::{FetchPosition, Fetched};
+use kafka_core::batch::Batch;
+use kafka_core::client::batches::{FetchPosition, Fetched};
 use tokio::time::Instant;
 
 use crate::clock::Now;

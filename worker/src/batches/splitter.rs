@@ -3,7 +3,7 @@
 //! A batch is rebuilt if copying resumes within it, if compaction has left gaps, if the source uses `LogAppendTime`, if
 //! the target needs another size or codec, or if the transform step changes or drops one of its records.
 
-use kafka::batch::{Builder, Damaged, Header, RawRecord};
+use kafka_core::batch::{Builder, Damaged, Header, RawRecord};
 
 use super::writer::{BatchLimits, PendingBatch, UNCOMPRESSED_BYTES_MAX};
 

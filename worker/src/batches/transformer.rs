@@ -2,8 +2,8 @@
 
 use bytes::BytesMut;
 use common::record_rules::{IdMode, RecordRules, RuleHistory};
-use kafka::batch::{Damaged, RawRecord};
-use kafka::transform::{InvalidRule, Outcome, SchemaUse, Transform, rules_of};
+use kafka_core::batch::{Damaged, RawRecord};
+use kafka_core::transform::{InvalidRule, Outcome, SchemaUse, Transform, rules_of};
 
 use super::schema_ids::SchemaIds;
 use crate::offsets::request::Assignment;

@@ -21,10 +21,10 @@ use common::bug::{self, Bug};
 use common::offset_syncs::{OffsetSync, successor};
 use common::offsets::LeaderEpoch;
 use common::origin_tag::OriginTag;
-use kafka::batch::{Batch, Builder, Codec, Header, ProducerSequence, SequencedBatch};
-use kafka::client::batches::RequestId;
-use kafka::engines::producer_state_retention;
-use kafka::error::ErrorKind;
+use kafka_core::batch::{Batch, Builder, Codec, Header, ProducerSequence, SequencedBatch};
+use kafka_core::client::batches::RequestId;
+use kafka_core::engines::producer_state_retention;
+use kafka_core::error::ErrorKind;
 use tokio::time::Instant;
 
 use super::codecs::RefusedCodecs;

@@ -1,5 +1,5 @@
-use kafka::batch::RawRecord;
-use kafka::client::batches::Written;
+use kafka_core::batch::RawRecord;
+use kafka_core::client::batches::Written;
 
 use super::*;
 

@@ -7,8 +7,8 @@ use std::thread::JoinHandle;
 use common::assignment::{Grant, UncleanRelease};
 use common::config::RouteConfig;
 use common::ids::RoutePartition;
-use kafka::client::Clients;
-use kafka::error::Error;
+use kafka_core::client::Clients;
+use kafka_core::error::Error;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 

@@ -13,9 +13,9 @@ use common::config::Engine;
 use common::ids::{RouteName, RoutePartition, SessionId, TopicPartition};
 use common::reason::Side;
 use crossbeam_channel::{Sender, unbounded};
-use kafka::client::Clients;
-use kafka::client::source::SourceBounds;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::Clients;
+use kafka_core::client::source::SourceBounds;
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::lane_thread::{Command, LaneLinks, LaneThread};

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use common::assignment::{Grant, UncleanRelease};
 use common::config::RouteConfig;
 use common::ids::RoutePartition;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 pub use lane_engine::LaneEngine;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use kafka::client::Clients;
+use kafka_core::client::Clients;
 
 use super::layout::Layout;
 use super::status_map::StatusMap;

@@ -35,8 +35,8 @@ use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
 use common::record_rules::RuleHistory;
-use kafka::client::record::PartitionIndex;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::record::PartitionIndex;
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
 

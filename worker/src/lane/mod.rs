@@ -21,7 +21,7 @@ use std::time::Duration;
 use common::assignment::Progress;
 use common::ids::{RoutePartition, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
-use kafka::client::record::PartitionIndex;
+use kafka_core::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use crate::clock::Now;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use common::ids::RoutePartition;
 use common::reason::Reason;
-use kafka::client::record::PartitionIndex;
+use kafka_core::client::record::PartitionIndex;
 use tokio::time::Instant;
 use tracing::Level;
 

@@ -12,8 +12,8 @@ use common::identity::{CommittedOffset, Identity, Owner};
 use common::ids::{SessionId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
-use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, OffsetQuery, TopicDescription};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin, OffsetQuery, TopicDescription};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::offsets::limits::{Limits, batch_bytes_max};

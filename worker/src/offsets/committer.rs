@@ -31,10 +31,10 @@ use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{Position, StartPosition};
 use common::reason::{Reason, Side};
 use common::record_rules::RuleHistory;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::offsets::OffsetStore;
-use kafka::error::ErrorKind;
-use kafka::transform::{InvalidRule, rules_of};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::offsets::OffsetStore;
+use kafka_core::error::ErrorKind;
+use kafka_core::transform::{InvalidRule, rules_of};
 use tokio::time::Instant;
 
 use crate::clock::Moment;

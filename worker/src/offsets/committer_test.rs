@@ -4,12 +4,12 @@ use common::assignment::Renewal;
 use common::config::RouteConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
-use kafka::client::Clients;
-use kafka::client::admin::GroupMember;
-use kafka::client::offsets::GroupOffset;
-use kafka::client::record::PartitionIndex;
-use kafka::error::Error;
-use kafka::fake::CommitFault;
+use kafka_core::client::Clients;
+use kafka_core::client::admin::GroupMember;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::client::record::PartitionIndex;
+use kafka_core::error::Error;
+use kafka_core::fake::CommitFault;
 
 use super::*;
 use crate::host::Work;

@@ -16,7 +16,7 @@ use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use common::reason::Side;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
@@ -226,8 +226,8 @@ fn poll(cluster: &dyn ClusterAdmin, side: Side, ends: &EndOffsetCache, requested
 mod tests {
     use common::config::{ClientProperties, ClusterConfig};
     use common::ids::{ClusterName, Partition, TopicName};
-    use kafka::client::Clients;
-    use kafka::fake::{FakeClients, FakeCluster};
+    use kafka_core::client::Clients;
+    use kafka_core::fake::{FakeClients, FakeCluster};
 
     use super::*;
 

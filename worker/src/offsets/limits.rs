@@ -2,9 +2,9 @@
 //! before that record.
 
 use common::reason::Reason;
-use kafka::client::admin::TopicConfigs;
-use kafka::client::record::Record;
-use kafka::client::sink::Sink;
+use kafka_core::client::admin::TopicConfigs;
+use kafka_core::client::record::Record;
+use kafka_core::client::sink::Sink;
 
 const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
 const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
@@ -162,10 +162,10 @@ impl Limits {
 #[cfg(test)]
 mod tests {
     use common::ids::TopicPartition;
-    use kafka::client::admin::TopicConfig;
-    use kafka::client::record::PartitionIndex;
-    use kafka::client::sink::Delivery;
-    use kafka::error::Error;
+    use kafka_core::client::admin::TopicConfig;
+    use kafka_core::client::record::PartitionIndex;
+    use kafka_core::client::sink::Delivery;
+    use kafka_core::error::Error;
 
     use super::*;
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use common::config::Engine;
-use kafka::client::admin::ClusterAdmin;
+use kafka_core::client::admin::ClusterAdmin;
 use tokio::time::Instant;
 
 use crate::offsets::checks::{Job, pending};

@@ -13,7 +13,7 @@ use common::offsets::{NextOffset, Position};
 use common::origin_tag::OriginTag;
 use common::reason::Reason;
 use common::record_rules::RuleHistory;
-use kafka::client::record::PartitionIndex;
+use kafka_core::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use crate::offsets::cut_off::CutOff;

@@ -20,11 +20,11 @@ use std::time::Duration;
 use common::config::RouteConfig;
 use common::offsets::NextOffset;
 use common::reason::{Reason, Side};
-use kafka::client::Clients;
-use kafka::client::record::{PartitionIndex, Record};
-use kafka::client::sink::{Delivery, Sink};
-use kafka::client::source::{Polled, Source, SourceBounds};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::Clients;
+use kafka_core::client::record::{PartitionIndex, Record};
+use kafka_core::client::sink::{Delivery, Sink};
+use kafka_core::client::source::{Polled, Source, SourceBounds};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
 

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use common::backoff::Backoff;
 use common::offsets::{NextOffset, Position};
-use kafka::client::batches::empty_responses_message;
-use kafka::client::record::Record;
+use kafka_core::client::batches::empty_responses_message;
+use kafka_core::client::record::Record;
 use tracing::Level;
 
 use super::in_flight::InFlight;

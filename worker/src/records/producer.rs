@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use common::backoff::Backoff;
 use common::config::ClusterConfig;
-use kafka::client::Clients;
-use kafka::client::sink::{Sink, SinkBounds};
-use kafka::error::Error;
+use kafka_core::client::Clients;
+use kafka_core::client::sink::{Sink, SinkBounds};
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use super::partition::STALLED_AFTER;

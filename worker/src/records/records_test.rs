@@ -1,8 +1,8 @@
 //! Tests what only a lane that copies records does.
 
-use kafka::client::record::PartitionIndex;
-use kafka::client::sink::Sink;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::record::PartitionIndex;
+use kafka_core::client::sink::Sink;
+use kafka_core::error::{Error, ErrorKind};
 
 use crate::clock::Now;
 use crate::lane::{Lane, Partition};

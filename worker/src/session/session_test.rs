@@ -37,7 +37,7 @@ impl FakeEngine {
 }
 
 impl Engine for FakeEngine {
-    fn start(&self, _route: &Arc<RouteConfig>, grant: Grant) -> Result<(), kafka::error::Error> {
+    fn start(&self, _route: &Arc<RouteConfig>, grant: Grant) -> Result<(), kafka_core::error::Error> {
         let running = Running { partition: grant.partition.clone(), epoch: grant.epoch, phase: Phase::Copying };
         let status = Status { running, stopping: false, progress: None };
         let before = self.running.lock().insert(grant.partition, status);

@@ -27,7 +27,7 @@ use std::time::Duration;
 use common::command;
 use common::file::{SETTINGS_MIB_MAX, read_from};
 use common::plural::counted_with;
-use kafka::properties::is_needless_secret;
+use kafka_core::properties::is_needless_secret;
 use proto::v1::{
     AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, ListClustersRequest, ListTopicsRequest,
     PauseRouteRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext, ResumeRouteRequest,
@@ -39,9 +39,9 @@ use tonic::{Response, Status};
 use super::cluster;
 use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, routes};
 use crate::input::start;
-use crate::output;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Format};
+use crate::output::{self};
 use current::Current;
 use plan::ignored_takeovers;
 use steps::Steps;

@@ -14,12 +14,12 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
 use controller::compare::readable_offsets;
-use kafka::client::Clients;
-use kafka::client::admin::{ClusterAdmin, TopicConfigs};
-use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
-use kafka::clients::KafkaClients;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::Clients;
+use kafka_core::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_net::clients::KafkaClients;
 use serde::Deserialize;
 use serde_json::Value;
 

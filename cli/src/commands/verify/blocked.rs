@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use common::ids::{ClusterName, TopicPartition};
 use controller::compare::CopiedPartition;
 use controller::compare::transactions::{self, WATCH_TIME};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::error::Error;
 
 use super::report::Report;
 use crate::output::failure::Failure;

@@ -16,9 +16,9 @@ use controller::compare::{CopiedPartition, Log, TimeLookup};
 use controller::leader::topics::comparison::Comparison;
 use controller::leader::topics::intent::{Intent, shorter_retention};
 use futures_util::future::try_join;
-use kafka::client::reader::Reader;
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::IdComparison;
+use kafka_core::client::reader::Reader;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::IdComparison;
 
 use super::compare::{Bounds, Compared, MayLack, compare, compare_by_offset, compare_shared};
 use super::feed::{Sides, Span};

@@ -8,11 +8,11 @@ use controller::compare::key_table::KeyTable;
 use controller::compare::keys::KeyComparison;
 use controller::compare::{CopiedPartition, Log};
 use futures_util::future::try_join;
-use kafka::batch::Batch;
-use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::reader::MemoryGuard;
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::{IdComparison, Transform};
+use kafka_core::batch::Batch;
+use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka_core::client::reader::MemoryGuard;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::{IdComparison, Transform};
 
 use super::compare::Feed;
 use super::stranded::Stranded;

@@ -3,8 +3,8 @@ use common::offsets::StartPosition;
 use common::origin_tag::OriginTag;
 use controller::state::{TwoWay, TwoWayLog};
 use futures_util::FutureExt;
-use kafka::batch::{Builder, Codec, RawRecord};
-use kafka::client::batches::Fetched;
+use kafka_core::batch::{Builder, Codec, RawRecord};
+use kafka_core::client::batches::Fetched;
 
 use super::*;
 use crate::commands::verify::compare::{Bounds, Kind, MayLack, compare};

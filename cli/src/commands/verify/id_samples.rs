@@ -5,10 +5,10 @@ use std::ops::ControlFlow;
 
 use common::reason::Side;
 use controller::compare::Log;
-use kafka::batch::Damaged;
-use kafka::client::reader::{Budget, Reader};
-use kafka::client::schemas::TopicPair;
-use kafka::transform::{Field, RecordIds, SchemaId};
+use kafka_core::batch::Damaged;
+use kafka_core::client::reader::{Budget, Reader};
+use kafka_core::client::schemas::TopicPair;
+use kafka_core::transform::{Field, RecordIds, SchemaId};
 
 use super::job::Job;
 

@@ -7,7 +7,7 @@ use controller::compare::CopiedPartition;
 use controller::compare::deleted::Deleted;
 use controller::compare::filtered::FilterCounts;
 use controller::compare::keys::ComparedKeys;
-use kafka::client::admin::TopicConfigs;
+use kafka_core::client::admin::TopicConfigs;
 
 use super::compare::{Compared, MayLack};
 use super::plan::Plan;

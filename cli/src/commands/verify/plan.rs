@@ -7,7 +7,7 @@ use common::ids::{RouteName, TopicName, TopicPartition};
 use common::route_options::RouteOptions;
 use common::states::TopicState;
 use controller::topology::Relation;
-use kafka::transform::Provenance;
+use kafka_core::transform::Provenance;
 use proto::v1::{
     Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
     ListTopicsRequest, Route, RoutePartition, SettledRange, Topic,

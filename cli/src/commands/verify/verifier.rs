@@ -17,13 +17,13 @@ use common::route_options::Schemas;
 use controller::compare::keys::read_other_sources;
 use controller::compare::{CopiedPartition, time_lookup};
 use futures_util::future::join_all;
-use kafka::client::Clients;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
-use kafka::client::batches::BEHIND_END;
-use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
-use kafka::clients::KafkaClients;
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::{Transform, rules_of};
+use kafka_core::client::Clients;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
+use kafka_core::client::batches::BEHIND_END;
+use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::{Transform, rules_of};
+use kafka_net::clients::KafkaClients;
 use proto::v1::Assignment;
 
 use super::blocked::{Blocked, copied_before, list_offsets, may_have_copies_from, report_blocked, stable_offsets};
@@ -419,7 +419,7 @@ fn load_topics(admin: &dyn ClusterAdmin, partitions: &[TopicPartition]) -> Resul
 #[cfg(test)]
 mod tests {
     use common::config::ClientProperties;
-    use kafka::fake::{FakeClients, FakeCluster};
+    use kafka_core::fake::{FakeClients, FakeCluster};
 
     use super::*;
 

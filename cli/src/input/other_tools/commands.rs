@@ -6,7 +6,7 @@ use std::fmt;
 use common::command;
 use common::record_rules::RecordFilter;
 use common::shell::Command;
-use kafka::properties::{holds_secret, may_be_shown};
+use kafka_core::properties::{holds_secret, may_be_shown};
 
 use super::Properties;
 use super::keys::Entry;

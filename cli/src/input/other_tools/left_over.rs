@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kafka::properties::may_be_shown;
+use kafka_core::properties::may_be_shown;
 
 use super::keys::Keys;
 

@@ -1,6 +1,6 @@
 //! Parses a properties file with limits on its size.
 
-use kafka::properties;
+use kafka_core::properties;
 
 use super::Properties;
 

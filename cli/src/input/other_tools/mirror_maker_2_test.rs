@@ -1,6 +1,6 @@
 use common::config::NameFilter;
 use controller::leader::topics::NameMatcher;
-use kafka::properties::PropertiesFile;
+use kafka_core::properties::PropertiesFile;
 
 use super::super::recognize;
 use super::*;

@@ -147,7 +147,7 @@ impl Chain<'_, '_> {
 
     fn check_record_filter(&mut self) -> Result<(), String> {
         let options = RouteOptions::default().with_record_filter(self.route.record_filter.clone());
-        kafka::transform::check_options(&options).map_err(|error| error.to_string())?;
+        kafka_core::transform::check_options(&options).map_err(|error| error.to_string())?;
         if let Some(header) = options.keep_header.first().filter(|_| !options.drop_tombstones) {
             self.note(&format!(
                 "unlike the Filter, keep-header copies tombstones that lack the header {header}, so that their keys \

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, SCRATCH_TOPIC, TopicName};
-use kafka::check::conclusions::{FEATURES, delivery};
-use kafka::check::findings::{Finding, Outcome, Probe};
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::Error;
-use kafka::properties::registry;
+use kafka_core::check::conclusions::{FEATURES, delivery};
+use kafka_core::check::findings::{Finding, Outcome, Probe};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::Error;
+use kafka_core::properties::registry;
 use proto::v1;
 
 use crate::api::base::errors::ApiError;
@@ -45,7 +45,7 @@ pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::Ch
 /// Checks a cluster from this process. Blocks.
 ///
 /// # Errors
-/// See `kafka::check::run`.
+/// See `kafka_core::check::run`.
 pub fn check_cluster(
     admin: &dyn ClusterAdmin,
     access: &dyn ClusterAccess,
@@ -54,7 +54,7 @@ pub fn check_cluster(
     is_interrupted: &AtomicBool,
 ) -> Result<v1::CheckClusterReply, Error> {
     let mut client = access.batch_client(cluster, cluster)?;
-    let findings = kafka::check::run(admin, &mut *client, topic, is_interrupted)?;
+    let findings = kafka_core::check::run(admin, &mut *client, topic, is_interrupted)?;
     Ok(v1::CheckClusterReply {
         error: String::new(),
         delivery: delivery(&findings).unwrap_or_default().to_owned(),

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::{ClusterConfig, Engine};
 use common::ids::ClusterName;
 use futures_util::future::join_all;
-use kafka::client::admin::ClusterAdmin;
-use kafka::engines::notes_on_unused;
-use kafka::error::{Error, ErrorKind};
-use kafka::properties::{self, registry, shown_bootstrap};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::engines::notes_on_unused;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::properties::{self, registry, shown_bootstrap};
 use proto::{Malformed, v1};
 
 use super::same_cluster::{self, Comparison};

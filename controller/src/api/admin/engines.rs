@@ -8,10 +8,10 @@ use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
-use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
-use kafka::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches};
-use kafka::error::{Error, ErrorKind};
-use kafka::properties;
+use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin};
+use kafka_core::engines::{EngineDecision, Wanted, check_records, choose, cluster_obstacle, needs_batches};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::properties;
 use proto::v1;
 
 use crate::api::base::errors::ApiError;

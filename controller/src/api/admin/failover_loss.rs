@@ -64,7 +64,7 @@ mod tests {
     use std::sync::Arc;
 
     use common::lag::Basis;
-    use kafka::error::{Error, ErrorKind};
+    use kafka_core::error::{Error, ErrorKind};
 
     use super::*;
     use crate::leader::groups::{GroupState, GroupStatus};

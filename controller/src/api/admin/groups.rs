@@ -6,7 +6,7 @@ use common::ids::{RouteName, TopicName};
 use common::plural::{counted_with, listed};
 use common::reason::Side;
 use common::states;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::error::{Error, ErrorKind};
 use proto::v1;
 use tokio::time::Instant;
 

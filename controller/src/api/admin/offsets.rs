@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Partition, RouteName, RoutePartition, TopicName};
-use kafka::client::reader::Cancellation;
+use kafka_core::client::reader::Cancellation;
 use proto::v1;
 
 use crate::api::base::errors::ApiError;

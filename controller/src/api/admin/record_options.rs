@@ -4,15 +4,15 @@ use common::config::RouteSettings;
 use common::ids::RouteName;
 use common::route_options::{Provenance, RouteOptions, Schemas};
 use common::shell;
-use kafka::registry::Contexts;
+use kafka_core::schema_names::Contexts;
 
 use crate::api::base::errors::ApiError;
 use crate::state::State;
 
 /// Refuses invalid values, and combinations that are not known to work.
 pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
-    kafka::transform::check_options(options).map_err(|error| ApiError::Invalid(error.to_string()))?;
-    kafka::registry::check_options(options).map_err(ApiError::Invalid)?;
+    kafka_core::transform::check_options(options).map_err(|error| ApiError::Invalid(error.to_string()))?;
+    kafka_core::schema_names::check_options(options).map_err(ApiError::Invalid)?;
     let schemas = options.schemas;
     let has_filter = !options.record_filter().is_empty();
     let mistakes = [

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{ClusterName, RouteName, TopicId, TopicName};
-use kafka::client::admin::ClusterAdmin;
-use kafka::properties::shown_bootstrap;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::properties::shown_bootstrap;
 
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;

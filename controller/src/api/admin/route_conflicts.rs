@@ -9,7 +9,7 @@ use common::config::{ClusterConfig, HOW_TO_AGGREGATE, RouteSettings};
 use common::ids::{RouteName, TopicId, TopicName};
 use common::plural::{counted, listed};
 use futures_util::future::join_all;
-use kafka::client::admin::ClusterAdmin;
+use kafka_core::client::admin::ClusterAdmin;
 
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;

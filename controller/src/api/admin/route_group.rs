@@ -7,8 +7,8 @@ use std::time::Duration;
 use common::config::{ClusterConfig, RouteSettings};
 use common::plural::listed;
 use common::shell;
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::timeout;
 
 use crate::api::base::Api;

@@ -6,8 +6,8 @@ use common::assignment::Abilities;
 use common::command;
 use common::config::TOPIC;
 use common::ids::{ClusterName, Revision, RouteName, TopicName};
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::ErrorKind;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::ErrorKind;
 use proto::v1;
 
 use super::engines;
@@ -184,7 +184,7 @@ fn first_lossy(
     admin: &dyn ClusterAdmin,
     topics: &[TopicName],
     age_ms: i64,
-) -> Result<Option<TopicName>, kafka::error::Error> {
+) -> Result<Option<TopicName>, kafka_core::error::Error> {
     for (topic, configs) in topics.iter().zip(admin.topic_configs(topics)?) {
         match configs {
             Ok(configs) if !Cleanup::of(&configs).keeps_age(age_ms) => return Ok(Some(topic.clone())),

@@ -8,7 +8,7 @@ use common::offsets::StartPosition;
 use common::plural::listed;
 use common::route_options::{GivenOptions, OnDelete, OnPurge, ReplicationFactor, Schemas, Value, WidenTopics};
 use common::{command, shell};
-use kafka::engines::Wanted;
+use kafka_core::engines::Wanted;
 use proto::{Malformed, v1};
 
 use super::{engines, record_options};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::plural::counted_with;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::error::Error;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::base::errors::ApiError;

@@ -8,7 +8,7 @@ use common::ids::{PoolName, RouteName, TopicName};
 use common::plural::counted_with;
 use common::route_options::{Schemas, WidenTopics};
 use common::states::{RouteState, SwitchState};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use proto::v1;
 use tokio::time::Instant;
 
@@ -264,7 +264,7 @@ pub async fn check_update(api: &Api, request: v1::UpdateRouteRequest) -> Result<
         let exact = is_exact.then(|| TargetTopics::new(&to, targets)).transpose()?;
         let (engine, more) = engines::find(api, wanted, &to, (&clusters.0, &clusters.1), exact).await?;
         to.engine = engine;
-        to.recompresses |= engine == Engine::Batches && kafka::properties::codec(&clusters.1.properties).is_some();
+        to.recompresses |= engine == Engine::Batches && kafka_core::properties::codec(&clusters.1.properties).is_some();
         notes.extend(more);
     }
     if to.assumes_schemas() && from.options.schemas != Schemas::Translate {

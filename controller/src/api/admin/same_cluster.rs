@@ -2,9 +2,9 @@
 
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
-use kafka::error::Error;
-use kafka::properties::bootstrap;
-use kafka::same_cluster::ClusterIdentity;
+use kafka_core::error::Error;
+use kafka_core::properties::bootstrap;
+use kafka_core::same_cluster::ClusterIdentity;
 
 use crate::api::base::probes::{Probes, TIMEOUT};
 

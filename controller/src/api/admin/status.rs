@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, PoolName, RouteName, TopicName};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use proto::v1;
 use tls::Role;
 

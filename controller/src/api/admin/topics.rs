@@ -4,8 +4,8 @@ use common::ids::{Partition, RouteName, TopicName};
 use common::plural::and_more;
 use common::reason::Reason;
 use common::states;
-use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
-use kafka::error::ErrorKind;
+use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin};
+use kafka_core::error::ErrorKind;
 use proto::v1;
 
 use super::pauses::Pauses;

@@ -8,7 +8,7 @@ use common::command;
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::reason::Side;
 use common::shell::Command;
-use kafka::client::admin::GroupType;
+use kafka_core::client::admin::GroupType;
 
 use crate::leader::groups::{GroupStatus, SyncResult, syncs_topic};
 use crate::leader::topics::NameMatcher;

@@ -10,9 +10,9 @@ use std::time::Duration;
 use common::blocking::call;
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::{Error, ErrorKind};
-use kafka::registry::Registries;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_registry::Registries;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
@@ -226,9 +226,9 @@ mod tests {
     use common::blocking::{Blocking, Call, Made};
     use common::config::ClientProperties;
     use common::ids::ClusterName;
-    use kafka::client::Clients;
-    use kafka::client::offsets::OffsetStore;
-    use kafka::fake::{FakeClients, FakeCluster};
+    use kafka_core::client::Clients;
+    use kafka_core::client::offsets::OffsetStore;
+    use kafka_core::fake::{FakeClients, FakeCluster};
     use parking_lot::Mutex;
 
     use super::*;
@@ -262,8 +262,8 @@ mod tests {
 
         fn fetch_client(
             &self,
-            _: kafka::client::reader::ReadClusters<'_>,
-        ) -> Result<Box<dyn kafka::client::batches::BatchClient>, Error> {
+            _: kafka_core::client::reader::ReadClusters<'_>,
+        ) -> Result<Box<dyn kafka_core::client::batches::BatchClient>, Error> {
             unreachable!("a probe reads no batches")
         }
 
@@ -271,7 +271,7 @@ mod tests {
             &self,
             _: &ClusterConfig,
             _: &ClusterConfig,
-        ) -> Result<Box<dyn kafka::client::batches::BatchClient>, Error> {
+        ) -> Result<Box<dyn kafka_core::client::batches::BatchClient>, Error> {
             unreachable!("a probe reads no batches")
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::ClusterName;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use proto::v1;
 
 /// The latest responses of one leadership. Whatever was not polled yet is missing.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use common::blocking::{Blocking, Call, Made};
 use common::config::ClusterConfig;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::batches::BatchClient;
-use kafka::client::offsets::OffsetStore;
-use kafka::client::reader::ReadClusters;
-use kafka::error::Error;
-use kafka::registry::Registry;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::batches::BatchClient;
+use kafka_core::client::offsets::OffsetStore;
+use kafka_core::client::reader::ReadClusters;
+use kafka_core::error::Error;
+use kafka_registry::Registry;
 use parking_lot::Mutex;
 
 use crate::leader::clusters::{ClusterAccess, OffRuntime};

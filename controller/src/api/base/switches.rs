@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::Revision;
-use kafka::client::reader::Reader;
+use kafka_core::client::reader::Reader;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

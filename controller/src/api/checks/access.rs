@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::TopicName;
 use common::plural::counted;
-use kafka::client::acl::{Acl, ScramUser};
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::quota::{Quota, Quotas};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::acl::{Acl, ScramUser};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::quota::{Quota, Quotas};
+use kafka_core::error::{Error, ErrorKind};
 
 use crate::api::base::Api;
 use crate::api::base::probes::TIMEOUT;

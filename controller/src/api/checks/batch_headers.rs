@@ -5,10 +5,10 @@ use std::time::Duration;
 use common::config::ClusterConfig;
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::batch::Header;
-use kafka::client::batch_cursor::BatchCursor;
-use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
-use kafka::error::Error;
+use kafka_core::batch::Header;
+use kafka_core::client::batch_cursor::BatchCursor;
+use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
+use kafka_core::error::Error;
 
 use crate::leader::clusters::ClusterAccess;
 

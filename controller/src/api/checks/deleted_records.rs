@@ -16,9 +16,9 @@ use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::plural::{counted, grouped};
 use common::reason::Side;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
-use kafka::client::reader::{Budget, Cancellation, IsolationLevel, Lookup, ReadClusters, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
+use kafka_core::client::reader::{Budget, Cancellation, IsolationLevel, Lookup, ReadClusters, Reader};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::{Instant, timeout};
 
 use crate::api::base::errors::ApiError;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::{RouteName, TopicName};
-use kafka::client::admin::{ClusterAdmin, TopicConfigs};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka_core::error::Error;
 
 use crate::api::base::Leadership;
 use crate::condition::{Code, Condition, ConditionState};

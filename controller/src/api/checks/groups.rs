@@ -91,7 +91,7 @@ fn about<'g>(
 
 #[cfg(test)]
 mod tests {
-    use kafka::client::admin::GroupType;
+    use kafka_core::client::admin::GroupType;
 
     use super::*;
     use crate::leader::groups::Position;

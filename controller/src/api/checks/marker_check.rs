@@ -6,9 +6,9 @@ use std::time::Duration;
 use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted, listed};
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::{Instant, timeout_at};
 
 use crate::api::base::Api;

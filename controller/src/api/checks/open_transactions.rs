@@ -7,7 +7,7 @@ use common::command;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::plural::{counted, listed};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use tokio::time::{Instant, sleep};
 
 use crate::api::base::errors::ApiError;

@@ -16,7 +16,7 @@ use common::ids::{ClusterName, RouteName};
 use common::lag::{Basis, Lag};
 use common::plural::listed_up_to;
 use common::reason::{Reason, Side};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use proto::v1::Route;
 
 use super::stalls::Stall;

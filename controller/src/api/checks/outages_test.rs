@@ -1,4 +1,4 @@
-use kafka::error::{ErrorKind, Suspect};
+use kafka_core::error::{ErrorKind, Suspect};
 
 use super::*;
 

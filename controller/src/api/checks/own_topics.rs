@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use common::ids::{RouteName, TopicName};
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{RouteName, SCRATCH_TOPIC, TopicName, TopicPartition};
-use kafka::check::findings::{Findings, Outcome, Probe};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
+use kafka_core::check::findings::{Findings, Outcome, Probe};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::error::Error;
 
 use super::batch_headers::{self, READ_TIMEOUT};
 use crate::api::base::errors::ApiError;
@@ -107,7 +107,7 @@ async fn try_scratch_topic(api: &Api, cluster: ClusterConfig) -> Result<Vec<Cond
     let access = api.probes.access();
     let response = api.probes.send(cluster.clone(), SCRATCH_TIMEOUT, move |admin| {
         let mut client = access.batch_client(&cluster, &cluster)?;
-        let findings = kafka::check::run_for_producer_ids(admin, &mut *client, &topic)?;
+        let findings = kafka_core::check::run_for_producer_ids(admin, &mut *client, &topic)?;
         let mut conditions = vec![judge(&cluster, &findings)];
         if findings.is_topic_left {
             tracing::warn!(cluster = %cluster.name, %topic, "the scratch topic of a check was not deleted");

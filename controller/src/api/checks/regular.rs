@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicName};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

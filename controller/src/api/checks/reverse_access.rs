@@ -2,7 +2,7 @@
 
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
-use kafka::client::admin::TopicDescription;
+use kafka_core::client::admin::TopicDescription;
 
 use super::route_check::RouteView;
 use crate::api::base::Api;

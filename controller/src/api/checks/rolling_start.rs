@@ -6,8 +6,8 @@ use common::command;
 use common::config::ClusterConfig;
 use common::ids::{PoolName, RouteName, TopicName};
 use common::plural::{counted, listed};
-use kafka::client::admin::{AuthorizedOperations, ClusterAdmin};
-use kafka::error::Error;
+use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin};
+use kafka_core::error::Error;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;

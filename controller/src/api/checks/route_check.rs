@@ -6,16 +6,16 @@ use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicId, TopicName};
 use common::plural::counted;
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::Error;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::Error;
 use proto::v1;
 
 use super::access::{Access, compare};
-use super::deleted_records::Depth;
+use super::deleted_records::{self, Depth};
 use super::producer_ids::{self, ScratchTopic};
 use super::{
-    coverage, deleted_records, filters, marker_check, open_transactions, own_topics, reverse_access, rolling_start,
-    schema_ids, schemas, settings_check, source_writes, standing, stranded, tombstones, unselected_groups,
+    coverage, filters, marker_check, open_transactions, own_topics, reverse_access, rolling_start, schema_ids, schemas,
+    settings_check, source_writes, standing, stranded, tombstones, unselected_groups,
 };
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;

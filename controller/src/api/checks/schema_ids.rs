@@ -168,7 +168,7 @@ fn wrong(state: &State, route: &RouteName, result: &RouteResult, moving: &BTreeS
 
 #[cfg(test)]
 mod tests {
-    use kafka::error::{Error, ErrorKind};
+    use kafka_core::error::{Error, ErrorKind};
 
     use super::*;
     use crate::condition::{ConditionState, Effect};

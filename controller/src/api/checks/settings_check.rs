@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
-use kafka::client::admin::{ClusterAdmin, TopicConfigs};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka_core::error::Error;
 
 use super::gap_check::{GapCheck, LateStarts, Responses};
 use crate::api::base::errors::ApiError;

@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use common::batch_filter::BatchFilter;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName, TopicPartition};
-use kafka::batch::Header;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
+use kafka_core::batch::Header;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::error::Error;
 
 use super::batch_headers::{self, READ_TIMEOUT};
 use crate::api::base::errors::ApiError;
@@ -127,7 +127,7 @@ fn are_only_copies(filter: &BatchFilter, first: &Header, last: &Header) -> bool 
 
 #[cfg(test)]
 mod tests {
-    use kafka::batch::{Builder, Codec, RawRecord};
+    use kafka_core::batch::{Builder, Codec, RawRecord};
 
     use super::*;
 

@@ -100,7 +100,7 @@ fn of_ignored_codecs(state: &State) -> Vec<Condition> {
             && route.recovers.is_none()
             && route.settings.ignores_target_codec()
             && let Some(target) = state.clusters().get(&route.settings.target)
-            && let Some(codec) = kafka::properties::codec(&target.properties)
+            && let Some(codec) = kafka_core::properties::codec(&target.properties)
         {
             let detail = format!("it ignores compression.type={} of cluster {}", codec.name(), target.name);
             let adopt = command!("replisome route update {} --engine batches", name);

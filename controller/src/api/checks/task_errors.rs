@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use common::ids::RouteName;
 use common::plural::counted_with;
 use common::route_options::OnPurge;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::error::{Error, ErrorKind};
 
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::{Health, TaskId, TaskName};

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::ids::{RouteName, TopicName};
-use kafka::client::admin::{ClusterAdmin, GroupType};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, GroupType};
+use kafka_core::error::Error;
 
 use super::route_check::RouteView;
 use crate::api::base::errors::ApiError;

@@ -9,7 +9,7 @@
 //! can miss a copy. So the end is certain only if the target is known to lack all later records.
 
 use common::reason::Side;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use super::align::{Pair, first_pair};
 use super::excerpt::{Excerpt, HashedRecord};

@@ -4,10 +4,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::{ControlFlow, Range};
 
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged, RawRecord};
-use kafka::client::reader::MemoryGuard;
-use kafka::error::Error;
-use kafka::transform::{IdComparison, Transform};
+use kafka_core::batch::{Batch, Damaged, RawRecord};
+use kafka_core::client::reader::MemoryGuard;
+use kafka_core::error::Error;
+use kafka_core::transform::{IdComparison, Transform};
 use tokio_util::bytes::BytesMut;
 
 use crate::compare::Log;

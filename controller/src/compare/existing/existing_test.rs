@@ -3,9 +3,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures_util::FutureExt;
-use kafka::batch::{Builder, Codec, RawRecord, body};
-use kafka::client::batches::Fetched;
-use kafka::record::Record;
+use kafka_core::batch::{Builder, Codec, RawRecord, body};
+use kafka_core::client::batches::Fetched;
+use kafka_core::record::Record;
 use proptest::prelude::*;
 
 use super::*;

@@ -19,8 +19,8 @@ mod excerpt;
 mod existing_test;
 
 use common::reason::Side;
-use kafka::error::Error;
-use kafka::transform::Transform;
+use kafka_core::error::Error;
+use kafka_core::transform::Transform;
 
 use self::align::{Alignment, Pair, align, first_pair};
 use self::before_tail::Prober;

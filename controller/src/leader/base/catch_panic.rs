@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
-use kafka::error::{Error, ErrorKind};
+use kafka_core::error::{Error, ErrorKind};
 
 /// The message of a panic can contain any value, so only the log gets it.
 pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> Result<T, Error> {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use common::backoff::Backoff;
 use common::ids::{Revision, RouteName};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -219,7 +219,7 @@ impl Next {
 mod tests {
     use std::time::Duration;
 
-    use kafka::error::ErrorKind;
+    use kafka_core::error::ErrorKind;
     use tokio::task::JoinHandle;
     use tokio::time::sleep;
 

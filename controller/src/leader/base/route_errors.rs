@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::RouteName;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tracing::{info, warn};
 

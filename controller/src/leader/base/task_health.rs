@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use common::ids::RouteName;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use common::identity::{CommittedBy, CommittedOffset, Identity, Owner};
 use common::ids::{Epoch, FleetId, Revision, RoutePartition, SessionId, TopicPartition};
 use common::offsets::Position;
-use kafka::client::admin::KEYS_MAX;
-use kafka::client::offsets::{GroupOffset, GroupStore};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::KEYS_MAX;
+use kafka_core::client::offsets::{GroupOffset, GroupStore};
+use kafka_core::error::{Error, ErrorKind};
 
 use crate::leader::base::command_log::CommandLog;
 use crate::leader::base::context::Context;

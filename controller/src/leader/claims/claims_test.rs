@@ -3,8 +3,8 @@ use std::sync::Arc;
 use common::identity::CommittedOffset;
 use common::ids::FleetId;
 use common::offsets::NextOffset;
-use kafka::client::offsets::GroupOffset;
-use kafka::error::ErrorKind;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::ErrorKind;
 use tokio::time::timeout;
 
 use super::*;

@@ -31,7 +31,7 @@ use std::time::Duration;
 use common::config::ClusterConfig;
 use common::ids::{Epoch, Revision, RoutePartition};
 use common::offsets::Position;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::info;

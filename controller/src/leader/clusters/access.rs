@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
-use kafka::client::Clients;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::batches::BatchClient;
-use kafka::client::offsets::OffsetStore;
-use kafka::client::reader::{ReadClusters, Reader, SharedMemory};
-use kafka::client::schemas::no_registry;
-use kafka::client::source::SourceBounds;
-use kafka::error::Error;
-use kafka::registry::Registry;
+use kafka_core::client::Clients;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::batches::BatchClient;
+use kafka_core::client::offsets::OffsetStore;
+use kafka_core::client::reader::{ReadClusters, Reader, SharedMemory};
+use kafka_core::client::schemas::no_registry;
+use kafka_core::client::source::SourceBounds;
+use kafka_core::error::Error;
+use kafka_registry::Registry;
 
 use crate::metrics::FETCHED_BYTES_TOTAL;
 

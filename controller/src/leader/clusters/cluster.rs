@@ -10,15 +10,15 @@ use std::sync::{Arc, OnceLock};
 use common::config::ClusterConfig;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::acl::Acl;
-use kafka::client::admin::{
+use kafka_core::client::acl::Acl;
+use kafka_core::client::admin::{
     ClusterAdmin, GroupOffsets, GroupType, KEYS_MAX, ListedGroup, OffsetQuery, ReplicaDefaults, TopicConfigs,
     TopicDescription,
 };
-use kafka::client::batches::BatchClient;
-use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
-use kafka::client::reader::{IsolationLevel, ReadClusters, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::batches::BatchClient;
+use kafka_core::client::offsets::{GroupOffset, GroupStore, OffsetStore};
+use kafka_core::client::reader::{IsolationLevel, ReadClusters, Reader};
+use kafka_core::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 
 use super::access::ClusterAccess;
@@ -303,12 +303,12 @@ impl OffsetStore for Client {
 }
 
 #[cfg(test)]
-impl From<&kafka::fake::FakeCluster> for Cluster {
-    fn from(cluster: &kafka::fake::FakeCluster) -> Self {
+impl From<&kafka_core::fake::FakeCluster> for Cluster {
+    fn from(cluster: &kafka_core::fake::FakeCluster) -> Self {
         let config =
             ClusterConfig { name: "fake".parse().unwrap(), properties: common::config::ClientProperties::default() };
         let access: Arc<dyn ClusterAccess> =
-            Arc::new(kafka::fake::FakeClients::new([(config.name.clone(), cluster.clone())]));
+            Arc::new(kafka_core::fake::FakeClients::new([(config.name.clone(), cluster.clone())]));
         Self::new(Client::new(&access, &config).unwrap(), Expected::default())
     }
 }

@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use common::config::ClusterConfig;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};

@@ -5,12 +5,12 @@ use common::blocking::{Blocking, Call, Made};
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::TopicName;
 use futures_util::future::join_all;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::batches::BatchClient;
-use kafka::client::offsets::OffsetStore;
-use kafka::client::reader::ReadClusters;
-use kafka::error::Error;
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::batches::BatchClient;
+use kafka_core::client::offsets::OffsetStore;
+use kafka_core::client::reader::ReadClusters;
+use kafka_core::error::Error;
+use kafka_core::fake::{FakeClients, FakeCluster};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

@@ -87,7 +87,7 @@ mod tests {
     use std::time::Duration;
 
     use common::reason::Side;
-    use kafka::error::{Error, ErrorKind};
+    use kafka_core::error::{Error, ErrorKind};
 
     use super::*;
     use crate::leader::groups::status::GroupState;

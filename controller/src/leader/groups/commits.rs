@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::bug::{self, Bug};
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
-use kafka::client::offsets::GroupOffset;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::{Error, ErrorKind};
 
 use super::memory::{Author, Offsets, SyncedOffsets};
 use super::status::{GroupState, Position};

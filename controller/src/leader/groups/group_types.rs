@@ -7,9 +7,9 @@ use std::sync::Arc;
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use common::reason::Side;
-use kafka::client::admin::{GroupOffsets, GroupType, StartOffsets};
-use kafka::client::offsets::GroupOffset;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{GroupOffsets, GroupType, StartOffsets};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::{Error, ErrorKind};
 
 use super::status::GroupStatus;
 use crate::leader::clusters::Cluster;
@@ -106,7 +106,7 @@ fn unknown_type_error(group_type: &GroupType) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use kafka::fake::FakeCluster;
+    use kafka_core::fake::FakeCluster;
 
     use super::*;
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use common::reason::Side;
-use kafka::client::admin::GroupType;
-use kafka::client::offsets::GroupOffset;
+use kafka_core::client::admin::GroupType;
+use kafka_core::client::offsets::GroupOffset;
 
 use super::status::Position;
 

@@ -45,8 +45,8 @@ use std::time::Duration;
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName};
 use futures_util::future::join_all;
-use kafka::client::reader::Cancellation;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::reader::Cancellation;
+use kafka_core::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

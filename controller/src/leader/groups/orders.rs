@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use common::ids::RouteName;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

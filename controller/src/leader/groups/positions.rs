@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::client::admin::GroupType;
-use kafka::error::Error;
+use kafka_core::client::admin::GroupType;
+use kafka_core::error::Error;
 
 use super::commits::Lead;
 use super::moves::Move;

@@ -8,8 +8,8 @@ use std::time::Instant;
 use common::identity::CommittedOffset;
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::client::admin::{GroupOffsets, GroupType, ListedGroup};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{GroupOffsets, GroupType, ListedGroup};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::commits::{Lead, StandbyOffsets};
 use super::group_types::{self, CommittedOffsets};

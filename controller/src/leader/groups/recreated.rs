@@ -11,9 +11,9 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::plural::listed;
 use common::reason::Side;
-use kafka::client::admin::GroupOffsets;
-use kafka::client::offsets::GroupOffset;
-use kafka::error::Error;
+use kafka_core::client::admin::GroupOffsets;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::Error;
 use tracing::{info, warn};
 
 use super::memory::Offsets;

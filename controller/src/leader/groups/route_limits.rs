@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::TopicPartition;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use super::limits::Limit;
 use super::shared::Limits;

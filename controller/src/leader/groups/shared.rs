@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use common::ids::{ClusterName, Partition, RouteName, TopicId, TopicName, TopicPartition};
-use kafka::client::offsets::GroupOffset;
+use kafka_core::client::offsets::GroupOffset;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::limits::{self, Limit};

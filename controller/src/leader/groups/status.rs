@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::reason::Side;
-use kafka::client::admin::GroupType;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::GroupType;
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::condition::Condition;

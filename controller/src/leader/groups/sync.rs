@@ -13,9 +13,9 @@ use std::time::Instant;
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::checkpoints::{Checkpoint, CheckpointWriter};
-use kafka::client::reader::Cancellation;
-use kafka::error::Error;
+use kafka_core::checkpoints::{Checkpoint, CheckpointWriter};
+use kafka_core::client::reader::Cancellation;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 
 use super::memory::Memory;

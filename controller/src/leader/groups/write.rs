@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use common::ids::{TopicId, TopicName};
 use common::plural::listed_up_to;
 use common::reason::Side;
-use kafka::client::admin::{GroupMember, GroupOffsets, GroupType};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{GroupMember, GroupOffsets, GroupType};
+use kafka_core::error::{Error, ErrorKind};
 use tracing::{info, warn};
 
 use super::commits::{self, CommitPlan, Commits, Lead, Rules, Standby};

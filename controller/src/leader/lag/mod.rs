@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RoutePartition, TopicPartition};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use tokio::time::Instant;
 use tracing::debug;
 

@@ -10,9 +10,9 @@ use common::lag::{Basis, Lag};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::client::admin::OffsetQuery;
-use kafka::client::offsets::GroupOffset;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::OffsetQuery;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::{Error, ErrorKind};
 
 use super::results::RouteLags;
 use super::unreported::{LagQuery, Listing, Unreported};

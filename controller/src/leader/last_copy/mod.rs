@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::client::reader::{Budget, Cancellation, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::reader::{Budget, Cancellation, Reader};
+use kafka_core::error::{Error, ErrorKind};
 
 pub use search::{LastCopy, Search};
 

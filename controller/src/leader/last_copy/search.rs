@@ -19,9 +19,9 @@ use std::ops::Range;
 
 use common::offset_syncs::{DivergedRange, OffsetSync, is_computed};
 use common::offsets::NextOffset;
-use kafka::batch::{Batch, ProducerSequence};
-use kafka::client::batches::Fetched;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::{Batch, ProducerSequence};
+use kafka_core::client::batches::Fetched;
+use kafka_core::error::{Error, ErrorKind};
 
 use crate::state::{Checkpoint, ShortOffsetSyncs};
 

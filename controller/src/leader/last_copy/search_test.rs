@@ -3,10 +3,10 @@ use std::time::Duration;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::{NextOffset, OptionalOffset};
-use kafka::batch::{Builder, Codec, ProducerSequence, RawRecord};
-use kafka::client::batches::Fetched;
-use kafka::client::reader::{Cancellation, IsolationLevel};
-use kafka::fake::FakeCluster;
+use kafka_core::batch::{Builder, Codec, ProducerSequence, RawRecord};
+use kafka_core::client::batches::Fetched;
+use kafka_core::client::reader::{Cancellation, IsolationLevel};
+use kafka_core::fake::FakeCluster;
 
 use super::{Search, Searches, find};
 use crate::leader::clusters::Cluster;

@@ -1,18 +1,18 @@
 //! What the leader has observed of its workers. Only in memory: the next leader learns it from the workers again.
 
 pub(crate) mod first_offsets;
-pub(crate) mod foreign_workers;
+mod foreign_workers;
 pub mod incidents;
 pub(crate) mod meters;
 pub mod positions;
-pub(crate) mod previous_assignments;
+mod previous_assignments;
 pub(crate) mod quick_returns;
 pub(crate) mod registry;
 pub(crate) mod releases;
 pub(crate) mod reported_ids;
 mod reports;
 mod search_hint;
-pub(crate) mod shares;
+mod shares;
 pub mod throughput;
 pub mod writes;
 

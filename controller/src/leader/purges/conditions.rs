@@ -5,7 +5,7 @@ use std::ops::Range;
 use common::command;
 use common::config::Engine;
 use common::ids::TopicName;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use super::view::View;
 use crate::condition::{Code, Condition};

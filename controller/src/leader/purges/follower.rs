@@ -9,10 +9,10 @@ use common::ids::{Epoch, Partition, RouteName, TopicId, TopicName, TopicPartitio
 use common::offset_syncs::{DivergedRange, OffsetSyncs};
 use common::reason::Side;
 use common::route_options::OnPurge;
-use kafka::batch::Batch;
-use kafka::client::admin::{GroupOffsets, TopicConfigs};
-use kafka::client::reader::{Cancellation, IsolationLevel, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::Batch;
+use kafka_core::client::admin::{GroupOffsets, TopicConfigs};
+use kafka_core::client::reader::{Cancellation, IsolationLevel, Reader};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::ownership::{Ownership, last_offset_within};

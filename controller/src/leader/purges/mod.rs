@@ -25,8 +25,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicId, TopicPartition};
-use kafka::client::reader::Cancellation;
-use kafka::error::Error;
+use kafka_core::client::reader::Cancellation;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -159,7 +159,7 @@ impl RouteTask for PurgesTask {
 
 #[cfg(test)]
 mod tests {
-    use kafka::error::ErrorKind;
+    use kafka_core::error::ErrorKind;
 
     use super::*;
     use crate::api::checks::task_errors::of_purges;

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::batch::Batch;
-use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::batches::{BatchClient, Event, Fetched, LogOperation, RequestId};
-use kafka::client::reader::{Budget, Cancellation, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::Batch;
+use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka_core::client::batches::{BatchClient, Event, Fetched, LogOperation, RequestId};
+use kafka_core::client::reader::{Budget, Cancellation, Reader};
+use kafka_core::error::{Error, ErrorKind};
 
 /// The time limit of one call.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);

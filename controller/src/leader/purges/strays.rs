@@ -10,10 +10,10 @@ use common::identity::CommittedOffset;
 use common::ids::{TopicName, TopicPartition};
 use common::plural::listed;
 use common::reason::Side;
-use kafka::batch::Batch;
-use kafka::client::batches::BatchClient;
-use kafka::client::reader::{Cancellation, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::Batch;
+use kafka_core::client::batches::BatchClient;
+use kafka_core::client::reader::{Cancellation, Reader};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::prefix::{self, Obstacle};
 

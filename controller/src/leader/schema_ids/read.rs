@@ -4,10 +4,10 @@ use std::ops::{ControlFlow, Range};
 
 use common::ids::{ClusterName, TopicPartition};
 use common::reason::Side;
-use kafka::batch::Damaged;
-use kafka::client::reader::{Budget, IsolationLevel};
-use kafka::error::Error;
-use kafka::transform::RecordIds;
+use kafka_core::batch::Damaged;
+use kafka_core::client::reader::{Budget, IsolationLevel};
+use kafka_core::error::Error;
+use kafka_core::transform::RecordIds;
 
 use super::sample::{Sample, SampledRecord, Window};
 use crate::compare::{Log, TimeLookup, readable_offsets, time_lookup};

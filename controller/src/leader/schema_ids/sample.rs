@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use kafka::transform::{Field, FoundId, RecordIds, SchemaId};
+use kafka_core::transform::{Field, FoundId, RecordIds, SchemaId};
 
 use crate::state::IdPair;
 

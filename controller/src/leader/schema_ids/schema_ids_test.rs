@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use common::ids::Partition;
-use kafka::registry::Verdict;
-use kafka::transform::{Field, FoundId, RecordIds, SchemaId};
+use kafka_core::transform::{Field, FoundId, RecordIds, SchemaId};
+use kafka_registry::Verdict;
 
 use super::sample::{Sample, SampledRecord, Window};
 use super::topic::SampledTopic;

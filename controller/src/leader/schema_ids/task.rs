@@ -9,10 +9,10 @@ use common::blocking::call;
 use common::ids::{Epoch, Partition, Revision, RouteName, TopicName, TopicPartition};
 use common::route_options::Schemas;
 use common::schema_id::PAIRS_MAX;
-use kafka::client::schemas::TopicPair;
-use kafka::error::{Error, ErrorKind};
-use kafka::registry::{Judge, Registries, Verdict, map_in_threads};
-use kafka::transform::{Field, FoundId};
+use kafka_core::client::schemas::TopicPair;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::{Field, FoundId};
+use kafka_registry::{Judge, Registries, Verdict, map_in_threads};
 use tokio::time::{Instant, sleep_until};
 
 use super::read::{Job, read};

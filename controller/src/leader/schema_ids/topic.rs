@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use common::ids::Partition;
 use common::schema_id::PAIRS_MAX;
-use kafka::registry::Verdict;
-use kafka::transform::Field;
+use kafka_core::transform::Field;
+use kafka_registry::Verdict;
 
 use super::sample::{Sample, Sighting};
 use crate::leader::observed::reported_ids::PairOffsets;

@@ -8,12 +8,12 @@ use std::time::Duration;
 use common::config::ClusterConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::reason::Side;
-use kafka::batch::Damaged;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::reader::{Budget, ReadClusters};
-use kafka::error::Error;
-use kafka::registry::KeyedTopic;
-use kafka::transform::{RecordIds, SchemaId};
+use kafka_core::batch::Damaged;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::reader::{Budget, ReadClusters};
+use kafka_core::error::Error;
+use kafka_core::transform::{RecordIds, SchemaId};
+use kafka_registry::KeyedTopic;
 
 use crate::compare::{Log, readable_offsets};
 use crate::leader::clusters::ClusterAccess;

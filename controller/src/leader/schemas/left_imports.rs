@@ -10,10 +10,10 @@ use std::time::Duration;
 use common::blocking::call;
 use common::ids::{Revision, RouteName, TopicName};
 use common::plural::listed;
-use kafka::client::schemas::TopicPair;
-use kafka::error::{Error, ErrorKind};
-use kafka::properties::registry;
-use kafka::registry::{Pass, Report, Scope, end_left_imports, end_referenced_imports, make_writable, shared_subjects};
+use kafka_core::client::schemas::TopicPair;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::properties::registry;
+use kafka_registry::{Pass, Report, Scope, end_left_imports, end_referenced_imports, make_writable, shared_subjects};
 use tokio::time::sleep;
 
 use super::view::Setup;

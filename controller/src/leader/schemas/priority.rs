@@ -1,6 +1,6 @@
 //! Lets routine requests to registries give way to those that somebody waits for.
 
-use kafka::registry::Registries;
+use kafka_registry::Registries;
 
 /// Runs `work`, whose requests are in the background until `awaited` ends.
 pub async fn in_background_until<T>(

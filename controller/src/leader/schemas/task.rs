@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use common::blocking::call;
 use common::ids::{Revision, RouteName, TopicName};
-use kafka::error::{Error, ErrorKind};
-use kafka::registry::{KeyedTopic, Pass, Registries, Report, Scope, end_left_imports, make_writable, shared_subjects};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_registry::{KeyedTopic, Pass, Registries, Report, Scope, end_left_imports, make_writable, shared_subjects};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName, TopicName};
 use common::route_options::{RouteOptions, Schemas};
-use kafka::client::schemas::TopicPair;
-use kafka::error::Error;
-use kafka::registry::{Contexts, Registries, Role, Scope};
+use kafka_core::client::schemas::TopicPair;
+use kafka_core::error::Error;
+use kafka_core::schema_names::Contexts;
+use kafka_registry::{Registries, Role, Scope};
 
 use crate::leader::clusters::ClusterAccess;
 use crate::state::{Route, State};

@@ -7,9 +7,9 @@ use std::ops::{ControlFlow, Range};
 
 use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
 use common::origin_tag::OriginTag;
-use kafka::batch::{Batch, Damaged};
-use kafka::error::Error;
-use kafka::transform::Transform;
+use kafka_core::batch::{Batch, Damaged};
+use kafka_core::error::Error;
+use kafka_core::transform::Transform;
 
 use crate::compare::Log;
 use crate::state::Cursor;

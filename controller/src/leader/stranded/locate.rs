@@ -17,10 +17,10 @@ use common::batch_filter::BatchFilter;
 use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
 use common::origin_tag::OriginTag;
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord};
-use kafka::client::reader::MemoryGuard;
-use kafka::error::Error;
-use kafka::transform::Transform;
+use kafka_core::batch::{Batch, Damaged, ProducerSequence, RawRecord};
+use kafka_core::client::reader::MemoryGuard;
+use kafka_core::error::Error;
+use kafka_core::transform::Transform;
 
 use crate::compare::Log;
 

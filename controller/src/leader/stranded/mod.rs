@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use common::ids::{Revision, RouteName, TopicName};
 use futures_util::future::{join_all, try_join_all};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::admin::{OffsetQuery, TopicDescription};
-use kafka::error::Error;
+use kafka_core::client::admin::{OffsetQuery, TopicDescription};
+use kafka_core::error::Error;
 
 use super::view::View;
 use crate::leader::clusters::Cluster;

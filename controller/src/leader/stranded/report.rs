@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use common::ids::{Revision, TopicName};
-use kafka::client::admin::TopicConfigs;
-use kafka::error::Error;
+use kafka_core::client::admin::TopicConfigs;
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use crate::compare::transactions::OpenTransaction;

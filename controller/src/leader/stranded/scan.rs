@@ -16,11 +16,11 @@ use common::offset_syncs::OffsetSyncs;
 use common::origin_tag::OriginTag;
 use common::plural::counted;
 use common::reason::Side;
-use kafka::batch::ProducerSequence;
-use kafka::client::admin::OffsetQuery;
-use kafka::client::reader::{Budget, IsolationLevel, Lookup, Reader};
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::Transform;
+use kafka_core::batch::ProducerSequence;
+use kafka_core::client::admin::OffsetQuery;
+use kafka_core::client::reader::{Budget, IsolationLevel, Lookup, Reader};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::Transform;
 use tokio::time::Instant;
 
 use super::count;

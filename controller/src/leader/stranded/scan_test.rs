@@ -6,8 +6,8 @@ use std::time::Duration;
 use common::config::RouteSettings;
 use common::ids::{TopicId, TopicName};
 use common::offset_syncs::OffsetSync;
-use kafka::client::reader::Budget;
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::client::reader::Budget;
+use kafka_core::fake::{FakeClients, FakeCluster};
 
 use super::observe::Observed;
 use super::report::Obstacle;

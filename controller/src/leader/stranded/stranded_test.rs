@@ -4,9 +4,9 @@ use common::batch_filter::BatchFilter;
 use common::offset_syncs::{OffsetSync, OffsetSyncs, successor};
 use common::origin_tag::OriginTag;
 use futures_util::FutureExt;
-use kafka::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord};
-use kafka::client::batches::Fetched;
-use kafka::error::Error;
+use kafka_core::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord};
+use kafka_core::client::batches::Fetched;
+use kafka_core::error::Error;
 
 use super::count;
 use super::locate::{Located, Locator};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::ids::TopicName;
 use common::plural::{counted, grouped};
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use crate::leader::base::latest::Latest;
 

@@ -8,9 +8,9 @@ use common::config::ClusterConfig;
 use common::ids::TopicPartition;
 use common::offset_syncs::is_computed;
 use common::reason::Side;
-use kafka::client::admin::KEYS_MAX;
-use kafka::client::reader::{Budget, Cancellation, IsolationLevel, ReadClusters, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::KEYS_MAX;
+use kafka_core::client::reader::{Budget, Cancellation, IsolationLevel, ReadClusters, Reader};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::scan::scan;
 use super::window::{Progress, Read, Stage};

@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use kafka::batch::Damaged;
-use kafka::error::Error;
+use kafka_core::batch::Damaged;
+use kafka_core::error::Error;
 
 use super::window::{Request, Scan};
 use crate::compare::Log;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName, RoutePartition, TopicName};
-use kafka::client::reader::Cancellation;
-use kafka::error::Error;
+use kafka_core::client::reader::Cancellation;
+use kafka_core::error::Error;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;

@@ -15,8 +15,8 @@ use std::time::Duration;
 use common::command;
 use common::ids::{TopicId, TopicName};
 use common::plural::counted_with;
-use kafka::client::acl::{Acl, Resource};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::acl::{Acl, Resource};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::outcome::Inspection;

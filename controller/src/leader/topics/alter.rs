@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use common::ids::TopicName;
-use kafka::client::admin::{ClusterAdmin, ConfigChange, TopicConfigs};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, ConfigChange, TopicConfigs};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::comparison::Comparison;
 use super::configs::{CLEANUP_POLICY, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, limit};

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::identity::{CommittedBy, CommittedOffset, Identity, Owner};
 use common::ids::{Epoch, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{Position, StartPosition};
-use kafka::client::admin::OffsetQuery;
-use kafka::client::offsets::GroupOffset;
-use kafka::error::Error;
+use kafka_core::client::admin::OffsetQuery;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::Error;
 
 use super::offsets::{offsets, parse};
 use super::outcome::Findings;

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use kafka::client::admin::TopicConfigs;
+use kafka_core::client::admin::TopicConfigs;
 
 use super::configs::{
     CLEANUP_POLICY, CREATE_TIME, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, TIMESTAMP_BEFORE,

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use common::ids::{RouteName, TopicId, TopicName};
 use common::plural;
-use kafka::client::admin::TopicConfigs;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::TopicConfigs;
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::alter::{self, Alteration, is_transient, may_pass};

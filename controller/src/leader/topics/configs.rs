@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka::client::admin::{TopicConfig, TopicConfigs};
+use kafka_core::client::admin::{TopicConfig, TopicConfigs};
 
 use super::tiering;
 

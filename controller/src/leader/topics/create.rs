@@ -7,8 +7,8 @@ use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::Reason;
 use common::route_options::ReplicationFactor;
-use kafka::client::admin::{ClusterAdmin, NewTopic, ReplicaDefaults, TopicConfigs, TopicDescription};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, NewTopic, ReplicaDefaults, TopicConfigs, TopicDescription};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::alter::is_transient;
@@ -443,7 +443,7 @@ fn rejected(
 mod tests {
     use std::sync::Arc;
 
-    use kafka::fake::{FakeClients, FakeCluster};
+    use kafka_core::fake::{FakeClients, FakeCluster};
 
     use super::*;
     use crate::leader::clusters::KafkaThreads;

@@ -17,7 +17,7 @@ use common::command;
 use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{RouteName, TopicId, TopicName};
 use common::reason::{Reason, Side};
-use kafka::client::admin::TopicDescription;
+use kafka_core::client::admin::TopicDescription;
 
 use super::configs::Selection;
 use crate::state::{RollingRole, TopicFacts};

@@ -1,6 +1,6 @@
 use common::ids::{TopicId, TopicName};
 use common::reason::Reason;
-use kafka::client::admin::TopicDescription;
+use kafka_core::client::admin::TopicDescription;
 
 use super::decide::{Decision, Observation, StoredIds, decide};
 use crate::state::{RollingRole, TopicFacts};

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use common::route_options::OnDelete;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use tokio::time::Instant;
 
 use super::create::{TOPICS_MAX, each};

@@ -6,9 +6,9 @@ use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
-use kafka::batch::MARKER_BYTES;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
-use kafka::error::Error;
+use kafka_core::batch::MARKER_BYTES;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
+use kafka_core::error::Error;
 
 use super::config_sync::settings;
 use super::offsets::offsets;

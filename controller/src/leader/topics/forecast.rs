@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
-use kafka::client::admin::{ClusterAdmin, TopicConfigs, TopicDescription};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, TopicConfigs, TopicDescription};
+use kafka_core::error::Error;
 
 use super::comparison::{Comparison, Contents};
 use super::config_sync::settings;

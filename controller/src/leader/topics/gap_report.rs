@@ -8,9 +8,9 @@ use common::ids::TopicName;
 use common::plural::counted;
 use common::route_options::ReplicationFactor;
 use common::shell::{self, Command};
-use kafka::client::admin::TopicConfigs;
-use kafka::error::{Error, ErrorKind};
-use kafka::properties::bootstrap;
+use kafka_core::client::admin::TopicConfigs;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::properties::bootstrap;
 
 use super::comparison::{Comparison, Contents, Gap};
 use super::configs::{CLEANUP_POLICY, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, UNCLEAN_ELECTION, listed};

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use common::ids::{SessionId, TopicId, TopicName};
 use common::reason::Reason;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::debug;

@@ -12,8 +12,8 @@ use common::command;
 use common::config::RouteSettings;
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::offsets::StartPosition;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use super::configs::inheriting;

@@ -6,10 +6,10 @@ use common::command;
 use common::ids::TopicName;
 use common::plural::counted;
 use common::reason::Reason;
-use kafka::batch::MARKER_BYTES;
-use kafka::client::admin::{ClusterAdmin, TopicConfigs};
-use kafka::client::reader::{Cancellation, Reader};
-use kafka::error::Error;
+use kafka_core::batch::MARKER_BYTES;
+use kafka_core::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka_core::client::reader::{Cancellation, Reader};
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use super::config_sync::settings;

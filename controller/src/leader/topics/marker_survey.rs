@@ -15,10 +15,10 @@ use std::ops::Range;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::Side;
-use kafka::batch::Footprint;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
-use kafka::client::reader::{Budget, Cancellation, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::Footprint;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
+use kafka_core::client::reader::{Budget, Cancellation, Reader};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::view::RouteView;
@@ -387,8 +387,8 @@ impl PartitionScan<'_> {
 
 #[cfg(test)]
 mod tests {
-    use kafka::client::reader::IsolationLevel;
-    use kafka::fake::FakeCluster;
+    use kafka_core::client::reader::IsolationLevel;
+    use kafka_core::fake::FakeCluster;
 
     use super::*;
     use crate::leader::clusters::Cluster;

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use common::ids::TopicName;
 use common::reason::Reason;
-use kafka::client::reader::IsolationLevel;
-use kafka::error::Error;
+use kafka_core::client::reader::IsolationLevel;
+use kafka_core::error::Error;
 use tokio::time::Instant;
 use tracing::debug;
 

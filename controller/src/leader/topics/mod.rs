@@ -24,7 +24,7 @@ mod alter;
 mod announcement;
 pub mod comparison;
 pub(crate) mod config_sync;
-pub mod configs;
+pub(crate) mod configs;
 mod create;
 pub mod decide;
 #[cfg(test)]
@@ -41,7 +41,7 @@ mod loops;
 pub(crate) mod marker_report;
 mod marker_survey;
 mod marker_watch;
-pub mod notes;
+pub(crate) mod notes;
 mod observe;
 mod offsets;
 pub(crate) mod old_records;
@@ -74,7 +74,7 @@ use std::time::Duration;
 
 use common::backoff::Backoff;
 use common::ids::{Revision, RouteName, TopicName};
-use kafka::error::Error;
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 

@@ -7,9 +7,9 @@ use common::identity::CommittedOffset;
 use common::ids::{Epoch, Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::Reason;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::offsets::{GroupOffset, GroupStore};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::offsets::{GroupOffset, GroupStore};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::announcement::is_provisional;
 use super::decide::is_first_start;

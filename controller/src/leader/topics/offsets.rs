@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::offsets::GroupOffset;
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::Error;
 
 use super::alter::may_pass;
 use super::comparison::Contents;
@@ -59,7 +59,7 @@ pub(super) fn parse(offset: &GroupOffset) -> CommittedOffset {
 
 #[cfg(test)]
 mod tests {
-    use kafka::error::ErrorKind;
+    use kafka_core::error::ErrorKind;
 
     use super::*;
 

@@ -8,10 +8,10 @@ use common::config::Engine;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::plural::counted;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::engines::producer_state_retention;
-use kafka::error::Error;
-use kafka::properties::bootstrap;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::engines::producer_state_retention;
+use kafka_core::error::Error;
+use kafka_core::properties::bootstrap;
 
 use super::offsets::offsets;
 use super::view::RouteView;

@@ -23,9 +23,9 @@ use common::backoff::Backoff;
 use common::identity::{CommittedBy, CommittedOffset, Owner};
 use common::ids::{SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::offsets::GroupOffset;
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use super::announcement::is_announced;

@@ -4,8 +4,8 @@ use common::config::{ClientProperties, ClusterConfig};
 use common::identity::Identity;
 use common::ids::{ClusterName, Epoch, FleetId, Revision};
 use common::offsets::Position;
-use kafka::client::Clients;
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::client::Clients;
+use kafka_core::fake::{FakeClients, FakeCluster};
 use tokio::time::advance;
 
 use super::*;

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::TopicName;
-use kafka::client::acl::{Acl, Resource, ScramUser, WILDCARD, WILDCARD_PRINCIPAL};
+use kafka_core::client::acl::{Acl, Resource, ScramUser, WILDCARD, WILDCARD_PRINCIPAL};
 
 use crate::name_matcher::NameMatcher;
 

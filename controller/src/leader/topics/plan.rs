@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::reason::{Reason, Side};
-use kafka::client::admin::TopicDescription;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::TopicDescription;
+use kafka_core::error::{Error, ErrorKind};
 
 use super::create::{Growth, Missing};
 use super::decide::{Decision, Observation, StoredIds, decide, is_ours};

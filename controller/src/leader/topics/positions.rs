@@ -6,9 +6,9 @@ use common::continuation::{Continuation, StartPolicy, continuation};
 use common::identity::{CommittedOffset, Identity, Owner};
 use common::ids::{Epoch, Partition, Revision, RouteName, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
-use kafka::client::admin::{ClusterAdmin, KEYS_MAX, OffsetQuery};
-use kafka::client::offsets::GroupStore;
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, KEYS_MAX, OffsetQuery};
+use kafka_core::client::offsets::GroupStore;
+use kafka_core::error::Error;
 
 use super::selection::Selected;
 use super::tool_state::guarded_tool;
@@ -122,7 +122,7 @@ mod tests {
     use common::config::RouteSettings;
     use common::identity::CommittedBy;
     use common::ids::FleetId;
-    use kafka::fake::FakeClients;
+    use kafka_core::fake::FakeClients;
 
     use super::*;
     use crate::leader::fleet_test::{GROUP, clusters, lead, route, settings, topic};

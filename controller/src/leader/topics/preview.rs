@@ -6,18 +6,17 @@ use common::config::RouteConfig;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::{Reason, Side};
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::Error;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::Error;
 
 use super::decide::{Decision, Observation, StoredIds, decide};
 use super::deletions::{Action, actions};
-use super::fill_cost;
 use super::forecast::{Candidate, Forecast};
 use super::gap_report::Reporter;
 use super::selection::{Selected, describe_with_permissions};
 use super::shared_target::peers_of;
-use super::tool_state;
 use super::view::RouteView;
+use super::{fill_cost, tool_state};
 use crate::condition::{Code, Condition};
 use crate::state::State;
 

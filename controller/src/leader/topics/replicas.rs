@@ -2,7 +2,7 @@
 
 use common::plural::counted;
 use common::route_options::ReplicationFactor;
-use kafka::client::admin::{ReplicaDefaults, TopicConfigs, TopicDescription};
+use kafka_core::client::admin::{ReplicaDefaults, TopicConfigs, TopicDescription};
 
 use super::configs::MIN_IN_SYNC;
 

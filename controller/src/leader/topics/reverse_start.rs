@@ -15,9 +15,9 @@ use common::identity::CommittedBy;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Reason;
-use kafka::client::admin::OffsetQuery;
-use kafka::client::offsets::GroupOffset;
-use kafka::error::Error;
+use kafka_core::client::admin::OffsetQuery;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::Error;
 
 use super::decide::choices;
 use super::observe::{Observed, partitions_of};

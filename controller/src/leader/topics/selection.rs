@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use common::command;
 use common::ids::{TopicId, TopicName};
 use common::reason::Reason;
-use kafka::client::admin::{AuthorizedOperations, ClusterAdmin, TopicDescription};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin, TopicDescription};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;

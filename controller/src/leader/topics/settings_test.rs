@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::config::{NameFilter, RouteSettings};
 use common::offsets::StartPosition;
 use common::route_options::{Offsets, WidenTopics};
-use kafka::fake::FakeCluster;
+use kafka_core::fake::FakeCluster;
 use tokio::time::{sleep, timeout};
 
 use crate::leader::fleet_test::{Fleet, SlowLog, clusters, lead_over, route, settings, topic};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::{RouteName, TopicId, TopicName};
-use kafka::client::admin::TopicConfigs;
+use kafka_core::client::admin::TopicConfigs;
 
 use super::comparison::{Comparison, Contents, Gap};
 use super::configs::{MAX_MESSAGE_BYTES, TIMESTAMP_AFTER};

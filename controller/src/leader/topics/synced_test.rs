@@ -5,7 +5,7 @@ use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
 use common::ids::{FleetId, Revision};
-use kafka::fake::FakeCluster;
+use kafka_core::fake::FakeCluster;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

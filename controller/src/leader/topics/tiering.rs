@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use kafka::client::admin::TopicConfigs;
+use kafka_core::client::admin::TopicConfigs;
 
 use super::comparison::is_set;
 use super::configs::{RETENTION_BYTES, RETENTION_MS, limit};

@@ -7,8 +7,8 @@ use common::ids::{ClusterName, Epoch, RouteName, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
 use common::route_options::OnDelete;
-use kafka::client::offsets::GroupOffset;
-use kafka::fake::FakeClients;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::fake::FakeClients;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::announcement::is_announced;
@@ -28,7 +28,7 @@ async fn a_topic_is_found_created_with_its_settings_assigned_and_pushed() {
     fleet.until_all_assigned(3).await;
 
     assert!(fleet.handle.topics_ready() && fleet.handle.topic_errors().is_empty());
-    let admin = kafka::client::Clients::admin(
+    let admin = kafka_core::client::Clients::admin(
         &FakeClients::new([(ClusterName::new("target").unwrap(), fleet.target.clone())]),
         &ClusterConfig { name: ClusterName::new("target").unwrap(), properties: ClientProperties::default() },
     );
@@ -198,7 +198,7 @@ async fn a_failing_cluster_pauses_nothing_and_is_named() {
     fleet.source.set_unreachable(true);
     sleep(Duration::from_secs(10)).await;
     assert_eq!((worker.grants().len(), fleet.handle.state().revision()), (2, revision));
-    assert_eq!(fleet.handle.topic_errors()[&route()].kind, kafka::error::ErrorKind::Unreachable);
+    assert_eq!(fleet.handle.topic_errors()[&route()].kind, kafka_core::error::ErrorKind::Unreachable);
     fleet.source.set_unreachable(false);
     sleep(Duration::from_secs(5)).await;
     assert!(fleet.handle.topic_errors().is_empty());

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use kafka::client::admin::{ClusterAdmin, NewTopic, ReplicaDefaults, ValidatedTopic};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, NewTopic, ReplicaDefaults, ValidatedTopic};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::configs::{Defaults, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, Selection, UNCLEAN_ELECTION};
 use super::create::{Missing, each};

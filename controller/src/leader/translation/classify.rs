@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::batches::Fetched;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka_core::client::batches::Fetched;
+use kafka_core::error::{Error, ErrorKind};
 
 use super::flows::SIDES;
 use super::log_index::{Kind, LogIndex, ReadAccess};

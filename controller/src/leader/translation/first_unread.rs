@@ -16,7 +16,7 @@ use std::ops::Range;
 
 use common::offset_syncs::OffsetSync;
 use common::reason::Side;
-use kafka::error::ErrorKind;
+use kafka_core::error::ErrorKind;
 
 use super::flows::{OtherRoutes, Stranded, TopicFlow, TopicFlows};
 use super::log_index::{Kind, LogIndex, ReadAccess, Unknown};

@@ -14,8 +14,8 @@ use common::offset_syncs::OffsetSyncs;
 use common::offsets::StartPosition;
 use common::reason::Side;
 use common::record_rules::{RecordRules, RuleHistory};
-use kafka::client::admin::GroupOffsets;
-use kafka::transform::rules_of;
+use kafka_core::client::admin::GroupOffsets;
+use kafka_core::transform::rules_of;
 
 use super::scan::Filters;
 use super::translate::CopyProgress;

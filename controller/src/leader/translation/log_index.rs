@@ -8,8 +8,8 @@ use std::ops::Range;
 
 use common::batch_filter::BatchFilter;
 use common::offset_syncs::is_computed;
-use kafka::batch::Header;
-use kafka::error::Error;
+use kafka_core::batch::Header;
+use kafka_core::error::Error;
 
 use super::range_set::RangeSet;
 

@@ -19,9 +19,9 @@ use common::ids::{TopicName, TopicPartition};
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::plural::counted_with;
 use common::reason::Side;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::flows::{Flows, Progress};
 use super::pair::{Connections, Pair, Request, Translated, opposite_groups};

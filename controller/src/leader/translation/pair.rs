@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 
 use common::ids::{Epoch, TopicName, TopicPartition};
 use common::reason::Side;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::reader::{Cancellation, IsolationLevel, Reader};
-use kafka::error::Error;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::reader::{Cancellation, IsolationLevel, Reader};
+use kafka_core::error::Error;
 
 use super::classify::Classifier;
 use super::first_unread::FirstUnread;

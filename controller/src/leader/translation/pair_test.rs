@@ -7,9 +7,9 @@ use common::offset_syncs::{OffsetSync, OffsetSyncs, computed_producer_id};
 use common::offsets::{NextOffset, OptionalOffset};
 use common::origin_tag::OriginTag;
 use common::record_rules::{RecordFilter, RecordRules, RuleHistory};
-use kafka::client::Clients;
-use kafka::client::reader::ReadClusters;
-use kafka::fake::{FakeClients, FakeCluster, Numbered, StoredRecord};
+use kafka_core::client::Clients;
+use kafka_core::client::reader::ReadClusters;
+use kafka_core::fake::{FakeClients, FakeCluster, Numbered, StoredRecord};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use common::ids::TopicPartition;
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::reason::Side;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use super::flows::{Flows, OtherRoutes, SIDES};
 use super::log_index::{CopyMatcher, Kind, LogIndex};

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use kafka::batch::Batch;
-use kafka::client::batches::Fetched;
+use kafka_core::batch::Batch;
+use kafka_core::client::batches::Fetched;
 
 /// Bounds the linear search of `get`.
 const RESPONSES_MAX: usize = 64;

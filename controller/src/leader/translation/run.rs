@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{Lookup, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::reader::{Lookup, Reader};
+use kafka_core::error::{Error, ErrorKind};
 
 /// Half of it is for cached responses.
 pub(crate) const MEMORY_MAX: usize = 32 << 20;

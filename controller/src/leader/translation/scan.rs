@@ -11,11 +11,11 @@ use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
 use common::offset_syncs::{OffsetSync, is_computed};
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged, Header, ProducerSequence, RawRecord};
-use kafka::client::batch_cursor::{BatchCursor, LogBatch};
-use kafka::client::batches::Fetched;
-use kafka::error::{Error, ErrorKind};
-use kafka::transform::{IdComparison, Transform};
+use kafka_core::batch::{Batch, Damaged, Header, ProducerSequence, RawRecord};
+use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
+use kafka_core::client::batches::Fetched;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::transform::{IdComparison, Transform};
 use tokio_util::bytes::BytesMut;
 
 use super::log_index::CopyMatcher;

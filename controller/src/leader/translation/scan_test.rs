@@ -3,10 +3,10 @@ use std::time::{Duration, Instant};
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, TopicName};
-use kafka::batch::{Aborted, Builder, Codec, RawRecord, SequencedBatch};
-use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
-use kafka::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
-use kafka::fake::FakeCluster;
+use kafka_core::batch::{Aborted, Builder, Codec, RawRecord, SequencedBatch};
+use kafka_core::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
+use kafka_core::fake::FakeCluster;
 use tokio_util::bytes::BytesMut;
 
 use super::*;
@@ -56,7 +56,7 @@ impl BatchClient for Logs {
         panic!("nothing is written");
     }
 
-    fn send_log_operation(&mut self, _: RequestId, _: &TopicPartition, _: kafka::client::batches::LogOperation) {
+    fn send_log_operation(&mut self, _: RequestId, _: &TopicPartition, _: kafka_core::client::batches::LogOperation) {
         panic!("nothing is written");
     }
 
@@ -72,7 +72,7 @@ impl BatchClient for Logs {
 }
 
 /// A batch with these values, which are one character each.
-fn batch(offset: i64, values: &str, change: impl FnOnce(&mut kafka::batch::Header)) -> Batch {
+fn batch(offset: i64, values: &str, change: impl FnOnce(&mut kafka_core::batch::Header)) -> Batch {
     let mut builder = Builder::new(Codec::None);
     for value in values.bytes() {
         builder.push(&RawRecord { offset: 0, timestamp_ms: 7, body: &[1, 2, value, 0] });

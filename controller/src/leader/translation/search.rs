@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::offset_syncs::OffsetSync;
 use common::reason::Side;
-use kafka::batch::ProducerSequence;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::ProducerSequence;
+use kafka_core::error::{Error, ErrorKind};
 
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::Run;

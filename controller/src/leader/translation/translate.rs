@@ -18,9 +18,9 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::record_rules::RuleHistory;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::reader::{Budget, Cancellation, Reader};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::reader::{Budget, Cancellation, Reader};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::offset_map::{Mapping, OffsetMap};
 use super::run::{MEMORY_MAX, RUN_BYTES_MAX, Run};

@@ -1,8 +1,8 @@
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{ClusterName, Partition, TopicName};
-use kafka::client::Clients;
-use kafka::client::reader::{IsolationLevel, ReadClusters};
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka_core::client::Clients;
+use kafka_core::client::reader::{IsolationLevel, ReadClusters};
+use kafka_core::fake::{FakeClients, FakeCluster};
 
 use super::*;
 

@@ -41,7 +41,7 @@ mod retired;
 mod rolling;
 mod rolling_guards;
 #[cfg(test)]
-pub(super) mod rolling_test;
+pub(crate) mod rolling_test;
 #[cfg(test)]
 mod route_options_test;
 mod routes;

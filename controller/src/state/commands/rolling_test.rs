@@ -70,7 +70,7 @@ pub(super) fn standby() -> State {
     state
 }
 
-pub(in crate::state) fn rolling() -> State {
+pub(crate) fn rolling() -> State {
     let mut state = standby();
     TestSwitch::whole(FORWARD, &[0, 1]).rolling().run(&mut state);
     inspect(&mut state, REVERSE, &[0, 1]);
@@ -79,7 +79,7 @@ pub(in crate::state) fn rolling() -> State {
 }
 
 #[derive(Default)]
-pub(in crate::state) struct TestSwitch<'a> {
+pub(crate) struct TestSwitch<'a> {
     pub from: u8,
     pub topics: &'a [u8],
     pub is_whole: bool,

@@ -64,7 +64,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use common::ids::Partition;
-    use kafka::transform::{Field, SchemaId};
+    use kafka_core::transform::{Field, SchemaId};
 
     use super::*;
     use crate::state::state_test::{done, fleet, route, topic, try_do};

@@ -22,7 +22,7 @@ use crate::state::rows::{Route, State};
 pub type Hop<'a> = (&'a ClusterName, &'a ClusterName);
 
 /// What each route leaves out.
-pub(in crate::state) type LeftOut = BTreeMap<RouteName, BTreeSet<ClusterName>>;
+pub(crate) type LeftOut = BTreeMap<RouteName, BTreeSet<ClusterName>>;
 
 impl State {
     /// The clusters whose records reach the target of a route over other routes. `None` if it adds no provenance header.

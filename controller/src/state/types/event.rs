@@ -6,7 +6,7 @@ use common::reason::Reason;
 use super::request_id::RequestId;
 
 /// Part of the data formats, which keep the reason of a pause in the text of its event.
-pub(in crate::state) const BEFORE_PAUSE_REASON: &str = " paused: ";
+pub(crate) const BEFORE_PAUSE_REASON: &str = " paused: ";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum EventKind {

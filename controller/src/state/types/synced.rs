@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::TopicName;
-use kafka::client::acl::Acl;
+use kafka_core::client::acl::Acl;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Synced {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::admin::{
+use kafka_core::client::admin::{
     AuthorizedOperations, ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, TopicConfigs,
     TopicDescription,
 };
-use kafka::client::offsets::GroupOffset;
-use kafka::error::Error;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::Error;
 
 use super::View;
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::batch::SequencedBatch;
-use kafka::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId};
-use kafka::error::{Error, ErrorKind};
-use kafka::fake::FakeBatchClient;
+use kafka_core::batch::SequencedBatch;
+use kafka_core::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::fake::FakeBatchClient;
 use tokio::time::Instant;
 
 use super::{Direction, Process, View};

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use common::blocking::{Blocking, Call, Made};
 use common::config::ClusterConfig;
-use kafka::client::Clients;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::offsets::OffsetStore;
-use kafka::client::reader::ReadClusters;
-use kafka::client::sink::SinkBounds;
-use kafka::client::source::SourceBounds;
-use kafka::error::Error;
-use kafka::fake::FakeClients;
+use kafka_core::client::Clients;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::offsets::OffsetStore;
+use kafka_core::client::reader::ReadClusters;
+use kafka_core::client::sink::SinkBounds;
+use kafka_core::client::source::SourceBounds;
+use kafka_core::error::Error;
+use kafka_core::fake::FakeClients;
 
 use super::admin::ViewedAdmin;
 use super::batch_client::ViewedBatchClient;

@@ -20,9 +20,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use common::ids::{Partition, TopicPartition};
-use kafka::client::offsets::GroupOffset;
-use kafka::error::{Error, ErrorKind};
-use kafka::fake::{FakeCluster, Faults};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::fake::{FakeCluster, Faults};
 
 use crate::checks::copies::{Copies, rank};
 use crate::dice::Dice;

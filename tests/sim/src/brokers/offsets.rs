@@ -1,9 +1,9 @@
 //! One process's access to the offsets of groups. Reports each read and commit to the checks.
 
 use common::ids::{TopicName, TopicPartition};
-use kafka::client::offsets::{GroupOffset, OffsetStore};
-use kafka::error::{Error, ErrorKind};
-use kafka::fake::CommitFault;
+use kafka_core::client::offsets::{GroupOffset, OffsetStore};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::fake::CommitFault;
 
 use super::{Direction, View};
 use crate::checks::copies::rank;

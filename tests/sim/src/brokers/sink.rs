@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use common::ids::TopicPartition;
-use kafka::client::record::{PartitionIndex, Record};
-use kafka::client::sink::{Delivery, Sink};
-use kafka::error::{Error, ErrorKind};
-use kafka::fake::{FakeCluster, FakeSink};
+use kafka_core::client::record::{PartitionIndex, Record};
+use kafka_core::client::sink::{Delivery, Sink};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::fake::{FakeCluster, FakeSink};
 
 use super::{Direction, View};
 

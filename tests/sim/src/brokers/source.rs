@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::offsets::Position;
-use kafka::client::record::PartitionIndex;
-use kafka::client::source::{Polled, Source};
-use kafka::error::{Error, ErrorKind};
-use kafka::fake::FakeSource;
+use kafka_core::client::record::PartitionIndex;
+use kafka_core::client::source::{Polled, Source};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::fake::FakeSource;
 
 use super::View;
 

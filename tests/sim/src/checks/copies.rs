@@ -13,8 +13,8 @@ use std::time::Duration;
 use common::identity::{CommittedBy, CommittedOffset, Owner};
 use common::ids::{Epoch, Revision, SessionId, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::client::offsets::GroupOffset;
-use kafka::fake::StoredRecord;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::fake::StoredRecord;
 
 use crate::brokers::{Direction, Process};
 use crate::world::World;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use controller::state::{AssignmentState, PartitionRow, State};
-use kafka::client::offsets::GroupOffset;
+use kafka_core::client::offsets::GroupOffset;
 
 use crate::brokers::Direction;
 use crate::checks::copies::rank;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use controller::state::{AssignmentState, UnassignedReason};
-use kafka::error::ErrorKind;
-use kafka::fake::Faults as Roughness;
+use kafka_core::error::ErrorKind;
+use kafka_core::fake::Faults as Roughness;
 use turmoil::Sim;
 
 use super::Faults;

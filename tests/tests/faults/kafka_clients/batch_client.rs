@@ -1,17 +1,16 @@
 //! Whole batches, and what a broker's check of sequence numbers does with them.
 
 use common::reason::Side;
-use kafka::batch::{Batch, ProducerSequence};
-use kafka::client::batches::{BatchClient, Event, FetchPosition, Fetched, LogOperation, RequestId, Written};
-use kafka::wire::WireBatchClient;
+use kafka_core::batch::{Batch, ProducerSequence};
+use kafka_core::client::batches::{BatchClient, Event, FetchPosition, Fetched, LogOperation, RequestId, Written};
+use kafka_net::wire::WireBatchClient;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
-use replisome_tests::contents;
 use replisome_tests::kafka_cluster::{KafkaCluster, OF_TWO, Options, shared};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::proxy::Proxy;
-use replisome_tests::{load, wait};
+use replisome_tests::{contents, load, wait};
 
 use super::*;
 

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use kafka::client::record::PartitionIndex;
-use kafka::client::sink::{Sink, SinkBounds};
-use kafka::client::source::Source;
-use kafka::error::ErrorKind;
+use kafka_core::client::record::PartitionIndex;
+use kafka_core::client::sink::{Sink, SinkBounds};
+use kafka_core::client::source::Source;
+use kafka_core::error::ErrorKind;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared_with_users};
@@ -165,7 +165,7 @@ fn a_broker_restart_loses_nothing_and_a_stalled_broker_blocks_no_caller_timed() 
     cluster.signal(Signal::Continue);
 }
 
-fn stored(offset: i64) -> kafka::client::offsets::GroupOffset {
+fn stored(offset: i64) -> kafka_core::client::offsets::GroupOffset {
     let next_offset = NextOffset(offset);
-    kafka::client::offsets::GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }
+    kafka_core::client::offsets::GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }
 }

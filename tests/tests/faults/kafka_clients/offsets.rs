@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use common::offsets::{LeaderEpoch, NextOffset};
-use kafka::client::offsets::GroupOffset;
-use kafka::error::ErrorKind;
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::ErrorKind;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::{self, Admin};
 use replisome_tests::kafka_cluster::shared;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use kafka::client::record::{Header, PartitionIndex, Record};
-use kafka::client::sink::{Sink, SinkBounds};
-use kafka::error::ErrorKind;
+use kafka_core::client::record::{Header, PartitionIndex, Record};
+use kafka_core::client::sink::{Sink, SinkBounds};
+use kafka_core::error::ErrorKind;
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::kafka_cluster::shared;

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use kafka::client::record::PartitionIndex;
-use kafka::client::source::Source;
-use kafka::error::ErrorKind;
+use kafka_core::client::record::PartitionIndex;
+use kafka_core::client::source::Source;
+use kafka_core::error::ErrorKind;
 use replisome_tests::admin::Admin;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::{NewRecord, Producer};

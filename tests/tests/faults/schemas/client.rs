@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
-use kafka::client::Clients;
-use kafka::clients::KafkaClients;
-use kafka::properties::registry::{RATE, URL};
-use kafka::registry::Registry;
+use kafka_core::client::Clients;
+use kafka_core::properties::registry::{RATE, URL};
+use kafka_net::clients::KafkaClients;
+use kafka_registry::Registry;
 use replisome_tests::identity_provider::IdentityProvider;
 use replisome_tests::scratch::Scratch;
 

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use common::config::ClusterConfig;
 use common::reason::Side;
 use common::route_options::{RouteOptions, Schemas};
-use kafka::client::Clients;
-use kafka::client::schemas::{RegistryTransport, Response, TopicPair};
-use kafka::clients::KafkaClients;
-use kafka::error::Error;
-use kafka::registry::{Judge, Registries, Registry, Verdict};
-use kafka::transform::{Field, FoundId, SchemaId};
+use kafka_core::client::Clients;
+use kafka_core::client::schemas::{RegistryTransport, Response, TopicPair};
+use kafka_core::error::Error;
+use kafka_core::transform::{Field, FoundId, SchemaId};
+use kafka_net::clients::KafkaClients;
+use kafka_registry::{Judge, Registries, Registry, Verdict};
 use replisome_tests::schema_registry::{FakeRegistry, Variant, avro};
 use serde_json::json;
 

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use common::id_ranges::IdRanges;
 use common::record_rules::IdMode;
 use common::route_options::{RouteOptions, Schemas};
-use kafka::client::schemas::{RegistryTransport, Response, SchemaResolver, TopicPair};
-use kafka::error::Error;
-use kafka::registry::FindingKind::{self, Conflict, Detail, Encryption, Guid, Missing, Pending, Setting};
-use kafka::registry::{Pass, Registries, Registry, Report, Resolver, Role, Scope, topics_with_key_subjects};
-use kafka::transform::{Field, SchemaId, SchemaUse};
+use kafka_core::client::schemas::{RegistryTransport, Response, SchemaResolver, TopicPair};
+use kafka_core::error::Error;
+use kafka_core::transform::{Field, SchemaId, SchemaUse};
+use kafka_registry::FindingKind::{self, Conflict, Detail, Encryption, Guid, Missing, Pending, Setting};
+use kafka_registry::{Pass, Registries, Registry, Report, Resolver, Role, Scope, topics_with_key_subjects};
 
 use super::*;
 

@@ -7,12 +7,12 @@ use common::config::ClusterConfig;
 use common::ids::{ClusterName, TopicName};
 use common::record_rules::RuleHistory;
 use common::route_options::{RouteOptions, Schemas};
-use kafka::batch::RawRecord;
-use kafka::client::Clients;
-use kafka::client::schemas::{Resolved, SchemaResolver, TopicPair};
-use kafka::clients::KafkaClients;
-use kafka::record::Record;
-use kafka::transform::{Outcome, SchemaUse, Transform, rules_of};
+use kafka_core::batch::RawRecord;
+use kafka_core::client::Clients;
+use kafka_core::client::schemas::{Resolved, SchemaResolver, TopicPair};
+use kafka_core::record::Record;
+use kafka_core::transform::{Outcome, SchemaUse, Transform, rules_of};
+use kafka_net::clients::KafkaClients;
 use replisome_tests::random::Random;
 use replisome_tests::schema_registry::{FakeRegistry, Variant, avro, framed};
 use serde_json::json;
@@ -336,5 +336,5 @@ fn with_value(id: i32) -> Vec<u8> {
 fn body(key: &[u8], value: &[u8]) -> Vec<u8> {
     let record =
         Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: Some(key), value: Some(value), headers: &[] };
-    kafka::batch::body(&record).to_vec()
+    kafka_core::batch::body(&record).to_vec()
 }

@@ -4,8 +4,8 @@
 //! Invariant: the only producer id without a tag that such a partition writes with is the one that was committed.
 
 use common::reason::Reason;
-use kafka::batch::Batch;
-use kafka::client::batches::Fetched;
+use kafka_core::batch::Batch;
+use kafka_core::client::batches::Fetched;
 
 use super::{Partition, Stage};
 use crate::batches::foreign_tail::ForeignTail;

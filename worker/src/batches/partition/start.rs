@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::Side;
-use kafka::client::batches::Fetched;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::batches::Fetched;
+use kafka_core::error::{Error, ErrorKind};
 use tracing::Level;
 
 use super::{BACKOFF, Context, CopyError, Partition, Stage};

@@ -2,7 +2,7 @@
 //! producers. `ReturnedFillers` deletes placeholder records that have reappeared after a broker crash.
 
 use common::reason::Side;
-use kafka::client::batches::{Event, LogOperation, RequestId};
+use kafka_core::client::batches::{Event, LogOperation, RequestId};
 
 use super::{Context, Partition, Request, Stage, target_position};
 use crate::batches::foreign_markers::ForeignMarkers;

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 use common::reason::Side;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use super::{Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
 

@@ -1,7 +1,7 @@
 use std::cell::Cell;
 
 use futures_util::FutureExt;
-use kafka::batch::{Builder, Codec, RawRecord};
+use kafka_core::batch::{Builder, Codec, RawRecord};
 
 use super::*;
 

@@ -18,13 +18,14 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
 use common::reason::Side;
-use kafka::batch::{Batch, Damaged, HEADER_BYTES};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::batch::{Batch, Damaged, HEADER_BYTES};
+use kafka_core::error::{Error, ErrorKind};
 use serde::Serialize;
 use similar::{Algorithm, DiffOp};
 
-pub use by_offset::compare_by_offset;
 use past::Past;
+
+pub use by_offset::compare_by_offset;
 pub use shared::compare_shared;
 
 /// How many differences are described for each partition.
@@ -397,7 +398,7 @@ fn items(batch: &Batch) -> Result<Vec<Item>, Error> {
     let has_time = !batch.header.has_append_time();
     batch.check().map_err(damaged)?;
     let records = batch.records().map_err(damaged)?;
-    let item = |record: kafka::batch::RawRecord<'_>| Item {
+    let item = |record: kafka_core::batch::RawRecord<'_>| Item {
         offset: record.offset,
         producer: batch.header.producer,
         body: record.fingerprint(true),

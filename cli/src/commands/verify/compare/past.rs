@@ -6,8 +6,8 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
-use kafka::batch::Batch;
-use kafka::error::Error;
+use kafka_core::batch::Batch;
+use kafka_core::error::Error;
 
 use super::{Feed, Item, items};
 

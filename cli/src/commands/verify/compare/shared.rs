@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use common::reason::Side;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::error::{Error, ErrorKind};
 
 use super::{AHEAD_MAX, Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
 

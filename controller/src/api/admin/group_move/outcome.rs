@@ -7,7 +7,7 @@ use common::command;
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::plural::{counted, grouped, listed};
 use common::states::MoveState;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use proto::v1;
 
 use crate::api::base::group_homes::{Homes, home_of};

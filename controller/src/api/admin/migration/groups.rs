@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::states::MigrationStage;
-use kafka::client::admin::GroupMember;
+use kafka_core::client::admin::GroupMember;
 use proto::v1;
 
 use super::View;

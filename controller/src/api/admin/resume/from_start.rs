@@ -8,9 +8,9 @@ use common::assignment::Phase;
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, RouteName, RoutePartition, SessionId, TopicId, TopicName, TopicPartition};
 use common::reason::Reason;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
+use kafka_core::error::Error;
 use tokio::time::{Instant, sleep};
 
 use super::{Selection, log_ranges};

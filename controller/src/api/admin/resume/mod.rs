@@ -13,8 +13,8 @@ use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::plural::{counted, listed};
 use common::reason::{Reason, StopCause};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::error::Error;
 use proto::v1;
 
 use super::route_conflicts;

@@ -7,7 +7,7 @@ use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use common::plural::listed;
 use common::reason::{Reason, StopCause};
-use kafka::client::admin::ClusterAdmin;
+use kafka_core::client::admin::ClusterAdmin;
 
 use super::{Selection, log_ranges};
 use crate::api::base::Api;

@@ -19,9 +19,9 @@ use common::identity::CommittedOffset;
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::plural::{counted, listed};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{Cancellation, IsolationLevel, ReadClusters};
-use kafka::error::Error;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
+use kafka_core::error::Error;
 use parking_lot::Mutex;
 
 use super::handover::Handover;

@@ -11,7 +11,7 @@ use common::ids::{RouteName, TopicName};
 use common::plural::listed;
 use common::reason::Reason;
 use common::states::SwitchState;
-use kafka::error::Error;
+use kafka_core::error::Error;
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::Instant;

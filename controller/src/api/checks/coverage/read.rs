@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::TopicName;
-use kafka::client::admin::{ClusterAdmin, GroupType, KEYS_MAX};
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::admin::{ClusterAdmin, GroupType, KEYS_MAX};
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::timeout;
 
 use crate::api::base::Api;

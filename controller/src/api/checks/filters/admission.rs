@@ -8,9 +8,9 @@ use common::config::RouteConfig;
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::plural::{counted, grouped, listed};
 use common::reason::Side;
-use kafka::error::Error;
-use kafka::properties::registry;
-use kafka::registry::topics_with_key_subjects;
+use kafka_core::error::Error;
+use kafka_core::properties::registry;
+use kafka_registry::topics_with_key_subjects;
 use tokio::time::timeout;
 
 use super::REMEDY;
@@ -169,7 +169,7 @@ fn alternatives(keep_header: &[String]) -> Option<Condition> {
 
 #[cfg(test)]
 mod tests {
-    use kafka::error::ErrorKind;
+    use kafka_core::error::ErrorKind;
 
     use super::*;
     use crate::condition::ConditionState::{Failed, Unknown};

@@ -17,8 +17,8 @@ use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::offset_syncs::OffsetSyncs;
 use common::reason::Side;
 use common::record_rules::RecordFilter;
-use kafka::client::admin::ClusterAdmin;
-use kafka::error::Error;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::Error;
 use tokio::time::{Instant, sleep};
 
 use super::REMEDY;
@@ -231,7 +231,7 @@ impl Suspect {
 
 #[cfg(test)]
 mod tests {
-    use kafka::error::ErrorKind;
+    use kafka_core::error::ErrorKind;
 
     use super::*;
 

@@ -9,10 +9,10 @@ use common::config::{ClusterConfig, RouteConfig};
 use common::ids::{TopicName, TopicPartition};
 use common::reason::Side;
 use common::record_rules::{RecordRules, RuleHistory};
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::reader::{Budget, IsolationLevel, ReadClusters};
-use kafka::error::Error;
-use kafka::transform::{Provenance, Transform};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters};
+use kafka_core::error::Error;
+use kafka_core::transform::{Provenance, Transform};
 
 use crate::compare::filtered::Sample;
 use crate::compare::{Log, readable_offsets};

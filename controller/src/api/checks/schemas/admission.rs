@@ -10,12 +10,13 @@ use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::plural::listed;
 use common::route_options::Schemas;
-use kafka::client::schemas::{TopicPair, no_registry};
-use kafka::error::{Error, ErrorKind};
-use kafka::properties::registry;
-use kafka::registry::{
-    Contexts, FindingKind, KeyedTopic, Pass, Registries, Report, Scope, check_import, foresee_import,
-    registration_obstacle, try_import,
+use kafka_core::client::schemas::{TopicPair, no_registry};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_core::properties::registry;
+use kafka_core::schema_names::Contexts;
+use kafka_registry::{
+    FindingKind, KeyedTopic, Pass, Registries, Report, Scope, check_import, foresee_import, registration_obstacle,
+    try_import,
 };
 use tokio::time::Instant;
 

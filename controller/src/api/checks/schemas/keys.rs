@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::TopicName;
 use common::route_options::RouteOptions;
-use kafka::registry::KeyedTopic;
+use kafka_registry::KeyedTopic;
 
 use crate::condition::{Code, Condition};
 use crate::leader::schemas::KeyedTopics;

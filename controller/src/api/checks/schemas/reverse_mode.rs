@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use common::ids::RouteName;
 use common::route_options::Schemas;
-use kafka::client::schemas::TopicPair;
-use kafka::error::Error;
-use kafka::registry::{Failback, Report};
+use kafka_core::client::schemas::TopicPair;
+use kafka_core::error::Error;
+use kafka_registry::{Failback, Report};
 
 use crate::api::base::Api;
 use crate::condition::{Code, Condition};

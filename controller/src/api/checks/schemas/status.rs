@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use common::command;
 use common::ids::{RouteName, TopicName};
-use kafka::registry::FindingKind;
+use kafka_registry::FindingKind;
 
 use super::keys;
 use super::summary::summaries;

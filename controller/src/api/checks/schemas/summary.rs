@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use common::ids::TopicName;
 use common::plural::counted_with;
 use common::route_options::Schemas;
-use kafka::registry::{FindingKind, Report};
+use kafka_registry::{FindingKind, Report};
 
 use crate::condition::{Code, Condition};
 

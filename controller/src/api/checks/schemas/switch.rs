@@ -6,7 +6,8 @@ use std::time::Duration;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::route_options::Schemas;
-use kafka::registry::{Contexts, Report, Role};
+use kafka_core::schema_names::Contexts;
+use kafka_registry::{Report, Role};
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::timeout;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use common::config::RouteConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
-use kafka::client::admin::ClusterAdmin;
-use kafka::client::reader::{IsolationLevel, ReadClusters};
-use kafka::error::Error;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::reader::{IsolationLevel, ReadClusters};
+use kafka_core::error::Error;
 
 use super::report::{self, TopicCopies};
 use super::search::{Searcher, Subject, TASK, log_offsets};

@@ -24,9 +24,9 @@ use common::ids::{RoutePartition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::Reason;
 use common::route_options::OnExistingCopies;
-use kafka::client::offsets::GroupOffset;
-use kafka::client::reader::IsolationLevel;
-use kafka::error::{Error, ErrorKind};
+use kafka_core::client::offsets::GroupOffset;
+use kafka_core::client::reader::IsolationLevel;
+use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use self::progress::{Progress, Stage};

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use kafka::error::Error;
+use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use super::search::{LogOffsets, Searched};
@@ -144,7 +144,7 @@ impl Found {
 
 #[cfg(test)]
 mod tests {
-    use kafka::error::ErrorKind;
+    use kafka_core::error::ErrorKind;
 
     use super::*;
     use crate::compare::existing::Beginning;

@@ -6,7 +6,7 @@ use common::command;
 use common::ids::Partition;
 use common::plural::counted;
 use common::reason::Reason;
-use kafka::error::Error;
+use kafka_core::error::Error;
 
 use crate::compare::existing::{Ambiguity, Beginning, ExistingCopies};
 use crate::condition::{Code, Condition};

@@ -6,10 +6,10 @@ use std::time::Duration;
 use common::config::RouteConfig;
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::reader::{Budget, Reader};
-use kafka::error::Error;
-use kafka::transform::Transform;
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka_core::client::reader::{Budget, Reader};
+use kafka_core::error::Error;
+use kafka_core::transform::Transform;
 
 use crate::compare::existing::{ExistingCopies, Search};
 use crate::compare::{Log, readable_offsets, time_lookup};

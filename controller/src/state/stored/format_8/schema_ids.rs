@@ -1,6 +1,6 @@
 //! The schema ids in the copies of a topic.
 
-use kafka::transform::{Field, SchemaId};
+use kafka_core::transform::{Field, SchemaId};
 use proto::store as m;
 
 use super::message::{Stored, damaged, enumerations, messages, required};

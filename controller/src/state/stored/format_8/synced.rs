@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kafka::client::acl::{Acl, Resource};
+use kafka_core::client::acl::{Acl, Resource};
 use prost::Message;
 use proto::store as m;
 

@@ -1,0 +1,189 @@
+//! The error codes of both clients, and their kinds.
+
+use std::fmt;
+
+use kafka_core::error::ErrorKind;
+use rdkafka::types::{RDKafkaErrorCode, RDKafkaRespErr as RdKafkaCode};
+
+/// An error code of Kafka's protocol, or of librdkafka (below −1). A plain number, because a newer broker may send
+/// others.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Code(pub i32);
+
+macro_rules! codes {
+    ($($name:ident = $known:ident),* $(,)?) => {
+        #[allow(missing_docs)]
+        impl Code {
+            $(pub const $name: Self = Self(RdKafkaCode::$known as i32);)*
+        }
+    };
+}
+
+codes! {
+    ALL_BROKERS_DOWN = RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN,
+    AUTHENTICATION = RD_KAFKA_RESP_ERR__AUTHENTICATION,
+    AUTO_OFFSET_RESET = RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET,
+    BAD_COMPRESSION = RD_KAFKA_RESP_ERR__BAD_COMPRESSION,
+    BAD_MSG = RD_KAFKA_RESP_ERR__BAD_MSG,
+    BROKER_NOT_AVAILABLE = RD_KAFKA_RESP_ERR_BROKER_NOT_AVAILABLE,
+    CLUSTER_AUTHORIZATION_FAILED = RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED,
+    COORDINATOR_LOAD_IN_PROGRESS = RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS,
+    COORDINATOR_NOT_AVAILABLE = RD_KAFKA_RESP_ERR_COORDINATOR_NOT_AVAILABLE,
+    DUPLICATE_SEQUENCE_NUMBER = RD_KAFKA_RESP_ERR_DUPLICATE_SEQUENCE_NUMBER,
+    FATAL = RD_KAFKA_RESP_ERR__FATAL,
+    FENCED = RD_KAFKA_RESP_ERR__FENCED,
+    FENCED_INSTANCE_ID = RD_KAFKA_RESP_ERR_FENCED_INSTANCE_ID,
+    FENCED_MEMBER_EPOCH = RD_KAFKA_RESP_ERR_FENCED_MEMBER_EPOCH,
+    GAPLESS_GUARANTEE = RD_KAFKA_RESP_ERR__GAPLESS_GUARANTEE,
+    GROUP_AUTHORIZATION_FAILED = RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED,
+    ILLEGAL_GENERATION = RD_KAFKA_RESP_ERR_ILLEGAL_GENERATION,
+    ILLEGAL_SASL_STATE = RD_KAFKA_RESP_ERR_ILLEGAL_SASL_STATE,
+    INCONSISTENT = RD_KAFKA_RESP_ERR__INCONSISTENT,
+    INVALID_ARG = RD_KAFKA_RESP_ERR__INVALID_ARG,
+    INVALID_CONFIG = RD_KAFKA_RESP_ERR_INVALID_CONFIG,
+    INVALID_DIFFERENT_RECORD = RD_KAFKA_RESP_ERR__INVALID_DIFFERENT_RECORD,
+    INVALID_MSG = RD_KAFKA_RESP_ERR_INVALID_MSG,
+    INVALID_PRODUCER_EPOCH = RD_KAFKA_RESP_ERR_INVALID_PRODUCER_EPOCH,
+    INVALID_PRODUCER_ID_MAPPING = RD_KAFKA_RESP_ERR_INVALID_PRODUCER_ID_MAPPING,
+    INVALID_RECORD = RD_KAFKA_RESP_ERR_INVALID_RECORD,
+    INVALID_REQUEST = RD_KAFKA_RESP_ERR_INVALID_REQUEST,
+    INVALID_TIMESTAMP = RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP,
+    LEADER_NOT_AVAILABLE = RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE,
+    LOG_TRUNCATION = RD_KAFKA_RESP_ERR__LOG_TRUNCATION,
+    MSG_SIZE_TOO_LARGE = RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE,
+    MSG_TIMED_OUT = RD_KAFKA_RESP_ERR__MSG_TIMED_OUT,
+    NETWORK_EXCEPTION = RD_KAFKA_RESP_ERR_NETWORK_EXCEPTION,
+    NONE = RD_KAFKA_RESP_ERR_NO_ERROR,
+    NON_EMPTY_GROUP = RD_KAFKA_RESP_ERR_NON_EMPTY_GROUP,
+    NOT_COORDINATOR = RD_KAFKA_RESP_ERR_NOT_COORDINATOR,
+    NOT_IMPLEMENTED = RD_KAFKA_RESP_ERR__NOT_IMPLEMENTED,
+    NOT_LEADER_FOR_PARTITION = RD_KAFKA_RESP_ERR_NOT_LEADER_FOR_PARTITION,
+    OFFSET_METADATA_TOO_LARGE = RD_KAFKA_RESP_ERR_OFFSET_METADATA_TOO_LARGE,
+    OFFSET_OUT_OF_RANGE = RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE,
+    OUT_OF_ORDER_SEQUENCE_NUMBER = RD_KAFKA_RESP_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER,
+    PARTITION_EOF = RD_KAFKA_RESP_ERR__PARTITION_EOF,
+    POLICY_VIOLATION = RD_KAFKA_RESP_ERR_POLICY_VIOLATION,
+    PREV_IN_PROGRESS = RD_KAFKA_RESP_ERR__PREV_IN_PROGRESS,
+    PRODUCER_FENCED = RD_KAFKA_RESP_ERR_PRODUCER_FENCED,
+    PURGE_INFLIGHT = RD_KAFKA_RESP_ERR__PURGE_INFLIGHT,
+    PURGE_QUEUE = RD_KAFKA_RESP_ERR__PURGE_QUEUE,
+    QUEUE_FULL = RD_KAFKA_RESP_ERR__QUEUE_FULL,
+    REBALANCE_IN_PROGRESS = RD_KAFKA_RESP_ERR_REBALANCE_IN_PROGRESS,
+    RECORD_LIST_TOO_LARGE = RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE,
+    REQUEST_TIMED_OUT = RD_KAFKA_RESP_ERR_REQUEST_TIMED_OUT,
+    RESOLVE = RD_KAFKA_RESP_ERR__RESOLVE,
+    SASL_AUTHENTICATION_FAILED = RD_KAFKA_RESP_ERR_SASL_AUTHENTICATION_FAILED,
+    SSL = RD_KAFKA_RESP_ERR__SSL,
+    STALE_MEMBER_EPOCH = RD_KAFKA_RESP_ERR_STALE_MEMBER_EPOCH,
+    STATE = RD_KAFKA_RESP_ERR__STATE,
+    TIMED_OUT = RD_KAFKA_RESP_ERR__TIMED_OUT,
+    TIMED_OUT_QUEUE = RD_KAFKA_RESP_ERR__TIMED_OUT_QUEUE,
+    TOPIC_ALREADY_EXISTS = RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS,
+    TOPIC_AUTHORIZATION_FAILED = RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED,
+    TOPIC_EXCEPTION = RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION,
+    TRANSACTIONAL_ID_AUTHORIZATION_FAILED = RD_KAFKA_RESP_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+    TRANSACTION_COORDINATOR_FENCED = RD_KAFKA_RESP_ERR_TRANSACTION_COORDINATOR_FENCED,
+    TRANSPORT = RD_KAFKA_RESP_ERR__TRANSPORT,
+    UNKNOWN_MEMBER_ID = RD_KAFKA_RESP_ERR_UNKNOWN_MEMBER_ID,
+    UNKNOWN_PARTITION = RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION,
+    UNKNOWN_PRODUCER_ID = RD_KAFKA_RESP_ERR_UNKNOWN_PRODUCER_ID,
+    UNKNOWN_TOPIC = RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC,
+    UNKNOWN_TOPIC_ID = RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_ID,
+    UNKNOWN_TOPIC_OR_PART = RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART,
+    UNSUPPORTED_COMPRESSION_TYPE = RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE,
+    UNSUPPORTED_FEATURE = RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE,
+    UNSUPPORTED_FOR_MESSAGE_FORMAT = RD_KAFKA_RESP_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT,
+    UNSUPPORTED_SASL_MECHANISM = RD_KAFKA_RESP_ERR_UNSUPPORTED_SASL_MECHANISM,
+    UNSUPPORTED_VERSION = RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION,
+    WAIT_COORD = RD_KAFKA_RESP_ERR__WAIT_COORD,
+}
+
+impl Code {
+    /// What the code means to a caller.
+    pub fn kind(self) -> ErrorKind {
+        match self {
+            Self::ALL_BROKERS_DOWN
+            | Self::TRANSPORT
+            | Self::RESOLVE
+            | Self::TIMED_OUT
+            | Self::TIMED_OUT_QUEUE
+            | Self::MSG_TIMED_OUT
+            | Self::WAIT_COORD
+            | Self::REQUEST_TIMED_OUT
+            | Self::NETWORK_EXCEPTION
+            | Self::BROKER_NOT_AVAILABLE
+            | Self::LEADER_NOT_AVAILABLE
+            | Self::NOT_LEADER_FOR_PARTITION
+            | Self::NOT_COORDINATOR
+            | Self::COORDINATOR_NOT_AVAILABLE
+            | Self::COORDINATOR_LOAD_IN_PROGRESS => ErrorKind::Unreachable,
+            Self::AUTHENTICATION
+            | Self::SASL_AUTHENTICATION_FAILED
+            | Self::UNSUPPORTED_SASL_MECHANISM
+            | Self::ILLEGAL_SASL_STATE => ErrorKind::Authentication,
+            Self::SSL => ErrorKind::Protocol,
+            Self::TOPIC_AUTHORIZATION_FAILED => ErrorKind::TopicDenied,
+            Self::GROUP_AUTHORIZATION_FAILED => ErrorKind::GroupDenied,
+            Self::CLUSTER_AUTHORIZATION_FAILED | Self::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
+                ErrorKind::ClusterDenied
+            }
+            Self::UNKNOWN_TOPIC_OR_PART | Self::UNKNOWN_TOPIC | Self::UNKNOWN_PARTITION | Self::UNKNOWN_TOPIC_ID => {
+                ErrorKind::UnknownTopic
+            }
+            Self::TOPIC_ALREADY_EXISTS => ErrorKind::TopicExists,
+            Self::UNKNOWN_MEMBER_ID
+            | Self::ILLEGAL_GENERATION
+            | Self::REBALANCE_IN_PROGRESS
+            | Self::FENCED_INSTANCE_ID
+            | Self::FENCED_MEMBER_EPOCH
+            | Self::STALE_MEMBER_EPOCH
+            | Self::NON_EMPTY_GROUP => ErrorKind::GroupHasMembers,
+            Self::MSG_SIZE_TOO_LARGE | Self::RECORD_LIST_TOO_LARGE => ErrorKind::RecordTooLarge,
+            Self::OFFSET_METADATA_TOO_LARGE => ErrorKind::MetadataTooLarge,
+            Self::INVALID_TIMESTAMP => ErrorKind::InvalidTimestamp,
+            Self::INVALID_RECORD | Self::POLICY_VIOLATION => ErrorKind::InvalidRecord,
+            Self::BAD_MSG | Self::BAD_COMPRESSION | Self::INVALID_MSG => ErrorKind::Corrupt,
+            Self::OFFSET_OUT_OF_RANGE | Self::AUTO_OFFSET_RESET => ErrorKind::OffsetOutOfRange,
+            Self::LOG_TRUNCATION => ErrorKind::Truncated,
+            // `INVALID_DIFFERENT_RECORD`: nothing is wrong with this record, but with another one of its batch.
+            Self::FATAL
+            | Self::GAPLESS_GUARANTEE
+            | Self::INCONSISTENT
+            | Self::FENCED
+            | Self::PRODUCER_FENCED
+            | Self::INVALID_PRODUCER_EPOCH
+            | Self::INVALID_PRODUCER_ID_MAPPING
+            | Self::OUT_OF_ORDER_SEQUENCE_NUMBER
+            | Self::DUPLICATE_SEQUENCE_NUMBER
+            | Self::UNKNOWN_PRODUCER_ID
+            | Self::INVALID_DIFFERENT_RECORD => ErrorKind::ProducerFatal,
+            Self::TRANSACTION_COORDINATOR_FENCED => ErrorKind::CoordinatorFenced,
+            Self::PURGE_QUEUE | Self::PURGE_INFLIGHT => ErrorKind::Purged,
+            Self::QUEUE_FULL => ErrorKind::QueueFull,
+            Self::UNSUPPORTED_FEATURE
+            | Self::UNSUPPORTED_VERSION
+            | Self::UNSUPPORTED_FOR_MESSAGE_FORMAT
+            | Self::NOT_IMPLEMENTED => ErrorKind::Unsupported,
+            Self::INVALID_ARG => ErrorKind::Config,
+            Self::INVALID_CONFIG => ErrorKind::InvalidConfig,
+            _ => ErrorKind::Other,
+        }
+    }
+
+    /// What the code means in a response to Produce.
+    pub fn produce_kind(self) -> ErrorKind {
+        if self == Self::POLICY_VIOLATION { ErrorKind::PolicyViolation } else { self.kind() }
+    }
+}
+
+impl fmt::Display for Code {
+    /// librdkafka's description, which `rdkafka` writes as `Name (description)`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text =
+            RdKafkaCode::try_from(self.0).map(|known| RDKafkaErrorCode::from(known).to_string()).unwrap_or_default();
+        match text.split_once(" (").and_then(|(_, rest)| rest.strip_suffix(')')) {
+            Some(description) => f.write_str(description),
+            None => write!(f, "error code {}", self.0),
+        }
+    }
+}
