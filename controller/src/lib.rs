@@ -18,6 +18,7 @@
 //! plans as text. `leader` is the only part that acts, and it runs only on the leader.
 
 pub mod api;
+pub mod command_log;
 pub mod compare;
 pub mod condition;
 pub mod coverage;
@@ -31,6 +32,6 @@ pub mod raft;
 #[cfg(test)]
 mod seeded_test;
 pub mod state;
-mod state_topics;
+pub mod state_topics;
 pub mod switch;
 pub mod topology;

@@ -1,7 +1,7 @@
 //! The names and descriptions of the controller's metrics. Those that always exist go through the recorder, which the caller
 //! installs. The families at the end exist only on the leader, and `api/leader_metrics.rs` writes them.
 
-use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
+use metrics::describe_gauge;
 
 /// The revision of the last change of the table.
 pub const REVISION: &str = "replisome_controller_revision";
@@ -21,26 +21,10 @@ pub const SESSIONS: &str = "replisome_controller_sessions";
 pub const MOVES_HELD: &str = "replisome_controller_moves_held";
 /// Partitions by state; only on the leader.
 pub const PARTITIONS: &str = "replisome_controller_partitions";
-/// Applied moves, by reason.
-pub const MOVES_TOTAL: &str = "replisome_moves_total";
-/// Workers that restarted while they were registered, by whether they got their own partitions back at once.
-pub const QUICK_RETURNS_TOTAL: &str = "replisome_quick_returns_total";
-/// Unclean releases: see `UncleanRelease`.
-pub const UNCLEAN_RELEASES_TOTAL: &str = "replisome_unclean_releases_total";
-/// The duration of planning.
-pub const PLAN_SECONDS: &str = "replisome_plan_seconds";
-/// The latency of syncs of the data directory.
-pub const FSYNC_SECONDS: &str = "replisome_controller_fsync_seconds";
-/// The bytes that this controller has appended to its log.
-pub const LOG_BYTES_TOTAL: &str = "replisome_controller_log_bytes_total";
-/// The bytes of batches that this controller has fetched, by task.
-pub const FETCHED_BYTES_TOTAL: &str = "replisome_controller_fetched_bytes_total";
-
-/// The free space on the data directory's disk in bytes.
-pub const DISK_FREE: &str = "replisome_controller_disk_free_bytes";
-
 /// Registers the descriptions with the recorder.
 pub fn describe() {
+    crate::raft::metrics::describe();
+    crate::leader::metrics::describe();
     describe_gauge!(REVISION, "Revision of the last change of this controller's table");
     describe_gauge!(EPOCH, "Number of leaderships so far");
     describe_gauge!(TERM, "Raft term");
@@ -50,17 +34,6 @@ pub fn describe() {
     describe_gauge!(SESSIONS, "Registered worker sessions by state, on the leader; 0 elsewhere");
     describe_gauge!(MOVES_HELD, "1 while moves are held because many workers are missing, else 0");
     describe_gauge!(PARTITIONS, "Partitions by state, on the leader; 0 elsewhere");
-    describe_counter!(MOVES_TOTAL, "Applied moves by reason");
-    describe_counter!(QUICK_RETURNS_TOTAL, "Restarted workers, by whether they got their own partitions back");
-    describe_counter!(
-        UNCLEAN_RELEASES_TOTAL,
-        "Partitions released with unacknowledged records or an uncommitted offset"
-    );
-    describe_histogram!(PLAN_SECONDS, Unit::Seconds, "Duration of planning");
-    describe_counter!(LOG_BYTES_TOTAL, Unit::Bytes, "Bytes that this controller has appended to its log");
-    describe_counter!(FETCHED_BYTES_TOTAL, Unit::Bytes, "Bytes of batches that this controller has fetched, by task");
-    describe_gauge!(DISK_FREE, Unit::Bytes, "Free space on the data directory's disk");
-    describe_histogram!(FSYNC_SECONDS, Unit::Seconds, "Latency of syncs of the data directory");
 }
 
 common::families! {

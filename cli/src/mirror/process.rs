@@ -5,14 +5,15 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::clock::now_ms;
 use common::ids::{PoolName, RouteName, WorkerId};
 use common::lag::Lag;
 use common::net::{Closed, LeaderLink};
 use common::weight::Weight;
-use controller::leader::command_log::{CommandLog, LocalLog};
+use controller::command_log::{CommandLog, LocalLog};
 use controller::leader::net::{self, Dialer};
 use controller::leader::tombstones::{Finding, describe_stale_keys};
-use controller::leader::{Leader, LeaderConfig, LeaderHandle, now_ms};
+use controller::leader::{Leader, LeaderConfig, LeaderHandle};
 use controller::state::{Command, Envelope, TopicState};
 use kafka_core::client::Clients;
 use tokio::sync::watch;

@@ -2,7 +2,7 @@
 //! expression.
 
 use common::config::NameFilter;
-use controller::leader::topics::NameMatcher;
+use controller::name_matcher::NameMatcher;
 
 use crate::input::java_regex;
 use crate::output::failure::Failure;

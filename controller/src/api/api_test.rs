@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::assignment::{Phase, Progress};
+use common::clock::now_ms;
 use common::ids::SessionId;
 use common::offsets::NextOffset;
 use common::reason::Reason;
@@ -12,7 +13,6 @@ use tonic::Code;
 use super::served_test::{
     Served, add_cluster, add_route, add_topic, by_name, cluster, config, context, end, revision, until,
 };
-use crate::leader::now_ms;
 use crate::node::RunError;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,10 +1,10 @@
 //! What operators see when workers report foreign or lost records at a target topic.
 
 use common::assignment::{Incident, Phase, Progress};
+use common::clock::now_ms;
 use proto::v1;
 
 use super::served_test::{Served, add_cluster, add_route, add_topic, until};
-use crate::leader::now_ms;
 
 /// The foreign and the lost records of the topic, and the problems that name a target topic.
 async fn shown(served: &Served) -> ((u64, u64), Vec<String>) {

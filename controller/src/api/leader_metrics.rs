@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::clock::now_ms;
 use common::failover::{FailoverLoss, GroupLoss};
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::lag::Lag;
@@ -20,7 +21,7 @@ use super::checks::{schemas, stranded};
 use crate::condition::{Area, Condition};
 use crate::leader::groups::SyncResult;
 use crate::leader::observed::incidents;
-use crate::leader::{Health, TaskId, now_ms};
+use crate::leader::{Health, TaskId};
 use crate::metrics::*;
 
 /// So many groups have a series of their own, those that are not `synced` first.

@@ -5,7 +5,7 @@ use kafka_core::error::ErrorKind;
 
 use super::*;
 use crate::condition::{Condition, ConditionState};
-use crate::state::state_test::{fleet, route};
+use crate::state::fixtures::{fleet, route};
 
 fn topics(names: &[&str]) -> BTreeSet<TopicName> {
     names.iter().map(|name| name.parse().unwrap()).collect()

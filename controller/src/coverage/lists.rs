@@ -62,7 +62,7 @@ mod tests {
     use common::route_options::{GivenSpec, RouteOptions, Value, all_options};
 
     use super::*;
-    use crate::state::state_test::settings;
+    use crate::state::fixtures::settings;
 
     #[test]
     fn each_option_for_names_is_split_and_no_other() {

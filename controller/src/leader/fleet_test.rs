@@ -23,10 +23,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::base::command_log::{CommandLog, LocalLog, ProposeError};
 use super::base::net::{Dialer, in_process};
 use super::clusters::ClusterAccess;
 use super::{Leader, LeaderConfig, LeaderHandle};
+use crate::command_log::{CommandLog, LocalLog, ProposeError};
 use crate::state::{AssignmentState, Command, Envelope, EventKind, Outcome, State, TopicState};
 
 pub const GROUP: &str = "g";

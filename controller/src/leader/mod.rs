@@ -39,6 +39,7 @@ mod lag;
 pub(crate) mod last_copy;
 #[cfg(test)]
 mod leader_test;
+pub(crate) mod metrics;
 pub(crate) mod observed;
 #[cfg(test)]
 mod operators_test;
@@ -55,26 +56,25 @@ pub(crate) mod translation;
 use std::sync::Arc;
 
 use common::bug::{self, Bug};
+use net::Net;
 use tokio::time::Instant;
 use tracing::info;
 
+use crate::command_log::{CommandLog, ProposeError};
 use crate::state::Command;
 use assignment::{offsets, push, reconcile, traffic};
 use base::context::Context;
 use base::tasks::Tasks;
 use clusters::{ClusterAccess, KafkaThreads};
-use command_log::{CommandLog, ProposeError};
-use net::Net;
 
 pub(crate) use base::catch_panic::catch_panic;
 pub use base::config::LeaderConfig;
-pub use base::context::now_ms;
 pub(crate) use base::context::own_envelope;
 pub(crate) use base::entries::entries;
 pub use base::latest::Latest;
+pub use base::net;
 pub use base::task_health::{Health, TaskId, TaskName};
 pub use base::tasks::End;
-pub use base::{command_log, net};
 pub use handle::{LeaderHandle, RequestContext};
 pub use observed::registry::Liveness;
 

@@ -15,11 +15,11 @@ use kafka_core::fake::{FakeClients, FakeCluster};
 use parking_lot::{Condvar, Mutex};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::base::command_log::LocalLog;
 use super::base::net::in_process;
 use super::clusters::ClusterAccess;
 use super::fleet_test::{Fleet, GROUP, clusters, id, lead, route, settings, stored, topic};
 use super::{Leader, LeaderConfig};
+use crate::command_log::LocalLog;
 use crate::state::{AssignmentState, Cause, Command, EventKind, TopicState};
 
 fn worker(number: u32) -> WorkerId {

@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
+use common::clock::now_ms;
 use common::scrape::Collector;
 use metrics::gauge;
 use tokio::time::{Instant, sleep};
@@ -13,9 +14,8 @@ use tokio::time::{Instant, sleep};
 use crate::api::base::view::{NEVER_SEEN, PartitionState};
 use crate::api::checks::regular;
 use crate::api::leader_metrics::Metrics;
-use crate::api::reachability_task;
-use crate::api::{Api, CurrentLeader, Leadership};
-use crate::leader::{LeaderHandle, catch_panic, now_ms};
+use crate::api::{Api, CurrentLeader, Leadership, reachability_task};
+use crate::leader::{LeaderHandle, catch_panic};
 use crate::metrics::{APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM};
 use crate::raft::RaftNode;
 

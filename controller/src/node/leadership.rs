@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::api::CurrentLeader;
+use crate::command_log::ProposeError;
 use crate::leader::clusters::ClusterAccess;
-use crate::leader::command_log::ProposeError;
 use crate::leader::net::in_process;
 use crate::leader::{Leader, LeaderConfig, own_envelope};
 use crate::raft::{RaftNode, RaftStatus};

@@ -32,6 +32,7 @@ mod backup;
 pub mod fuzz;
 mod log;
 mod membership;
+pub mod metrics;
 mod node;
 #[cfg(test)]
 mod node_test;

@@ -24,7 +24,7 @@ use tonic::transport::server::TcpIncoming;
 use super::node::RaftNode;
 use super::types::settings::{RaftSettings, RaftTuning};
 use super::types::{FORMAT, Vote};
-use crate::leader::command_log::ProposeError;
+use crate::command_log::ProposeError;
 use crate::state::{Command, Envelope, Outcome, Rejection, State};
 
 pub(super) const DEADLINE: Duration = Duration::from_secs(20);

@@ -34,6 +34,8 @@
 //! from the stored epochs that `ReportTopics` reports.
 
 mod commands;
+#[cfg(any(test, feature = "fixtures"))]
+pub(crate) mod fixtures;
 mod queries;
 #[cfg(test)]
 mod random_test;

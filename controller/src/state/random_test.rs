@@ -7,7 +7,7 @@ use common::reason::Reason;
 use proptest::prelude::*;
 
 use super::commands::rolling_test::{TestSwitch, rolling};
-use super::state_test::{cluster, done, ready, register_in, route, session, settings, topic, try_do};
+use super::fixtures::{cluster, done, ready, register_in, route, session, settings, topic, try_do};
 use super::types::command::{Finding, Release, TopicReport};
 use super::*;
 

@@ -128,7 +128,7 @@ fn own_topics(links: &[Link]) -> BTreeSet<&TopicName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     /// The risk and the topics of each check.
     fn checks(table: &Table, route: &str, topics: &[&str]) -> Vec<String> {

@@ -113,7 +113,7 @@ fn known_source_topics(route: &Route) -> impl Iterator<Item = &TopicName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     #[test]
     fn no_note_suggests_to_copy_the_state_of_a_tool() {

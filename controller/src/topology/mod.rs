@@ -15,12 +15,14 @@
 //! table needs them to apply commands.
 
 mod conflicts;
+#[cfg(any(test, feature = "fixtures"))]
+pub(crate) mod fixtures;
 mod flow;
 mod neighbours;
 pub(crate) mod origins;
 mod partners;
 #[cfg(test)]
-pub(crate) mod topology_test;
+mod topology_test;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

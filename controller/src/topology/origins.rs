@@ -157,7 +157,7 @@ mod tests {
     use common::config::NameFilter;
 
     use super::*;
-    use crate::leader::fleet_test::settings;
+    use crate::state::fixtures::settings;
 
     fn topic(name: &str) -> TopicName {
         TopicName::new(name).unwrap()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use controller::metrics::LOG_BYTES_TOTAL;
+use controller::raft::metrics::LOG_BYTES_TOTAL;
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
 #[derive(Clone, Default)]

@@ -1,5 +1,5 @@
 use common::config::NameFilter;
-use controller::leader::topics::NameMatcher;
+use controller::name_matcher::NameMatcher;
 use kafka_core::properties::PropertiesFile;
 
 use super::super::recognize;

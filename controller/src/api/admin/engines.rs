@@ -18,7 +18,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::delivery::needs_sequences;
-use crate::leader::topics::NameMatcher;
+use crate::name_matcher::NameMatcher;
 use crate::state::stored::{MESSAGES, TARGETS};
 
 /// What a request asks for.

@@ -108,7 +108,7 @@ mod tests {
     use common::route_options::Offsets;
 
     use super::*;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     #[test]
     fn both_routes_refuse_only_what_two_writers_do_not_allow() {

@@ -1,5 +1,6 @@
 //! Shows what a new or changed route would do. The command is checked as usual, but applied to a copy of the table.
 
+use common::clock::now_ms;
 use common::ids::{RouteName, TopicName};
 use proto::v1;
 use tokio::time::Instant;
@@ -17,7 +18,6 @@ use crate::api::checks::marker_check::Markers;
 use crate::api::checks::stalls::{Stall, of_stalls};
 use crate::api::checks::{coverage, existing_copies, schemas, standing};
 use crate::condition::{Code, Condition, refresh};
-use crate::leader::now_ms;
 use crate::leader::topics::old_records;
 use crate::leader::topics::preview::{Change, Planned};
 use crate::leader::topics::view::RouteView;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::assignment::Abilities;
+use common::clock::now_ms;
 use common::command;
 use common::config::TOPIC;
 use common::ids::{ClusterName, Revision, RouteName, TopicName};
@@ -15,7 +16,6 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::stranded;
-use crate::leader::now_ms;
 use crate::leader::stranded::Cleanup;
 use crate::state::stored::TARGETS;
 use crate::state::{Command, HandedTopic, Rejection, State, StrandedAction};

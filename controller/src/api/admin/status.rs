@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
+use common::clock::now_ms;
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, PoolName, RouteName, TopicName};
 use kafka_core::error::Error;
@@ -17,7 +18,6 @@ use crate::api::checks::quotas::{Quotas, of_rate_limits};
 use crate::api::checks::stalls::{self, Stall};
 use crate::api::checks::{delivery, identical, members, rolling, schemas, standing, switches, task_errors};
 use crate::condition::{self, Area, Condition};
-use crate::leader::now_ms;
 use crate::state::DesiredState;
 
 /// What the leader knows without a request. The page, the metrics and the history are made from it.

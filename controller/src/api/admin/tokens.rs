@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use common::clock::now_ms;
 use common::ids::MemberName;
 use common::member::Role;
 use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
-use crate::leader::now_ms;
 use crate::state::{Command, State, Token};
 
 /// The size of SHA-256.

@@ -5,7 +5,7 @@ use proto::{LEADER_METADATA, Malformed};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
-use crate::leader::command_log::ProposeError;
+use crate::command_log::ProposeError;
 use crate::state::Rejection;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

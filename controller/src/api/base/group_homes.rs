@@ -11,7 +11,7 @@ use common::shell::Command;
 use kafka_core::client::admin::GroupType;
 
 use crate::leader::groups::{GroupStatus, SyncResult, syncs_topic};
-use crate::leader::topics::NameMatcher;
+use crate::name_matcher::NameMatcher;
 use crate::state::{Route, State};
 
 pub const NEEDS_FORMAT: &str = "moving a group needs data format 15: `replisome controller upgrade-format`";

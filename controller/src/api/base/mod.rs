@@ -20,14 +20,15 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::clock::now_ms;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use proto::v1;
 use tls::{Member, Peer, Who, token};
 use tokio::time::timeout;
 use tonic::{Response, Status};
 
+use crate::leader::RequestContext;
 use crate::leader::clusters::ClusterAccess;
-use crate::leader::{RequestContext, now_ms};
 use crate::raft::RaftNode;
 use crate::state::stored::{OLDEST, format_of};
 use crate::state::{Command, Effect, RequestId, State};

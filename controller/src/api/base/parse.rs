@@ -9,7 +9,7 @@ use proto::v1;
 
 use super::errors::ApiError;
 use crate::leader::RequestContext;
-use crate::leader::topics::NameMatcher;
+use crate::name_matcher::NameMatcher;
 use crate::state::RequestId;
 
 /// The maximum length of free texts in the table, such as an actor or the reason for a pause.

@@ -1,9 +1,9 @@
 //! Applies a change of a route to a copy of the table.
 
+use common::clock::now_ms;
 use common::ids::RouteName;
 
 use crate::api::base::errors::ApiError;
-use crate::leader::now_ms;
 use crate::leader::topics::preview::Preview;
 use crate::state::{Command, Envelope, State};
 

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use common::assignment::{Phase, Progress};
+use common::clock::now_ms;
 use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
 use common::lag::{Basis, Lag};
 use common::reason::Reason;
@@ -13,7 +14,7 @@ use crate::compare::filtered::FilterCounts;
 use crate::leader::groups::SyncResult;
 use crate::leader::observed::positions::Reached;
 use crate::leader::observed::throughput::Copied;
-use crate::leader::{LeaderHandle, Liveness, now_ms};
+use crate::leader::{LeaderHandle, Liveness};
 use crate::state::{AssignmentState, Cause, DesiredState, PartitionRow, State, Topic};
 
 /// The state of a partition.

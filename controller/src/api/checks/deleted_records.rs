@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
+use common::clock::now_ms;
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName, TopicPartition};
@@ -27,7 +28,6 @@ use crate::api::base::{Api, Leadership, lookup};
 use crate::compare::deleted::{Age, Counter, Deleted, Expiry, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
 use crate::condition::{Code, Condition, ConditionState, remember};
-use crate::leader::now_ms;
 use crate::leader::purges::Purged;
 
 /// Reading ends after this time, so that its results arrive within `TIMEOUT`.

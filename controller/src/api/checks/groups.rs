@@ -96,9 +96,9 @@ mod tests {
     use super::*;
     use crate::leader::groups::Position;
     use crate::state::Command;
-    use crate::state::state_test::{done, fleet, route};
+    use crate::state::fixtures::{done, fleet, route};
     use crate::state::stored::TARGETS;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     fn upgraded() -> State {
         let mut state = fleet();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
+use common::clock::now_ms;
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
@@ -15,7 +16,7 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::compare::transactions::{self, OpenTransaction, WATCH_TIME};
 use crate::condition::{Code, Condition};
-use crate::leader::{LeaderHandle, now_ms};
+use crate::leader::LeaderHandle;
 use crate::state::State;
 
 /// `None` if there is no such transaction. `moving` is empty for the whole route.

@@ -11,7 +11,7 @@ use super::members::{of_controllers, of_pools, of_releases};
 use super::stalls::{Stall, of_stalls};
 use crate::condition::{self, Code, Condition};
 use crate::raft::RaftStatus;
-use crate::state::state_test::{done, fleet, id, session, step};
+use crate::state::fixtures::{done, fleet, id, session, step};
 use crate::state::{Command, Envelope, State, Step};
 
 fn controller(id: u64, role: &str) -> v1::Controller {

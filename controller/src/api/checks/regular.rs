@@ -196,7 +196,7 @@ async fn compare_without_source(api: &Api, leading: &Leadership, route: &RouteNa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::state_test::route;
+    use crate::state::fixtures::route;
 
     #[tokio::test]
     async fn a_panic_fails_only_the_routes_of_its_check() {

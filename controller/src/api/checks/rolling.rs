@@ -169,7 +169,7 @@ pub fn add_lags(state: &State, slow: &SlowTopics, conditions: &mut Vec<Condition
 mod tests {
     use super::super::stalls::standing_topics;
     use super::*;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     /// The codes after `add_lags`, if this topic of route `ab` is a minute behind.
     fn codes(table: &Table, topic: &str, known: Option<Code>) -> Vec<Code> {

@@ -172,7 +172,7 @@ mod tests {
 
     use super::*;
     use crate::condition::{ConditionState, Effect};
-    use crate::state::state_test::topic;
+    use crate::state::fixtures::topic;
 
     fn request_at(made_at: Instant) -> Request {
         Request {

@@ -166,7 +166,7 @@ mod tests {
 
     use super::*;
     use crate::state::Command;
-    use crate::state::state_test::{done, fleet, route, settings};
+    use crate::state::fixtures::{done, fleet, route, settings};
 
     #[test]
     fn only_an_older_route_with_whole_batches_ignores_a_codec() {

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use common::clock::now_ms;
 use common::command;
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
@@ -10,12 +11,10 @@ use common::plural::{counted, listed};
 use proto::v1::{self, ListStrandedReply, StrandedTopic};
 use tokio::time::Instant;
 
-use super::open_transactions;
-use super::task_result;
+use super::{open_transactions, task_result};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, lookup, parse};
 use crate::condition::{Code, Condition, ConditionState};
-use crate::leader::now_ms;
 use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
 use crate::state::{HandedTopic, Handover, Route, State};
 

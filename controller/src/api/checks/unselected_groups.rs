@@ -16,7 +16,7 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup, parse};
 use crate::condition::{Code, Condition};
 use crate::leader::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
-use crate::leader::topics::NameMatcher;
+use crate::name_matcher::NameMatcher;
 use crate::state::{RollingRole, State, SwitchPlan};
 
 pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
@@ -98,7 +98,7 @@ fn unselected_readers(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     #[test]
     fn the_patterns_of_the_forward_route_count_for_a_cancel() {

@@ -8,16 +8,16 @@ use common::ids::{Revision, SessionId};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
+use crate::command_log::ProposeError;
 use crate::leader::base::changes::Changes;
-use crate::leader::base::command_log::ProposeError;
 use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
+use crate::leader::metrics::{MOVES_TOTAL, PLAN_SECONDS, UNCLEAN_RELEASES_TOTAL};
 use crate::leader::observed::Observations;
 use crate::leader::observed::registry::Superseded;
 use crate::leader::observed::releases::Releasing;
-use crate::metrics::{MOVES_TOTAL, PLAN_SECONDS, UNCLEAN_RELEASES_TOTAL};
 use crate::planner::{Plan, PlanInput, plan};
 use crate::state::command::Release;
 use crate::state::{AssignmentState, Cause, Command, Effect, Move, Outcome, PartitionRow, Session, State, Step};

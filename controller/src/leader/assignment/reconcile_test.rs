@@ -10,7 +10,7 @@ use common::weight::Weight;
 use tokio::sync::watch;
 
 use super::*;
-use crate::leader::base::command_log::{BoxFuture, CommandLog, LocalLog, ProposeError};
+use crate::command_log::{BoxFuture, CommandLog, LocalLog, ProposeError};
 use crate::leader::base::context::envelope;
 use crate::leader::fleet_test::{Fleet, clusters, hello, id, lead, lead_mirror, lead_over, settings};
 use crate::state::Envelope;

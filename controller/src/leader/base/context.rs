@@ -3,19 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use common::assignment::Renewal;
 use common::blocking::Blocking;
+use common::clock::now_ms;
 use common::ids::SessionId;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::command_log::{CommandLog, ProposeError};
 use super::config::LeaderConfig;
 use super::table_work::TableWork;
 use super::task_health::TaskHealth;
 use super::tasks::End;
+use crate::command_log::{CommandLog, ProposeError};
 use crate::leader::observed::meters;
 use crate::leader::observed::registry::Registry;
 use crate::state::{Command, Envelope, Outcome, RequestId};
@@ -98,10 +99,4 @@ pub(crate) fn own_envelope(command: Command) -> Envelope {
 /// Wraps a command.
 pub(crate) fn envelope(request: Option<RequestId>, actor: &str, command: Command) -> Envelope {
     Envelope { request, actor: actor.to_owned(), address: None, time_ms: now_ms(), command }
-}
-
-/// The wall clock, in milliseconds since the Unix epoch; for display only.
-pub fn now_ms() -> i64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }

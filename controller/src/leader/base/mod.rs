@@ -3,7 +3,6 @@
 pub mod call_queue;
 pub mod catch_panic;
 pub mod changes;
-pub mod command_log;
 pub mod config;
 pub mod context;
 pub mod each_route;

@@ -3,7 +3,7 @@
 use common::net::{Closed, LeaderLink, WorkerLink};
 use tokio::sync::mpsc;
 
-use super::command_log::BoxFuture;
+use crate::command_log::BoxFuture;
 
 /// The maximum number of connections that wait to be accepted. Further workers wait.
 const BACKLOG_MAX: usize = 64;

@@ -10,7 +10,7 @@ use kafka_core::client::admin::KEYS_MAX;
 use kafka_core::client::offsets::{GroupOffset, GroupStore};
 use kafka_core::error::{Error, ErrorKind};
 
-use crate::leader::base::command_log::CommandLog;
+use crate::command_log::CommandLog;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::Incarnation;
 

@@ -8,8 +8,8 @@ use kafka_core::error::ErrorKind;
 use tokio::time::timeout;
 
 use super::*;
+use crate::command_log::LocalLog;
 use crate::leader::LeaderConfig;
-use crate::leader::base::command_log::LocalLog;
 use crate::leader::fleet_test::{Fleet, GROUP, Worker, clusters, id, lead, lead_over, route, settings, stored, topic};
 use crate::state::{AssignmentState, EventKind, LeaderClaim};
 

@@ -14,7 +14,7 @@ use kafka_core::client::source::SourceBounds;
 use kafka_core::error::Error;
 use kafka_registry::Registry;
 
-use crate::metrics::FETCHED_BYTES_TOTAL;
+use crate::leader::metrics::FETCHED_BYTES_TOTAL;
 
 /// For all readers of the process: a quarter of the chart's 512 MiB, because a response exists twice while it is copied.
 static READER_MEMORY: SharedMemory = SharedMemory::new(128 << 20);

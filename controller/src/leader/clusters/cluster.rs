@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 
 use super::access::ClusterAccess;
 use super::off_runtime::OffRuntime;
+use crate::leader::translation::cluster::SyncCluster;
 
 /// One result for each key of a request, unless the whole request has failed.
 type Responses<T> = Result<Vec<Result<T, Error>>, Error>;
@@ -299,6 +300,28 @@ impl OffsetStore for Client {
 
     fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error> {
         self.with_store(|store| store.renew(group, topic))?
+    }
+}
+
+impl SyncCluster for Cluster {
+    fn admin(&self) -> &dyn ClusterAdmin {
+        self.admin()
+    }
+
+    fn reader(&self, task: &'static str, target: &Self, isolation_level: IsolationLevel) -> Result<Reader, Error> {
+        self.reader(task, target, isolation_level)
+    }
+
+    fn offsets_of_route(&self, group: &str) -> Result<Arc<GroupOffsets>, Error> {
+        self.offsets_of_route(group)
+    }
+
+    fn starts(&self, partitions: &[TopicPartition]) -> Responses<NextOffset> {
+        self.starts(partitions)
+    }
+
+    fn current_ends(&self, partitions: &[TopicPartition]) -> Responses<NextOffset> {
+        self.fresh().ends(partitions)
     }
 }
 

@@ -17,8 +17,8 @@ use super::memory::{GroupMemory, Memory, Offsets};
 use super::status::{GroupState, GroupStatus, Position, RereadReason};
 use super::view::View;
 use crate::leader::clusters::{Cluster, Expected};
-use crate::leader::topics::NameMatcher;
 use crate::leader::translation::flows::SIDES;
+use crate::name_matcher::NameMatcher;
 
 /// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could
 /// copy such offsets back, and so change the position of a route.

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use common::clock::now_ms;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_core::checkpoints::{Checkpoint, CheckpointWriter};
@@ -29,7 +30,6 @@ use super::shared::{Limits, OpenTopics, SharedTopics};
 use super::status::{GroupStatus, Position, SyncResult};
 use super::view::View;
 use super::write::Writer;
-use crate::leader::base::context::now_ms;
 use crate::leader::clusters::{Cluster, ClusterAccess, Expected};
 use crate::leader::translation::flows::SIDES;
 use crate::leader::translation::pair::Pair;
@@ -94,7 +94,9 @@ impl Syncer {
     pub fn announce_requests(&self, route_group: String, expected: &mut [Expected; 2]) {
         expected[Side::Source as usize].route_groups.insert(route_group);
         self.reader.announce_requests(expected);
-        self.pair.announce_requests(expected);
+        for (side, expected) in [Side::Source, Side::Target].into_iter().zip(expected) {
+            expected.partitions.extend(self.pair.partitions_at(side).cloned());
+        }
     }
 
     /// `None` if the view has become outdated.

@@ -17,12 +17,13 @@ mod unreported;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::clock::now_ms;
 use common::ids::{RoutePartition, TopicPartition};
 use kafka_core::error::Error;
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::leader::base::context::{Context, now_ms};
+use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
     self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };

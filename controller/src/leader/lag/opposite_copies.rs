@@ -50,7 +50,7 @@ mod tests {
     use common::offset_syncs::OffsetSync;
 
     use super::*;
-    use crate::state::state_test::id;
+    use crate::state::fixtures::id;
 
     fn syncs(producer: i64, sequence: u64, target: i64) -> OffsetSyncs {
         OffsetSyncs::between(producer, OffsetSync::default(), OffsetSync { source: 0, sequence, target }, None)

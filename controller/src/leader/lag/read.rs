@@ -18,7 +18,7 @@ use super::results::RouteLags;
 use super::unreported::{LagQuery, Listing, Unreported};
 use crate::leader::clusters::{Cluster, Expected};
 use crate::leader::observed::positions::Reached;
-use crate::leader::topics::NameMatcher;
+use crate::name_matcher::NameMatcher;
 
 /// The result of one read.
 pub(super) struct Found {

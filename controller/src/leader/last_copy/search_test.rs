@@ -1,15 +1,16 @@
 use std::time::Duration;
 
+use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::{NextOffset, OptionalOffset};
 use kafka_core::batch::{Builder, Codec, ProducerSequence, RawRecord};
+use kafka_core::client::Clients;
 use kafka_core::client::batches::Fetched;
-use kafka_core::client::reader::{Cancellation, IsolationLevel};
-use kafka_core::fake::FakeCluster;
+use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters, Reader};
+use kafka_core::fake::{FakeClients, FakeCluster};
 
 use super::{Search, Searches, find};
-use crate::leader::clusters::Cluster;
 use crate::state::{Checkpoint, ShortOffsetSyncs};
 
 const OURS: i64 = 1 << 62;
@@ -138,8 +139,10 @@ fn a_cancelled_search_has_no_result_and_can_continue() {
     let target = FakeCluster::new("west");
     target.create_topic("t", 1);
     target.append_text("t", 0, "key", "value", 1);
-    let cluster = Cluster::from(&target);
-    let reader = cluster.reader("test", &cluster, IsolationLevel::ReadUncommitted).unwrap();
+    let config = ClusterConfig { name: "west".parse().unwrap(), properties: ClientProperties::default() };
+    let clients = FakeClients::new([(config.name.clone(), target.clone())]);
+    let clusters = ReadClusters::Both(&config, &config, IsolationLevel::ReadUncommitted);
+    let reader = Reader::new(Box::new(clients.fetch_client(clusters).unwrap()), clusters);
     let checkpoint = Checkpoint {
         next_offset: NextOffset::ZERO,
         source_end: OptionalOffset::NONE,

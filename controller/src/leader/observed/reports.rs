@@ -245,7 +245,7 @@ impl CompactProgress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::state_test::id;
+    use crate::state::fixtures::id;
 
     fn inventory(partitions: u32) -> Inventory {
         let running = |partition| Running { partition: id(partition), epoch: Epoch(1), phase: Phase::Copying };

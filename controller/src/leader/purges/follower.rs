@@ -434,7 +434,7 @@ mod tests {
     use common::record_rules::RuleHistory;
 
     use super::*;
-    use crate::state::state_test::topic;
+    use crate::state::fixtures::topic;
 
     #[test]
     fn a_new_owner_or_a_deleted_offset_ends_only_the_purge_of_its_partition() {

@@ -163,7 +163,7 @@ mod tests {
 
     use super::*;
     use crate::api::checks::task_errors::of_purges;
-    use crate::state::state_test::{fleet, route};
+    use crate::state::fixtures::{fleet, route};
 
     #[test]
     fn the_third_failed_round_in_a_row_is_a_problem_until_one_succeeds() {

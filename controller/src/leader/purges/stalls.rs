@@ -33,7 +33,7 @@ mod tests {
     use common::ids::Partition;
 
     use super::*;
-    use crate::state::state_test::topic;
+    use crate::state::fixtures::topic;
 
     #[test]
     fn only_an_uninterrupted_stall_is_overdue() {

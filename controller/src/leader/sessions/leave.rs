@@ -13,7 +13,7 @@ use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
-use crate::metrics::MOVES_TOTAL;
+use crate::leader::metrics::MOVES_TOTAL;
 use crate::state::command::Release;
 use crate::state::{Cause, Command, Effect, Move, Outcome};
 

@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use common::assignment::{Down, Heartbeat, Hello, PROTOCOL, Refusal, RefusalKind, Renewal, Running, Up};
+use common::clock::now_ms;
 use common::ids::{RouteName, SessionId, WorkerId};
 use common::net::WorkerLink;
 use futures_util::future::OptionFuture;
@@ -13,13 +14,13 @@ use tracing::{info, warn};
 
 use super::leave::{Leaving, drain, leave};
 use super::worker_events::{self, WorkerEvents};
-use crate::leader::base::command_log::ProposeError;
-use crate::leader::base::context::{Context, now_ms};
+use crate::command_log::ProposeError;
+use crate::leader::base::context::Context;
 use crate::leader::base::net::Net;
 use crate::leader::base::tasks::{End, Tasks};
+use crate::leader::metrics::QUICK_RETURNS_TOTAL;
 use crate::leader::observed::Observations;
 use crate::leader::observed::quick_returns::{RETURNS_MAX, Return};
-use crate::metrics::QUICK_RETURNS_TOTAL;
 use crate::state::{Command, EventKind, NewEvent, Rejection, Route, State};
 
 /// What the connections share.

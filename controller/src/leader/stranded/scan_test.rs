@@ -14,7 +14,7 @@ use super::report::Obstacle;
 use super::scan::{self, Scanned};
 use super::view::View;
 use crate::leader::clusters::KafkaThreads;
-use crate::state::state_test::{cluster, done, fleet, route};
+use crate::state::fixtures::{cluster, done, fleet, route};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Cursor, HandedTopic, LastKnown, ShortOffsetSyncs};
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::{Engine, RouteConfig};
 use common::ids::{Revision, RouteName, TopicId, TopicName, TopicPartition};
 
-use crate::leader::topics::NameMatcher;
+use crate::name_matcher::NameMatcher;
 use crate::state::{Direction, HandedTopic, Handover, Route, State};
 use crate::topology::origins::Origins;
 

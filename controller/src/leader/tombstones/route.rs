@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use common::clock::now_ms;
 use common::config::{ClusterConfig, Engine};
 use common::ids::{Partition, Revision, RouteName, RoutePartition, TopicName};
 use tokio::time::Instant;
@@ -11,7 +12,7 @@ use super::read::Job;
 use super::topic::WatchedTopic;
 use super::window::{Gaps, Position, Read};
 use crate::compare::RouteCopies;
-use crate::leader::base::context::{Context, now_ms};
+use crate::leader::base::context::Context;
 use crate::leader::lag::Lags;
 use crate::leader::observed::Observations;
 

@@ -447,7 +447,7 @@ mod tests {
 
     use super::*;
     use crate::leader::clusters::KafkaThreads;
-    use crate::state::state_test::{cluster, route};
+    use crate::state::fixtures::{cluster, route};
 
     /// What a cluster with this policy rejects of `a`, `b`, `c` and `needed`.
     fn rejected_by(policy: impl Fn(&[&str]) -> bool) -> Result<Vec<String>, Error> {

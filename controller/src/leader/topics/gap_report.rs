@@ -280,7 +280,7 @@ mod tests {
     use super::*;
     use crate::leader::topics::configs::{TIMESTAMP_TYPE, inheriting};
     use crate::leader::topics::intent::Intent;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     #[test]
     fn the_remedy_for_a_rolling_topic_says_that_it_affects_applications() {

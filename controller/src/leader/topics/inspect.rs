@@ -35,7 +35,7 @@ use super::replicas::Replicas;
 use super::shared_target::peers;
 use super::view::RouteView;
 use super::{announcement, notes, reverse_start, rolling, tool_state};
-use crate::leader::base::command_log::CommandLog;
+use crate::command_log::CommandLog;
 use crate::leader::clusters::{Cluster, Expected};
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{EventKind, NewEvent, Synced};

@@ -171,7 +171,7 @@ mod tests {
     use super::super::configs::CLEANUP_POLICY;
     use super::*;
     use crate::state::ConfigBaseline;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     fn baseline(copied: &str, pending: Option<&str>) -> ConfigBaseline {
         let policy = |value: &str| (CLEANUP_POLICY.to_owned(), value.to_owned());

@@ -73,12 +73,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::backoff::Backoff;
+use common::clock::now_ms;
 use common::ids::{Revision, RouteName, TopicName};
 use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::leader::base::context::{Context, now_ms};
+use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
     self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
@@ -95,7 +96,6 @@ use notes::TopicNotes;
 use outcome::Inspection;
 use view::{PendingTopics, RouteView};
 
-pub use crate::name_matcher::{NameMatcher, Undecided};
 pub use announcement::is_provisional;
 
 /// The shortest pause between two inspections. It also follows a change, which a cluster shows a moment later.

@@ -66,7 +66,7 @@ pub(super) fn compacted(view: &RouteView, sync: &ConfigSync) -> Vec<Condition> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::topology_test::{Table, name};
+    use crate::topology::fixtures::{Table, name};
 
     fn joins(table: &Table, route: &str, topic: &str) -> bool {
         !joining(table.state(), &name(route), vec![name(topic)]).is_empty()

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::permissions::tests::acls;
-use crate::leader::base::command_log::{BoxFuture, CommandLog, LocalLog, ProposeError};
+use crate::command_log::{BoxFuture, CommandLog, LocalLog, ProposeError};
 use crate::leader::base::context::envelope;
 use crate::leader::fleet_test::{Fleet, clusters, lead_over, route, settings, topic};
 use crate::state::stored::{FAILOVER, decode_commands, encode_commands};

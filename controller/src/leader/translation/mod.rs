@@ -7,6 +7,7 @@
 //! - `lookup` does that for offsets that an operator names.
 
 mod classify;
+pub(crate) mod cluster;
 mod first_unread;
 pub(crate) mod flows;
 mod log_index;

@@ -21,13 +21,13 @@ use kafka_core::client::reader::{Cancellation, IsolationLevel, Reader};
 use kafka_core::error::Error;
 
 use super::classify::Classifier;
+use super::cluster::SyncCluster;
 use super::first_unread::FirstUnread;
 use super::flows::{Flows, Progress, SIDES};
 use super::log_index::Unknown;
 use super::partition_pair::{LogBounds, PartitionPair};
 use super::translate::{SearchContext, TranslationRequest, Translator};
 use super::translators::Translators;
-use crate::leader::clusters::{Cluster, Expected};
 
 /// The timeout of one fetch, if a translation must read records.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(6);
@@ -137,16 +137,19 @@ pub(crate) struct SharedPartitions {
 }
 
 impl Pair {
-    /// Lists the partitions that the next sync will probably request.
-    pub fn announce_requests(&self, expected: &mut [Expected; 2]) {
-        for (side, expected) in SIDES.into_iter().zip(expected) {
-            expected.partitions.extend(self.partitions.values().map(|partition| partition.name(side).clone()));
-        }
+    /// The partitions of one side that the next sync will probably request.
+    pub fn partitions_at(&self, side: Side) -> impl Iterator<Item = &TopicPartition> {
+        self.partitions.values().map(move |partition| partition.name(side))
     }
 
     /// Reads the progress of the routes. Call it in each sync after the groups' offsets were read, so that more of those
     /// count as copied. Then call `translate`.
-    pub fn read_progress(&mut self, flows: &Flows, clusters: &[Cluster; 2], requests: &[Request]) -> Result<(), Error> {
+    pub fn read_progress(
+        &mut self,
+        flows: &Flows,
+        clusters: &[impl SyncCluster; 2],
+        requests: &[Request],
+    ) -> Result<(), Error> {
         let [source, target] = clusters;
         let own = flows.progress(Side::Source, &flows.group, &*source.offsets_of_route(&flows.group)?);
         let mut opposite = Progress::new();
@@ -162,7 +165,7 @@ impl Pair {
     pub fn translate(
         &mut self,
         flows: &Flows,
-        clusters: &[Cluster; 2],
+        clusters: &[impl SyncCluster; 2],
         shared: SharedPartitions,
         cancellation: &Cancellation,
         requests: &[Request],
@@ -172,7 +175,7 @@ impl Pair {
         let connect = |side: Side, isolation_level| {
             clusters[side as usize].reader("groups", &clusters[side.other() as usize], isolation_level)
         };
-        let admins = clusters.each_ref().map(Cluster::admin);
+        let admins = clusters.each_ref().map(SyncCluster::admin);
         let connections = Connections { admins, connect: &connect, read_timeout: FETCH_TIMEOUT, cancellation };
         let outcomes = self.search(flows, requests, &connections, Instant::now() + SEARCH_TIME_MAX)?;
         self.foreign_records.clear();
@@ -308,7 +311,7 @@ impl Pair {
     fn read_bounds(
         &mut self,
         flows: &Flows,
-        clusters: &[Cluster; 2],
+        clusters: &[impl SyncCluster; 2],
         shared: &SharedPartitions,
         requests: &[Request],
     ) -> Result<(), Error> {
@@ -321,7 +324,7 @@ impl Pair {
         for side in [Side::Target, Side::Source] {
             let cluster = &clusters[side as usize];
             let names = Vec::from_iter(with_ends.iter().map(|source| flows.name(side, source)));
-            let mut ends = BTreeMap::from_iter(with_ends.iter().copied().zip(cluster.fresh().ends(&names)?));
+            let mut ends = BTreeMap::from_iter(with_ends.iter().copied().zip(cluster.current_ends(&names)?));
             let names = Vec::from_iter(self.partitions.values().map(|partition| partition.name(side).clone()));
             for ((source, partition), start) in self.partitions.iter_mut().zip(cluster.starts(&names)?) {
                 let end = ends.remove(source).transpose();

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, TopicName};
 use kafka_core::batch::{Aborted, Builder, Codec, RawRecord, SequencedBatch};
+use kafka_core::client::Clients;
 use kafka_core::client::batches::{BatchClient, Event, FetchPosition, RequestId};
 use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
-use kafka_core::fake::FakeCluster;
+use kafka_core::fake::{FakeClients, FakeCluster};
 use tokio_util::bytes::BytesMut;
 
 use super::*;
-use crate::leader::clusters::Cluster;
 
 const OURS: i64 = 1 << 62;
 const OTHER: i64 = 5;
@@ -100,9 +100,9 @@ fn scan<T>(logs: Logs, search: impl AsyncFnOnce(&mut Scanner<'_>) -> T) -> T {
 fn scan_behind<T>(older: usize, time: Duration, logs: Logs, search: impl AsyncFnOnce(&mut Scanner<'_>) -> T) -> T {
     let config = ClusterConfig { name: "east".parse().unwrap(), properties: ClientProperties::default() };
     let reader = Reader::new(Box::new(logs), ReadClusters::Both(&config, &config, IsolationLevel::ReadUncommitted));
-    let target = Cluster::from(&FakeCluster::new("west"));
+    let target = FakeClients::new([(config.name.clone(), FakeCluster::new("west"))]).admin(&config).unwrap();
     let partition = partition();
-    let run = Run::new(&reader, target.admin(), Instant::now() + time);
+    let run = Run::new(&reader, &*target, Instant::now() + time);
     for index in 0..=older {
         run.start_search(index);
     }

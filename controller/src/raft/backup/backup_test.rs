@@ -7,6 +7,8 @@ use super::restore::restore;
 use crate::raft::backup::{Backup, BackupError};
 use crate::raft::node_test::{Fleet, Running, add_cluster, clusters, leader, until};
 use crate::raft::types::settings::{OpenError, RaftSettings};
+use crate::state::State;
+use crate::state::stored::in_format_8;
 
 fn settings(fleet: &Fleet, node: u64) -> RaftSettings {
     let (dir, advertise) = (fleet.dir(node), fleet.address(node));
@@ -88,4 +90,13 @@ async fn an_incomplete_backup_and_a_used_directory_are_refused() {
     let error = tokio::task::spawn_blocking(move || restore(&taken, saved)).await.unwrap().unwrap_err();
     assert!(matches!(&error, OpenError::Refused { problem, .. } if problem.contains("not empty")), "{error}");
     node.kill().await;
+}
+
+#[test]
+fn a_backup_of_release_7017ef2_is_written_again_byte_for_byte() {
+    const RELEASED: &[u8] = include_bytes!("../../../../cli/tests/commands/released/7017ef2/fleet.backup");
+    let backup = Backup::from_bytes(RELEASED).unwrap();
+    assert_eq!(backup.to_bytes(), RELEASED);
+    let table = in_format_8(&backup.table);
+    assert_eq!(State::from_bytes(&table).unwrap(), backup.table);
 }

@@ -10,10 +10,10 @@
 mod backup_test;
 pub mod restore;
 
+use common::clock::now_ms;
 use common::ids::FleetId;
 use serde::{Deserialize, Serialize};
 
-use crate::leader::now_ms;
 use crate::raft::storage::checksum;
 use crate::raft::types::{decode, encode};
 use crate::state::State;

@@ -4,14 +4,13 @@
 //! fleet is started again, the restored one tells it that it was removed, because its membership is later.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
+use common::clock::now_ms;
 use openraft::{CommittedLeaderId, Membership};
 
-use crate::leader::now_ms;
 use crate::raft::backup::{Backup, BackupOf};
 use crate::raft::storage::backend::Storage;
 use crate::raft::storage::disk::Disk;

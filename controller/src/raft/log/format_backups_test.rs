@@ -14,7 +14,7 @@ use crate::raft::storage::data_dir::DataDir;
 use crate::raft::storage::store_test::{at, parts};
 use crate::raft::types::{Batch, Entry};
 use crate::state::Command;
-use crate::state::state_test::{cluster, envelope, route, settings};
+use crate::state::fixtures::{cluster, envelope, route, settings};
 use crate::state::stored::format_of;
 
 fn machine(dir: &Path) -> StateMachine {

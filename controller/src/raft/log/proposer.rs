@@ -1,8 +1,7 @@
 //! Combines proposals into log entries. openraft commits one entry after another, so many commands must share one.
 
-use std::sync::Arc;
-use std::sync::RwLockReadGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
 use common::ids::Revision;
@@ -12,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use super::table::Table;
-use crate::leader::command_log::{BoxFuture, CommandLog, ProposeError};
+use crate::command_log::{BoxFuture, CommandLog, ProposeError};
 use crate::raft::types::{Batch, Metrics, Raft};
 use crate::state::stored::Item;
 use crate::state::{Envelope, Outcome, Rejection, State};

@@ -79,7 +79,7 @@ mod tests {
     use common::offsets::NextOffset;
 
     use super::*;
-    use crate::state::state_test::{done, envelope, fleet, id, session, step};
+    use crate::state::fixtures::{done, envelope, fleet, id, session, step};
     use crate::state::{Command, NotedOffset, Step};
 
     #[test]

@@ -1,11 +1,10 @@
 //! The data directory stays small, and a full disk stops the log with a clear error.
 
-use std::fs;
-use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
 use common::blocking::Blocking;
 use proto::wire::Tcp;
@@ -14,7 +13,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::RaftNode;
-use crate::leader::command_log::ProposeError;
+use crate::command_log::ProposeError;
 use crate::raft::node_test::{DEADLINE, Fleet, add_cluster, envelope, until};
 use crate::raft::storage::backend::{Pairs, Storage, Tree};
 use crate::raft::storage::disk::DIRECTORY_BYTES_MAX;

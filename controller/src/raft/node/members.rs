@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use super::RaftNode;
 use super::inner::Inner;
-use crate::leader::command_log::ProposeError;
+use crate::command_log::ProposeError;
 use crate::raft::log::proposer::{TIMEOUT, no_response};
 use crate::raft::membership::lag::SAMPLE_INTERVAL;
 use crate::raft::membership::status::ControllerView;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::RaftNode;
-use crate::leader::command_log::ProposeError;
+use crate::command_log::ProposeError;
 use crate::raft::membership::steps::{MemberStep, Refused};
 use crate::raft::node_test::{DEADLINE, Fleet, Running, add_cluster, clusters, leader, same_tables, until};
 use crate::raft::types::settings::RaftTuning;

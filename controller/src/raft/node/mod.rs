@@ -28,7 +28,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
-use crate::leader::command_log::{CommandLog, ProposeError};
+use crate::command_log::{CommandLog, ProposeError};
 use crate::raft::backup::Backup;
 use crate::raft::log::log_store::LogStore;
 use crate::raft::log::proposer::RaftLog;

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use super::backend::{Pairs, Storage, Tree};
 use super::disk::DIRECTORY_BYTES_MAX;
 use super::sync_times::{DiskSpeed, P99_MAX, SyncTimes};
-use crate::metrics::{DISK_FREE, FSYNC_SECONDS};
+use crate::raft::metrics::{DISK_FREE, FSYNC_SECONDS};
 use crate::raft::types::settings::remedy;
 
 /// The state of a medium.

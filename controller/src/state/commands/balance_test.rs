@@ -1,7 +1,7 @@
 use common::ids::{Epoch, PoolName, Revision, WorkerId};
 use common::weight::Weight;
 
-use crate::state::state_test::{done, fleet, id, ready, refused, register, route, session, step, topic, try_do};
+use crate::state::fixtures::{done, fleet, id, ready, refused, register, route, session, step, topic, try_do};
 use crate::state::*;
 
 /// Both partitions are on the first session.

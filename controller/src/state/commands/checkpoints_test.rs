@@ -2,7 +2,7 @@ use common::ids::{Epoch, Partition, TopicId};
 use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::NextOffset;
 
-use crate::state::state_test::{assignment, done, fleet, id, ready, refused, route, session, step, topic};
+use crate::state::fixtures::{assignment, done, fleet, id, ready, refused, route, session, step, topic};
 use crate::state::stored::{FAILOVER, OLDEST};
 use crate::state::types::format::TARGETS;
 use crate::state::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortOffsetSyncs, State, Step, TombstoneCheck};

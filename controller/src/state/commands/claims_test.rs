@@ -1,7 +1,7 @@
 use common::ids::Epoch;
 use common::offsets::NextOffset;
 
-use crate::state::state_test::{assignment, done, fleet, id, ready, refused, resume, route, session, step, topic};
+use crate::state::fixtures::{assignment, done, fleet, id, ready, refused, resume, route, session, step, topic};
 use crate::state::*;
 
 /// A fleet whose first session was lost with the first partition. Its second session has the second partition.

@@ -1,6 +1,6 @@
 use common::ids::{Epoch, WorkerId};
 
-use crate::state::state_test::{done, fleet, id, refused, register, session, step, try_do};
+use crate::state::fixtures::{done, fleet, id, refused, register, session, step, try_do};
 use crate::state::*;
 
 /// Each of two sessions has one partition.

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use common::ids::{Epoch, PoolName};
 
-use crate::state::state_test::{assignment, done, fleet, id, refused, register, session, step, try_do};
+use crate::state::fixtures::{assignment, done, fleet, id, refused, register, session, step, try_do};
 use crate::state::*;
 
 fn hold() -> Command {

@@ -1,7 +1,7 @@
 use super::checkpoints_test::copying_fleet;
 use super::rolling_test::{FORWARD, REVERSE, TestSwitch, inspect, join, rolling, standby};
 use crate::state::HomeCause::{self, Moved, Stayed};
-use crate::state::state_test::{cluster, done, route, try_do};
+use crate::state::fixtures::{cluster, done, route, try_do};
 use crate::state::stored::TARGETS;
 use crate::state::{Command, Effect, GROUPS_AT_TARGET_MAX, Rejection, State};
 

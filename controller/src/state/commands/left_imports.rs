@@ -59,7 +59,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::state::Command;
-    use crate::state::state_test::{done, envelope, fleet, route, settings};
+    use crate::state::fixtures::{done, envelope, fleet, route, settings};
     use crate::state::stored::{TARGETS, decode_commands, encode_commands, format_of};
 
     fn importing(mut state: State) -> State {

@@ -1,7 +1,7 @@
 use common::ids::{Epoch, Partition, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 
-use crate::state::state_test::{done, fleet, id, ready, refused, resume, route, session, step, topic};
+use crate::state::fixtures::{done, fleet, id, ready, refused, resume, route, session, step, topic};
 use crate::state::types::command::{Finding, Release};
 use crate::state::types::format::TARGETS;
 use crate::state::*;

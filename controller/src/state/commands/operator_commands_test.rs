@@ -5,11 +5,11 @@ use common::ids::{
 };
 use common::reason::Reason;
 
-use crate::state::rows::ABSENT_WORKERS_MAX;
-use crate::state::state_test::{
+use crate::state::fixtures::{
     assignment, done, fleet, id, ready, refused, register, resume, route, session, settings, step, topic, try_do,
     waiting,
 };
+use crate::state::rows::ABSENT_WORKERS_MAX;
 use crate::state::types::command::Release;
 use crate::state::*;
 

@@ -1,7 +1,7 @@
 use common::ids::{Epoch, Revision};
 
+use crate::state::fixtures::{assignment, done, fleet, id, register, route, session, step};
 use crate::state::queries::invariants;
-use crate::state::state_test::{assignment, done, fleet, id, register, route, session, step};
 use crate::state::*;
 
 #[test]

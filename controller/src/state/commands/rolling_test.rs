@@ -11,7 +11,7 @@ use common::reason::{Reason, Side};
 
 use super::checkpoints_test::{checkpoint, copying_fleet};
 use crate::state::command::Finding;
-use crate::state::state_test::{
+use crate::state::fixtures::{
     cluster, done, envelope, fleet, ready, refused, route, session, step, topic, try_do, waiting,
 };
 use crate::state::stored::{TARGETS, decode_commands, encode_commands, format_of};

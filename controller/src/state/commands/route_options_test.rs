@@ -6,7 +6,7 @@ use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::offsets::StartPosition;
 use common::route_options::{EXTENDED_OPTIONS, GivenSpec, Kind, Provenance, Rate, RouteOption, RouteOptions, Value};
 
-use crate::state::state_test::{done, fleet, route, settings};
+use crate::state::fixtures::{done, fleet, route, settings};
 use crate::state::stored::{OLDEST, RECORD_RULES, format_of};
 use crate::state::{Command, RequestId, State};
 

@@ -67,7 +67,7 @@ mod tests {
     use kafka_core::transform::{Field, SchemaId};
 
     use super::*;
-    use crate::state::state_test::{done, fleet, route, topic, try_do};
+    use crate::state::fixtures::{done, fleet, route, topic, try_do};
     use crate::state::{Command, IdPair};
 
     #[test]

@@ -5,7 +5,7 @@ use common::offsets::{NextOffset, StartPosition};
 use common::origin_tag::OriginTag;
 
 use super::rolling_test::{FORWARD, REVERSE, TestSwitch, rolling};
-use crate::state::state_test::{cluster, done, fleet, id, ready, route, topic, try_do};
+use crate::state::fixtures::{cluster, done, fleet, id, ready, route, topic, try_do};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Cursor, EventKind, State, StrandedAction};
 

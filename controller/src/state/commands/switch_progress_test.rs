@@ -5,7 +5,7 @@ use common::ids::Partition;
 use common::offsets::NextOffset;
 
 use super::checkpoints_test::{checkpoint, copying_fleet, note};
-use crate::state::state_test::{cluster, done, id, ready, refused, resume, route, topic, try_do};
+use crate::state::fixtures::{cluster, done, id, ready, refused, resume, route, topic, try_do};
 use crate::state::{Command, Cutover, Rejection, State, Switch, SwitchChange, SwitchCommand, SwitchPlan};
 
 fn start(topics: &[u8]) -> Command {

@@ -1,6 +1,6 @@
 use common::config::RouteSettings;
 
-use crate::state::state_test::{cluster, done, fleet, ready, route, settings, topic, try_do};
+use crate::state::fixtures::{cluster, done, fleet, ready, route, settings, topic, try_do};
 use crate::state::{Command, State, SwitchCommand};
 
 fn settings_of(number: u8) -> RouteSettings {

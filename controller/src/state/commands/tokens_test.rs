@@ -3,8 +3,8 @@
 use common::ids::{FleetId, FleetIncarnation, MemberName, Revision};
 use common::member::Role;
 
+use crate::state::fixtures::{cluster, envelope, route, settings};
 use crate::state::rows::State;
-use crate::state::state_test::{cluster, envelope, route, settings};
 use crate::state::stored::{TOKENS, decode_commands, encode_commands};
 use crate::state::types::outcome::{Effect, Rejection};
 use crate::state::types::request_id::RequestId;

@@ -4,7 +4,7 @@ use common::config::RouteSettings;
 use common::ids::{Epoch, PoolName, RouteName, RoutePartition, SessionId, WorkerId};
 
 use crate::planner::{PlanInput, plan};
-use crate::state::state_test::{
+use crate::state::fixtures::{
     assignment, done, fleet, id, ready, refused, register, register_in, route, session, settings, step, topic, try_do,
 };
 use crate::state::types::command::Release;

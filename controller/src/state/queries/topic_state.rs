@@ -65,7 +65,7 @@ mod tests {
 
     use super::*;
     use crate::state::Command;
-    use crate::state::state_test::{done, fleet, ready, route, topic, waiting};
+    use crate::state::fixtures::{done, fleet, ready, route, topic, waiting};
     use crate::state::types::format::TARGETS;
 
     /// Applies one inspection, which finds and misses the topics with these numbers. Returns the deleted topics.

@@ -143,3 +143,9 @@ pub fn decode_commands(bytes: &[u8]) -> Result<Vec<Envelope>, Unreadable> {
 
 /// Commands in format 7, for `#[serde(with)]`. Serialising fails if format 7 cannot express one of them.
 pub use format_7::commands as commands_7;
+
+/// The table in the encoding of format 8, even if it needs nothing that format 7 lacks.
+#[cfg(any(test, feature = "fixtures"))]
+pub fn in_format_8(state: &State) -> Vec<u8> {
+    format_8::encode_table(state, vec![MESSAGES])
+}

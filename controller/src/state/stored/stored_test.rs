@@ -8,13 +8,10 @@ use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
 use super::*;
-use crate::raft::Backup;
+use crate::state::fixtures::{cluster, done, envelope, fleet, route, settings, try_do};
 use crate::state::random_test::{any_command, any_steps};
-use crate::state::state_test::{cluster, done, envelope, fleet, route, settings, try_do};
 use crate::state::types::event::Stamp;
 use crate::state::{EventKind, NewEvent};
-
-const RELEASED: &[u8] = include_bytes!("../../../../cli/tests/commands/released/7017ef2/fleet.backup");
 
 /// A `string` field with a number that no message has yet.
 fn unknown_field() -> Vec<u8> {
@@ -41,10 +38,6 @@ fn with_more_in_row(table: &[u8], field: u32, more: &[u8]) -> Vec<u8> {
     }
     assert!(is_added, "the table has no row {field}");
     out
-}
-
-fn in_format_8(state: &State) -> Vec<u8> {
-    format_8::encode_table(state, vec![MESSAGES])
 }
 
 proptest! {
@@ -74,14 +67,6 @@ proptest! {
         prop_assert_eq!(&State::from_bytes(&bytes).unwrap(), &state);
         prop_assert_eq!(&State::from_bytes(&in_format_8(&state)).unwrap(), &state);
     }
-}
-
-#[test]
-fn a_backup_of_release_7017ef2_is_written_again_byte_for_byte() {
-    let backup = Backup::from_bytes(RELEASED).unwrap();
-    assert_eq!(backup.to_bytes(), RELEASED);
-    let table = in_format_8(&backup.table);
-    assert_eq!(State::from_bytes(&table).unwrap(), backup.table);
 }
 
 #[test]

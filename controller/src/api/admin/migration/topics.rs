@@ -3,16 +3,17 @@
 
 use std::collections::BTreeSet;
 
+use common::clock::now_ms;
 use common::ids::{RouteName, TopicName};
 use common::lag::Lag;
 use common::states::{CopyDirection, WriteState};
 use proto::v1;
 
 use crate::api::base::view::{Observed, PartitionState};
+use crate::leader::LeaderHandle;
 use crate::leader::observed::writes::Writes;
 use crate::leader::stranded::Report;
 use crate::leader::topics::configs::inheriting;
-use crate::leader::{LeaderHandle, now_ms};
 use crate::state::{ConfigBaseline, HandedTopic, Route, State};
 use crate::state_topics::is_repartition;
 

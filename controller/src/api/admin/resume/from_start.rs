@@ -161,7 +161,7 @@ mod tests {
 
     use super::*;
     use crate::state::Step;
-    use crate::state::state_test::{done, fleet, id, session, step};
+    use crate::state::fixtures::{done, fleet, id, session, step};
 
     #[test]
     fn a_topic_may_be_written_until_its_owners_report_a_hold() {

@@ -131,7 +131,7 @@ fn is_compared(route: &Route) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::state_test::topic;
+    use crate::state::fixtures::topic;
 
     #[test]
     fn a_held_table_keeps_only_the_remedy_that_no_other_problem_has() {
