@@ -18,8 +18,9 @@ use crate::api::checks::marker_check::Markers;
 use crate::api::checks::stalls::{Stall, of_stalls};
 use crate::api::checks::{coverage, existing_copies, schemas, standing};
 use crate::condition::{Code, Condition, refresh};
+use crate::leader::topics::change::Change;
 use crate::leader::topics::old_records;
-use crate::leader::topics::preview::{Change, Planned};
+use crate::leader::topics::preview::Planned;
 use crate::leader::topics::view::RouteView;
 use crate::state::Command;
 

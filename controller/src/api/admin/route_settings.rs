@@ -15,7 +15,7 @@ use super::{engines, record_options};
 use crate::api::base::errors::ApiError;
 use crate::api::base::parse;
 use crate::coverage::lists;
-use crate::leader::topics::intent::shorter_retention;
+use crate::leader::topics::view::shorter_retention;
 use crate::pattern_syntax::split_lists;
 
 /// The longest grace period for deleted topics. It starts again with each leader, so a longer one would never end.

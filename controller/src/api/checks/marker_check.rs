@@ -15,8 +15,8 @@ use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::condition::{Code, Condition};
+use crate::leader::topics::change::Change;
 use crate::leader::topics::marker_report::{EFFECTS, MarkerReport, reports};
-use crate::leader::topics::preview::Change;
 use crate::leader::topics::view::RouteView;
 
 /// How many waiting topics get a note of their own.

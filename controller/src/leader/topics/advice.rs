@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use common::command;
 use common::ids::TopicName;
 
-use super::observe::{Observed, partitions_of};
+use super::observe::Observed;
+use super::offsets::partitions_of;
 use super::tool_state::LeftOut;
 use super::view::RouteView;
 use crate::condition::{Code, Condition};

@@ -15,9 +15,9 @@ use kafka_core::client::admin::{ClusterAdmin, ConfigChange, TopicConfigs};
 use kafka_core::error::{Error, ErrorKind};
 
 use super::comparison::Comparison;
-use super::configs::{CLEANUP_POLICY, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, limit};
-use super::create::{TOPICS_MAX, each};
+use super::config_keys::{CLEANUP_POLICY, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, limit};
 use super::intent::Intent;
+use super::requests::{TOPICS_MAX, each, may_pass};
 
 /// The changes of one target topic in one inspection.
 pub(super) struct Alteration<'a> {
@@ -167,21 +167,11 @@ fn size_limit(size: i64) -> BTreeMap<String, String> {
     BTreeMap::from([(MAX_MESSAGE_BYTES.to_owned(), size.to_string())])
 }
 
-/// Whether the same request can succeed in a moment. A new topic is unknown to some brokers at first.
-pub(super) fn is_transient(error: &Error) -> bool {
-    matches!(error.kind, ErrorKind::Unreachable | ErrorKind::QueueFull | ErrorKind::UnknownTopic)
-}
-
-/// The same, or the error does not tell whether it lasts.
-pub(super) fn may_pass(error: &Error) -> bool {
-    is_transient(error) || error.is_retryable()
-}
-
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
 
-    use super::super::configs::inheriting;
+    use super::super::config_keys::inheriting;
     use super::*;
 
     #[test]

@@ -11,10 +11,11 @@ use std::collections::BTreeMap;
 
 use kafka_core::client::admin::TopicConfigs;
 
-use super::configs::{
+use super::config_keys::{
     CLEANUP_POLICY, CREATE_TIME, MAX_MESSAGE_BYTES, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, TIMESTAMP_BEFORE,
-    TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, UNCLEAN_ELECTION, comparable, limit,
+    TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, UNCLEAN_ELECTION, is_set, limit,
 };
+use super::configs::comparable;
 use super::intent::Intent;
 use crate::condition::Code;
 
@@ -186,13 +187,10 @@ impl<'a> Comparison<'a> {
     }
 }
 
-pub(super) fn is_set(topic: &TopicConfigs, key: &str) -> bool {
-    topic.0.get(key).is_some_and(|config| config.is_override)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::configs::{inheriting, listed};
+    use super::super::config_keys::inheriting;
+    use super::super::configs::listed;
     use super::*;
 
     fn values(text: &str) -> BTreeMap<String, String> {

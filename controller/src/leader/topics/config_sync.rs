@@ -23,15 +23,16 @@ use kafka_core::client::admin::TopicConfigs;
 use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::alter::{self, Alteration, is_transient, may_pass};
+use super::alter::{self, Alteration};
 use super::comparison::{Comparison, Contents, Gap};
-use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, comparable, listed, not_copied};
-use super::create::each;
+use super::config_keys::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
+use super::configs::{comparable, listed, not_copied};
 use super::gap_report::Reporter;
 use super::intent::{Intent, Widening};
-use super::marker_survey::Retention;
-use super::offsets::contents;
+use super::read::{UNREAD_TOPICS_MAX, contents, settings};
 use super::replicas::Replicas;
+use super::requests::{is_transient, may_pass};
+use super::retention::Retention;
 use super::shared_target::{Peer, is_from_source, is_safe, widening};
 use super::tiering;
 use crate::condition::{Code, Condition, ConditionState};
@@ -40,9 +41,6 @@ use crate::state::{ConfigBaseline, SyncChange, Synced};
 
 /// How many topics one inspection reads the settings of.
 const TOPICS_MAX: usize = 200;
-/// The same for topics that this leader has not read yet, because their copies may wait for it.
-pub(super) const UNREAD_TOPICS_MAX: usize = 2_000;
-
 /// A service can give the same unspecific error to each request, which must not prevent the copy for ever.
 const UNEXPLAINED_ERRORS_MAX: u32 = 20;
 
@@ -534,17 +532,4 @@ pub(crate) fn changed(
         changed.retain(|key, value| ![RETENTION_MS, RETENTION_BYTES].contains(&key.as_str()) || value == "-1");
     }
     changed
-}
-
-/// The settings of topics, or why the cluster does not tell them.
-pub(super) fn settings<'a>(
-    request: impl FnOnce(&[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error>,
-    topics: impl Iterator<Item = &'a TopicName>,
-) -> BTreeMap<TopicName, Result<TopicConfigs, Error>> {
-    let topics: Vec<TopicName> = topics.cloned().collect();
-    if topics.is_empty() {
-        return BTreeMap::new();
-    }
-    let found = each(request(&topics), topics.len());
-    topics.into_iter().zip(found).collect()
 }

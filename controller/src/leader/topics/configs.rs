@@ -5,6 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_core::client::admin::{TopicConfig, TopicConfigs};
 
+use super::config_keys::{
+    CLEANUP_POLICY, CREATE_TIME, MAX_MESSAGE_BYTES, MIN_IN_SYNC, TIMESTAMP_AFTER, TIMESTAMP_BEFORE,
+    TIMESTAMP_DIFFERENCE, TIMESTAMP_TYPE, UNCLEAN_ELECTION, limit,
+};
 use super::tiering;
 
 /// Settings of Apache Kafka that mean the same on any cluster. Not in the list: settings that refer to the source's brokers
@@ -40,19 +44,6 @@ const COPIED: &[&str] = &[
 /// Settings that decide which records a topic keeps.
 const KEEPING: &[&str] =
     &[CLEANUP_POLICY, "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
-
-pub(super) const CLEANUP_POLICY: &str = "cleanup.policy";
-pub(super) const RETENTION_BYTES: &str = "retention.bytes";
-pub(super) const RETENTION_MS: &str = "retention.ms";
-pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
-pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
-pub(super) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
-pub(super) const TIMESTAMP_TYPE: &str = "message.timestamp.type";
-pub(super) const CREATE_TIME: &str = "CreateTime";
-pub(super) const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
-pub(super) const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
-/// The limit of Kafka before 3.6, in both directions (KIP-937).
-pub(super) const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
 /// The settings that a new topic of the target has unless they are set; `None` where the target does not tell them.
 pub type Defaults = Option<BTreeMap<String, String>>;
@@ -182,12 +173,6 @@ pub fn listed(settings: &BTreeMap<String, String>) -> String {
     settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
 }
 
-/// A topic that has these values, and sets none of them.
-pub fn inheriting(values: &BTreeMap<String, String>) -> TopicConfigs {
-    let config = |value: &String| TopicConfig { value: Some(value.clone()), is_override: false };
-    TopicConfigs(values.iter().map(|(key, value)| (key.clone(), config(value))).collect())
-}
-
 /// Whether a setting has an effect under these cleanup policies.
 fn matters(key: &str, policies: &BTreeSet<&str>) -> bool {
     match key {
@@ -209,11 +194,6 @@ fn is_worse(key: &str, default: &str, value: &str) -> bool {
 
 fn policies(value: &str) -> BTreeSet<&str> {
     value.split(',').map(str::trim).filter(|policy| !policy.is_empty()).collect()
-}
-
-/// A number of bytes or milliseconds; a negative one means "no limit".
-pub(super) fn limit(value: &str) -> i64 {
-    value.parse().ok().filter(|limit| *limit >= 0).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

@@ -15,8 +15,8 @@ use common::route_options::OnDelete;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use tokio::time::Instant;
 
-use super::create::{TOPICS_MAX, each};
 use super::outcome::Inspection;
+use super::requests::{TOPICS_MAX, each};
 use super::selection::{Described, describe};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;

@@ -10,8 +10,8 @@ use kafka_core::batch::MARKER_BYTES;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
 use kafka_core::error::Error;
 
-use super::config_sync::settings;
 use super::offsets::offsets;
+use super::read::settings;
 use super::selection::describe;
 use super::view::RouteView;
 

@@ -9,14 +9,13 @@ use kafka_core::client::admin::{ClusterAdmin, TopicConfigs, TopicDescription};
 use kafka_core::error::Error;
 
 use super::comparison::{Comparison, Contents};
-use super::config_sync::settings;
 use super::configs::{Defaults, Selection, listed};
-use super::create::Missing;
 use super::gap_report::{Reporter, both_values, cleared};
 use super::intent::{History, Intent, Widening};
 use super::late_start::{self, Starts};
+use super::missing::Missing;
 use super::observe::added_start;
-use super::offsets::contents;
+use super::read::{contents, settings};
 use super::replicas::{Replicas, too_few_brokers};
 use super::shared_target::{Peer, is_from_source};
 use super::tiering::{self, REMOTE_STORAGE};

@@ -13,7 +13,8 @@ use kafka_core::error::{Error, ErrorKind};
 use kafka_core::properties::bootstrap;
 
 use super::comparison::{Comparison, Contents, Gap};
-use super::configs::{CLEANUP_POLICY, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, UNCLEAN_ELECTION, listed};
+use super::config_keys::{CLEANUP_POLICY, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, UNCLEAN_ELECTION};
+use super::configs::listed;
 use super::intent::Widening;
 use super::replicas::Replicas;
 use super::tiering::{self, REMOTE_STORAGE};
@@ -278,7 +279,7 @@ mod tests {
     use common::ids::RouteName;
 
     use super::*;
-    use crate::leader::topics::configs::{TIMESTAMP_TYPE, inheriting};
+    use crate::leader::topics::config_keys::{TIMESTAMP_TYPE, inheriting};
     use crate::leader::topics::intent::Intent;
     use crate::topology::fixtures::{Table, name};
 

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use common::config::NameFilter;
 use common::ids::{TopicId, TopicName};
-use common::route_options::{RouteOptions, WidenTopics};
+use common::route_options::WidenTopics;
 
 use super::view::RouteView;
-use crate::name_matcher::{BadPattern, NameMatcher};
 use crate::state::ConfigBaseline;
 
 #[derive(Clone, Debug, Default)]
@@ -84,9 +82,4 @@ impl Intent {
         };
         Self { is_shared, may_keep_less: view.may_keep_less(topic), original, widening }
     }
-}
-
-/// The topics of `--shorter-retention`.
-pub fn shorter_retention(options: &RouteOptions) -> Result<NameMatcher, BadPattern> {
-    NameMatcher::new(&NameFilter { include: options.shorter_retention.clone(), exclude: Vec::new() })
 }

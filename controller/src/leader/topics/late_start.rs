@@ -10,20 +10,17 @@ use std::time::Duration;
 
 use common::command;
 use common::config::RouteSettings;
-use common::ids::{RouteName, TopicName, TopicPartition};
+use common::ids::{TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::error::Error;
 use tokio::time::Instant;
 
-use super::configs::inheriting;
-use super::create::each;
 use super::gap_report::Reporter;
-use super::observe::partitions_of;
-use super::view::RouteView;
+use super::offsets::partitions_of;
+use super::requests::each;
+use super::view::{RouteView, copies_of_compacted};
 use crate::condition::{Code, Condition};
-use crate::state::{Route, State};
-use crate::topology::{Flow, Topology};
 
 /// A search by time can be slow, and its result changes only when the source deletes records.
 const GOOD_FOR: Duration = Duration::from_secs(60);
@@ -48,44 +45,6 @@ impl CutCache {
         }
         &self.cuts
     }
-}
-
-/// The topics at the source of a route that have the copies of a compacted topic, through any number of routes. Copies
-/// from the route's target do not count, because their keys are there already.
-pub(super) fn copies_of_compacted(state: &State, settings: &RouteSettings) -> BTreeSet<TopicName> {
-    let topology = Topology::of(state);
-    let routes = upstream_routes(state, settings);
-    let mut flows = Vec::new();
-    for (name, route) in &routes {
-        for (baseline, topics) in &route.synced.configs {
-            if inheriting(&baseline.at_source()).is_compacted() {
-                flows.extend(topics.iter().filter_map(|topic| topology.flow(name, topic)));
-            }
-        }
-    }
-    let mut copies = BTreeSet::new();
-    while let Some(Flow { target, has_started, .. }) = flows.pop() {
-        if has_started && copies.insert(target.clone()) {
-            let onward = routes.iter().filter(|(_, route)| route.settings.source == target.cluster);
-            flows.extend(onward.filter_map(|(name, _)| topology.flow(name, &target.topic)));
-        }
-    }
-    copies.into_iter().filter(|copy| copy.cluster == settings.source).map(|copy| copy.topic).collect()
-}
-
-/// The routes through which records can reach the source of a route, except from its own target.
-fn upstream_routes<'a>(state: &'a State, settings: &RouteSettings) -> Vec<(&'a RouteName, &'a Route)> {
-    let mut others = Vec::from_iter(state.routes());
-    others.retain(|(_, route)| route.recovers.is_none() && route.settings.source != settings.target);
-    let mut upstream = Vec::new();
-    let mut clusters = vec![settings.source.clone()];
-    while let Some(cluster) = clusters.pop() {
-        for (name, route) in others.extract_if(.., |(_, route)| route.settings.target == cluster) {
-            clusters.push(route.settings.source.clone());
-            upstream.push((name, route));
-        }
-    }
-    upstream
 }
 
 /// The late starts that the table has for these topics, unless they are meant to have fewer records.
@@ -168,8 +127,9 @@ fn remedy(reporter: &Reporter<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::configs::CLEANUP_POLICY;
+    use super::super::config_keys::CLEANUP_POLICY;
     use super::*;
+    use crate::leader::topics::view::copies_of_compacted;
     use crate::state::ConfigBaseline;
     use crate::topology::fixtures::{Table, name};
 

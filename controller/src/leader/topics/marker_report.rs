@@ -12,9 +12,10 @@ use kafka_core::client::reader::{Cancellation, Reader};
 use kafka_core::error::Error;
 use tokio::time::Instant;
 
-use super::config_sync::settings;
 use super::configs::select;
-use super::marker_survey::{Deadline, Retention, Subject, Survey, Surveyor, TopicSurvey};
+use super::marker_survey::{Deadline, Subject, Survey, Surveyor, TopicSurvey};
+use super::read::settings;
+use super::retention::Retention;
 use super::selection::Selected;
 use super::view::RouteView;
 

@@ -16,11 +16,12 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::Side;
 use kafka_core::batch::Footprint;
-use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
+use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::client::reader::{Budget, Cancellation, Reader};
 use kafka_core::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
+use super::retention::Retention;
 use super::view::RouteView;
 use crate::compare::readable_offsets;
 
@@ -47,19 +48,7 @@ pub(crate) struct Subject {
     pub retention: Retention,
 }
 
-/// The settings of a target topic on which markers and their effect depend.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Retention {
-    /// Whether it can delete fillers. Otherwise markers fill its start, too.
-    pub deletes: bool,
-    pub bytes: Option<u64>,
-}
-
 impl Retention {
-    pub fn of(configs: &TopicConfigs) -> Self {
-        Self { deletes: configs.deletes(), bytes: configs.retention_bytes() }
-    }
-
     fn samples(self) -> u64 {
         if self.bytes.is_some() { SAMPLES_FOR_SIZE } else { SAMPLES_FOR_PRESENCE }
     }

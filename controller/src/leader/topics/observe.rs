@@ -1,7 +1,6 @@
 //! The first step of an inspection: reads the topics of a route on both clusters, and the offsets in its group. Changes nothing. Blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 
 use common::identity::CommittedOffset;
 use common::ids::{Epoch, Partition, TopicId, TopicName, TopicPartition};
@@ -15,8 +14,7 @@ use super::announcement::is_provisional;
 use super::decide::is_first_start;
 use super::offsets::parse;
 use super::outcome::Inspection;
-use super::selection::{Described, Selected, describe_shared, describe_with_permissions};
-use super::tool_state::guarded_tool;
+use super::selection::{Described, Selected, describe_shared, describe_with_permissions, guarded_tool};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::leader::observed::first_offsets::TopicOffsets;
@@ -185,11 +183,6 @@ fn ends(
         found => found?,
     };
     Ok(partitions.iter().cloned().zip(found).filter_map(|(partition, end)| Some((partition, end.ok()?))).collect())
-}
-
-/// All partitions that a topic can have.
-pub(super) fn partitions_of(topic: &TopicName) -> RangeInclusive<TopicPartition> {
-    TopicPartition::new(topic.clone(), Partition(0))..=TopicPartition::new(topic.clone(), Partition(u32::MAX))
 }
 
 /// The start that an operator chose for a new topic.

@@ -29,7 +29,7 @@ use kafka_core::error::Error;
 use tokio::time::Instant;
 
 use super::announcement::is_announced;
-use super::create::each;
+use super::requests::each;
 use crate::leader::clusters::Cluster;
 
 /// How long a copier is watched before its topic is copied: it stores offsets once a second.

@@ -8,9 +8,11 @@ use common::reason::{Reason, Side};
 use kafka_core::client::admin::TopicDescription;
 use kafka_core::error::{Error, ErrorKind};
 
-use super::create::{Growth, Missing};
+use super::create::Growth;
 use super::decide::{Decision, Observation, StoredIds, decide, is_ours};
-use super::observe::{FirstInspection, Observed, added_start, partitions_of};
+use super::missing::Missing;
+use super::observe::{FirstInspection, Observed, added_start};
+use super::offsets::partitions_of;
 use super::outcome::Findings;
 use super::view::RouteView;
 use crate::state::command::Finding;

@@ -10,8 +10,7 @@ use kafka_core::client::admin::{ClusterAdmin, KEYS_MAX, OffsetQuery};
 use kafka_core::client::offsets::GroupStore;
 use kafka_core::error::Error;
 
-use super::selection::Selected;
-use super::tool_state::guarded_tool;
+use super::selection::{Selected, guarded_tool};
 use super::view::RouteView;
 use crate::leader::clusters::ClusterAccess;
 use crate::state::State;

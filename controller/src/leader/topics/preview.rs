@@ -9,6 +9,7 @@ use common::reason::{Reason, Side};
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::Error;
 
+use super::change::Change;
 use super::decide::{Decision, Observation, StoredIds, decide};
 use super::deletions::{Action, actions};
 use super::forecast::{Candidate, Forecast};
@@ -34,14 +35,6 @@ pub(crate) struct Preview {
     before: BTreeMap<TopicName, TopicName>,
     /// The whole table, if a target topic may have the records of other routes.
     table: Option<State>,
-}
-
-/// What would happen to a topic: see `TopicChange` in `admin.proto`.
-pub(crate) struct Change {
-    /// The source topic and the target topic. `None` if it concerns all.
-    pub topics: Option<(TopicName, TopicName)>,
-    pub action: &'static str,
-    pub detail: String,
 }
 
 /// What inspections would do and find.

@@ -4,7 +4,7 @@ use common::plural::counted;
 use common::route_options::ReplicationFactor;
 use kafka_core::client::admin::{ReplicaDefaults, TopicConfigs, TopicDescription};
 
-use super::configs::MIN_IN_SYNC;
+use super::config_keys::MIN_IN_SYNC;
 
 /// What Kafka's manual recommends. Fewer replicas than the source has are no finding from here on.
 const USUAL_FACTOR: u16 = 3;

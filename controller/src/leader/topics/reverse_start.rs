@@ -20,8 +20,8 @@ use kafka_core::client::offsets::GroupOffset;
 use kafka_core::error::Error;
 
 use super::decide::choices;
-use super::observe::{Observed, partitions_of};
-use super::offsets::offsets;
+use super::observe::Observed;
+use super::offsets::{offsets, partitions_of};
 use super::outcome::{Findings, Inspection};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;

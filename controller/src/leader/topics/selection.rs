@@ -147,3 +147,12 @@ fn describe_with(
         Err(error) => Err(error),
     }
 }
+
+/// The tool of a topic that only a wildcard selects, and that was not copied before in either direction.
+pub(super) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'static str> {
+    let is_accepted = view.topics.get(topic).is_some_and(|known| known.by_name || known.facts.is_some());
+    if is_accepted || view.originals.contains_key(topic) {
+        return None;
+    }
+    view.matcher.as_ref().ok()?.tool_of_unnamed(topic)
+}

@@ -9,7 +9,7 @@ use common::ids::{RouteName, TopicId, TopicName};
 use kafka_core::client::admin::TopicConfigs;
 
 use super::comparison::{Comparison, Contents, Gap};
-use super::configs::{MAX_MESSAGE_BYTES, TIMESTAMP_AFTER};
+use super::config_keys::{MAX_MESSAGE_BYTES, TIMESTAMP_AFTER};
 use super::intent::Intent;
 use super::view::RouteView;
 use crate::condition::Code;

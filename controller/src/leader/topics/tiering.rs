@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 
 use kafka_core::client::admin::TopicConfigs;
 
-use super::comparison::is_set;
-use super::configs::{RETENTION_BYTES, RETENTION_MS, limit};
+use super::config_keys::{RETENTION_BYTES, RETENTION_MS, is_set, limit};
 
 /// Apache Kafka has no broker default for it.
 pub(super) const REMOTE_STORAGE: &str = "remote.storage.enable";
@@ -71,7 +70,8 @@ fn limit_of(topic: &TopicConfigs, key: &str) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::configs::{inheriting, listed};
+    use super::super::config_keys::inheriting;
+    use super::super::configs::listed;
     use super::*;
 
     const TIERED: &str = "remote.storage.enable=true local.retention.ms=5 local.retention.bytes=-2";

@@ -10,21 +10,14 @@ use common::ids::TopicName;
 use common::reason::{Reason, Side};
 use common::route_options::Schemas;
 
-use super::create::Missing;
-use super::observe::{Observed, partitions_of};
+use super::missing::Missing;
+use super::observe::Observed;
+use super::offsets::partitions_of;
+use super::selection::guarded_tool;
 use super::view::RouteView;
 use crate::condition::{Code, Condition};
 use crate::state::command::{Finding, TopicReport};
 use crate::state_topics;
-
-/// The tool of a topic that only a wildcard selects, and that was not copied before in either direction.
-pub(super) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'static str> {
-    let is_accepted = view.topics.get(topic).is_some_and(|known| known.by_name || known.facts.is_some());
-    if is_accepted || view.originals.contains_key(topic) {
-        return None;
-    }
-    view.matcher.as_ref().ok()?.tool_of_unnamed(topic)
-}
 
 /// Takes out the topics that the table must have before they are created, and returns their reports. Besides guarded
 /// topics, these are all of a route with a partner, which would take the copy for a new topic of its own source.

@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 use kafka_core::client::admin::{ClusterAdmin, NewTopic, ReplicaDefaults, ValidatedTopic};
 use kafka_core::error::{Error, ErrorKind};
 
-use super::configs::{Defaults, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, Selection, UNCLEAN_ELECTION};
-use super::create::{Missing, each};
+use super::config_keys::{MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, UNCLEAN_ELECTION};
+use super::configs::{Defaults, Selection};
+use super::missing::Missing;
 use super::replicas::Replicas;
+use super::requests::each;
 use super::tiering;
 
 /// A request has several topics, because ACLs or a policy can refuse some of them.

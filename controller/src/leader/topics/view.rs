@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use common::config::{ClusterConfig, RouteSettings};
+use common::config::{ClusterConfig, NameFilter, RouteSettings};
 use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::StartPosition;
+use common::route_options::RouteOptions;
 
-use super::intent::shorter_retention;
-use super::late_start::copies_of_compacted;
+use super::config_keys::inheriting;
 use crate::name_matcher::{BadPattern, NameMatcher};
-use crate::state::{Direction, RollingRole, State, Synced, Topic, TopicFacts};
+use crate::state::{Direction, RollingRole, Route, State, Synced, Topic, TopicFacts};
 use crate::topology::origins::Origins;
-use crate::topology::{OtherWriters, Topology};
+use crate::topology::{Flow, OtherWriters, Topology};
 
 /// Topics that wait for an inspection.
 pub(crate) type PendingTopics = BTreeSet<(TopicName, Option<Revision>)>;
@@ -232,4 +232,47 @@ pub(crate) fn originals(state: &State, settings: &RouteSettings) -> BTreeMap<Top
     topics
         .map(|(_, topic)| (topic.target.clone(), topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id)))
         .collect()
+}
+
+/// The topics of `--shorter-retention`.
+pub fn shorter_retention(options: &RouteOptions) -> Result<NameMatcher, BadPattern> {
+    NameMatcher::new(&NameFilter { include: options.shorter_retention.clone(), exclude: Vec::new() })
+}
+
+/// The topics at the source of a route that have the copies of a compacted topic, through any number of routes. Copies
+/// from the route's target do not count, because their keys are there already.
+pub(super) fn copies_of_compacted(state: &State, settings: &RouteSettings) -> BTreeSet<TopicName> {
+    let topology = Topology::of(state);
+    let routes = upstream_routes(state, settings);
+    let mut flows = Vec::new();
+    for (name, route) in &routes {
+        for (baseline, topics) in &route.synced.configs {
+            if inheriting(&baseline.at_source()).is_compacted() {
+                flows.extend(topics.iter().filter_map(|topic| topology.flow(name, topic)));
+            }
+        }
+    }
+    let mut copies = BTreeSet::new();
+    while let Some(Flow { target, has_started, .. }) = flows.pop() {
+        if has_started && copies.insert(target.clone()) {
+            let onward = routes.iter().filter(|(_, route)| route.settings.source == target.cluster);
+            flows.extend(onward.filter_map(|(name, _)| topology.flow(name, &target.topic)));
+        }
+    }
+    copies.into_iter().filter(|copy| copy.cluster == settings.source).map(|copy| copy.topic).collect()
+}
+
+/// The routes through which records can reach the source of a route, except from its own target.
+fn upstream_routes<'a>(state: &'a State, settings: &RouteSettings) -> Vec<(&'a RouteName, &'a Route)> {
+    let mut others = Vec::from_iter(state.routes());
+    others.retain(|(_, route)| route.recovers.is_none() && route.settings.source != settings.target);
+    let mut upstream = Vec::new();
+    let mut clusters = vec![settings.source.clone()];
+    while let Some(cluster) = clusters.pop() {
+        for (name, route) in others.extract_if(.., |(_, route)| route.settings.target == cluster) {
+            clusters.push(route.settings.source.clone());
+            upstream.push((name, route));
+        }
+    }
+    upstream
 }

@@ -13,7 +13,7 @@ use crate::api::base::view::{Observed, PartitionState};
 use crate::leader::LeaderHandle;
 use crate::leader::observed::writes::Writes;
 use crate::leader::stranded::Report;
-use crate::leader::topics::configs::inheriting;
+use crate::leader::topics::config_keys::inheriting;
 use crate::state::{ConfigBaseline, HandedTopic, Route, State};
 use crate::state_topics::is_repartition;
 

@@ -21,7 +21,7 @@ use crate::api::base::probes::TIMEOUT;
 use crate::api::base::route_preview::preview;
 use crate::compare::filtered::{FilterCounts, Sample};
 use crate::condition::{Code, Condition, merge_topics};
-use crate::leader::topics::preview::Change;
+use crate::leader::topics::change::Change;
 use crate::state::Command;
 
 /// Earlier CLIs wait ten seconds for the response to a change, which then waits for the workers.

@@ -15,9 +15,9 @@ use super::search::{Searcher, Subject, TASK, log_offsets};
 use super::{is_left_to_workers, is_refusal, is_searched};
 use crate::condition::{Code, Condition, merge_topics};
 use crate::leader::clusters::ClusterAccess;
+use crate::leader::topics::change::Change;
 use crate::leader::topics::gap_report::Reporter;
 use crate::leader::topics::observe::added_start;
-use crate::leader::topics::preview::Change;
 use crate::leader::topics::selection::Selected;
 use crate::leader::topics::view::RouteView;
 
