@@ -12,12 +12,13 @@ use common::states::{self, RouteState, Severity};
 use kafka_core::error::ErrorKind;
 use proto::v1;
 
+use super::admin::groups;
 use super::admin::status::{self, Survey};
-use super::admin::{clusters, groups, tokens};
 use super::base::reachability::{Reachability, Responses};
 use super::base::view::{PartitionState, Sum};
 use super::base::{Api, Leadership};
 use super::checks::{schemas, stranded};
+use super::views::{clusters, tokens};
 use crate::condition::{Area, Condition};
 use crate::leader::groups::SyncResult;
 use crate::leader::observed::incidents;

@@ -43,6 +43,7 @@ mod routes_test;
 mod served_test;
 #[cfg(test)]
 mod tasks_test;
+mod views;
 
 use proto::v1::admin_server::AdminServer;
 use proto::v1::fleet_server::FleetServer;

@@ -12,9 +12,9 @@ use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::admin;
 use super::base::reachability::{Reachability, Responses};
 use super::base::{Api, Leadership};
+use super::views;
 use crate::leader::clusters::{ClusterAccess, KafkaThreads, Pools};
 use crate::leader::{LeaderHandle, catch_panic};
 
@@ -31,7 +31,7 @@ pub async fn run(api: &Api, Leadership { handle, responses, .. }: &Leadership) -
 
 async fn poll_controllers(api: &Api, responses: &watch::Sender<Responses>) -> Infallible {
     loop {
-        let controllers = admin::controllers::all(api).await;
+        let controllers = views::controllers::all(api).await;
         responses.send_modify(|responses| responses.controllers = Some(controllers));
         sleep(INTERVAL).await;
     }

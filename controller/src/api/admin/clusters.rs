@@ -1,21 +1,20 @@
-//! Adds, updates, removes and lists Kafka clusters. The list shows whether each responds.
+//! Adds, updates and removes Kafka clusters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use common::config::{ClusterConfig, Engine};
 use common::ids::ClusterName;
 use futures_util::future::join_all;
-use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::engines::notes_on_unused;
-use kafka_core::error::{Error, ErrorKind};
+use kafka_core::error::ErrorKind;
 use kafka_core::properties::{self, registry, shown_bootstrap};
 use proto::{Malformed, v1};
 
 use super::same_cluster::{self, Comparison};
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::schemas;
+use crate::api::views::clusters::{probe, users};
 use crate::state::{Command, State};
 
 /// Names a cluster. One that does not respond is named all the same: brokers may come later.
@@ -137,71 +136,4 @@ async fn note_on_brokers(api: &Api, cluster: &ClusterConfig, done: &str) -> Opti
 pub async fn remove(api: &Api, request: v1::RemoveClusterRequest) -> Result<v1::ChangeReply, ApiError> {
     let cluster = parse::name(&request.name)?;
     api.change(parse::context(request.context)?, Command::RemoveCluster { cluster }, Vec::new()).await
-}
-
-/// Lists clusters, each probed just now.
-pub async fn list(api: &Api, request: v1::ListClustersRequest) -> Result<v1::ListClustersReply, ApiError> {
-    let only: Option<ClusterName> = parse::filter(&request.name)?;
-    let leading = api.confirmed().await?;
-    let (clusters, mut users) = {
-        let state = leading.handle.state();
-        let known = match &only {
-            Some(name) => BTreeMap::from([(name.clone(), lookup::cluster(&state, name)?)]),
-            None => state.clusters().clone(),
-        };
-        (known, users(&state))
-    };
-    let statuses = clusters.into_values().map(|cluster| {
-        let routes = users.remove(&cluster.name).unwrap_or_default();
-        describe(api, cluster, routes)
-    });
-    Ok(v1::ListClustersReply { clusters: join_all(statuses).await })
-}
-
-async fn describe(api: &Api, cluster: ClusterConfig, routes: Vec<String>) -> v1::ClusterStatus {
-    let (kafka_id, error) = probe(api, &cluster).await;
-    v1::ClusterStatus {
-        cluster: Some(cluster.into()),
-        reachable: error.is_none(),
-        kafka_id: kafka_id.unwrap_or_default(),
-        error: error.map(|error| error.to_string()).unwrap_or_default(),
-        routes,
-    }
-}
-
-/// The cluster's id, and why the cluster or some of its brokers cannot be reached.
-async fn probe(api: &Api, cluster: &ClusterConfig) -> (Option<String>, Option<Error>) {
-    // The check of the brokers comes first: if none can be reached at its advertised address, no further request is answered.
-    let request = |admin: &dyn ClusterAdmin| {
-        let problem = admin.check_brokers()?;
-        Ok((admin.cluster_id()?, problem))
-    };
-    match api.probes.send(cluster.clone(), TIMEOUT, request).await {
-        Ok((id, problem)) => (id, problem),
-        Err(error) => (None, Some(error)),
-    }
-}
-
-/// The clusters that no route uses.
-pub fn unused(state: &State) -> Vec<ClusterConfig> {
-    let users = users(state);
-    state.clusters().values().filter(|cluster| !users.contains_key(&cluster.name)).cloned().collect()
-}
-
-/// Which of the clusters this controller can make no client for, and why.
-pub async fn misconfigured(api: &Api, clusters: Vec<ClusterConfig>) -> Vec<Error> {
-    let checks = clusters.into_iter().map(|cluster| api.probes.send(cluster, BRIEFLY, |_| Ok(())));
-    let failed = join_all(checks).await.into_iter().filter_map(Result::err);
-    failed.filter(|error| error.kind == ErrorKind::Config).collect()
-}
-
-/// The routes that use each cluster.
-pub fn users(state: &State) -> BTreeMap<ClusterName, Vec<String>> {
-    let mut users = BTreeMap::<ClusterName, Vec<String>>::new();
-    for (name, route) in state.routes() {
-        for cluster in [&route.settings.source, &route.settings.target] {
-            users.entry(cluster.clone()).or_default().push(name.to_string());
-        }
-    }
-    users
 }

@@ -1,4 +1,4 @@
-//! Lists, adds and removes controllers. Listing needs no leader.
+//! Adds and removes controllers.
 //!
 //! A change of the controllers needs more than one log entry, and the leader may change during it. So each request
 //! executes one step and returns the new state. The caller repeats the request with the current leader until nothing is
@@ -9,40 +9,8 @@ use proto::v1;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, parse};
 use crate::leader::RequestContext;
-use crate::raft::{ControllerView, MemberStep, Refused};
+use crate::raft::{MemberStep, Refused};
 use crate::state::{Command, EventKind, NewEvent};
-
-/// Lists the controllers. A removed controller knows only the members at the time of its removal, so it refers to a
-/// current member.
-pub async fn list(api: &Api, _: v1::ListControllersRequest) -> Result<v1::ListControllersReply, ApiError> {
-    if api.raft_status().referral.is_some() {
-        return Err(ApiError::NotLeading(api.why_not_leading()));
-    }
-    Ok(v1::ListControllersReply { controllers: all(api).await })
-}
-
-/// All controllers by id, with their current status.
-pub async fn all(api: &Api) -> Vec<v1::Controller> {
-    api.raft.controllers().await.into_iter().map(row).collect()
-}
-
-fn row(view: ControllerView) -> v1::Controller {
-    let ControllerView { id, address, role, term, applied, software, votes, warning, trouble, format, entries_behind } =
-        view;
-    v1::Controller {
-        id,
-        address,
-        role,
-        term,
-        applied,
-        version: software,
-        votes,
-        warning,
-        trouble,
-        format,
-        entries_behind,
-    }
-}
 
 /// Executes the next step to add a controller.
 pub async fn add(api: &Api, request: v1::AddControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {

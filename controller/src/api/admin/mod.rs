@@ -3,19 +3,19 @@
 mod assignments;
 mod backup;
 mod cluster_check;
-pub(crate) mod clusters;
-pub(crate) mod controllers;
+mod clusters;
+mod controllers;
 mod deprecated;
 mod engines;
 mod events;
-mod failover_loss;
+pub(crate) mod failover_loss;
 mod format;
 mod group_move;
 pub(crate) mod groups;
 mod migration;
 mod offsets;
 mod path_change;
-mod pauses;
+pub(crate) mod pauses;
 mod rebalance;
 mod record_options;
 mod resume;
@@ -31,7 +31,7 @@ mod routes;
 mod same_cluster;
 pub(crate) mod status;
 pub(crate) mod switch;
-pub(crate) mod tokens;
+mod tokens;
 mod topics;
 mod topology;
 mod workers;
@@ -42,6 +42,7 @@ use tonic::{Request, Response, Status};
 
 use crate::api::base::Api;
 use crate::api::checks::{coverage, route_check, stranded};
+use crate::api::views;
 
 pub use cluster_check::{REGISTRY_FINDING, check_cluster};
 pub use route_recover::check_recovery_template;
@@ -111,10 +112,10 @@ macro_rules! service {
 
 service! {
     reads {
-        list_clusters: ListClustersRequest => ListClustersReply by clusters::list;
+        list_clusters: ListClustersRequest => ListClustersReply by views::clusters::list;
         check_cluster: CheckClusterRequest => CheckClusterReply by cluster_check::check;
         list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
-        get_history: GetHistoryRequest => GetHistoryReply by routes::history;
+        get_history: GetHistoryRequest => GetHistoryReply by views::routes::history;
         get_topology: GetTopologyRequest => GetTopologyReply by topology::get;
         get_migration: GetMigrationRequest => GetMigrationReply by migration::get;
         plan_route: PlanRouteRequest => PlanRouteReply by route_plan::plan;
@@ -122,13 +123,13 @@ service! {
         read_positions: ReadPositionsRequest => ReadPositionsReply by route_positions::read;
         translate_offsets: TranslateOffsetsRequest => TranslateOffsetsReply by offsets::translate;
         list_stranded: ListStrandedRequest => ListStrandedReply by stranded::list;
-        list_topics: ListTopicsRequest => ListTopicsReply by topics::list;
+        list_topics: ListTopicsRequest => ListTopicsReply by views::topics::list;
         list_groups: ListGroupsRequest => ListGroupsReply by groups::list;
-        list_assignments: ListAssignmentsRequest => ListAssignmentsReply by assignments::list;
-        plan_rebalance: PlanRebalanceRequest => PlanRebalanceReply by rebalance::plan;
-        list_workers: ListWorkersRequest => ListWorkersReply by workers::list;
-        list_controllers: ListControllersRequest => ListControllersReply by controllers::list;
-        list_tokens: ListTokensRequest => ListTokensReply by tokens::list;
+        list_assignments: ListAssignmentsRequest => ListAssignmentsReply by views::assignments::list;
+        plan_rebalance: PlanRebalanceRequest => PlanRebalanceReply by views::rebalance::plan;
+        list_workers: ListWorkersRequest => ListWorkersReply by views::workers::list;
+        list_controllers: ListControllersRequest => ListControllersReply by views::controllers::list;
+        list_tokens: ListTokensRequest => ListTokensReply by views::tokens::list;
     }
     changes {
         add_cluster: AddClusterRequest => ChangeReply by clusters::add;

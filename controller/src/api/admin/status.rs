@@ -10,13 +10,14 @@ use kafka_core::error::Error;
 use proto::v1;
 use tls::Role;
 
-use super::{clusters, controllers, format, rebalance, routes, workers};
+use super::format;
 use crate::api::base::view::{NEVER_SEEN, Observed, PartitionState, Sum};
 use crate::api::base::{Api, Caller, Leadership};
 use crate::api::checks::outages::{CopyingRoutes, Outages};
 use crate::api::checks::quotas::{Quotas, of_rate_limits};
 use crate::api::checks::stalls::{self, Stall};
 use crate::api::checks::{delivery, identical, members, rolling, schemas, standing, switches, task_errors};
+use crate::api::views::{clusters, controllers, rebalance, routes, workers};
 use crate::condition::{self, Area, Condition};
 use crate::state::DesiredState;
 

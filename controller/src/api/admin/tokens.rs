@@ -1,15 +1,14 @@
-//! Creates, lists and revokes tokens.
+//! Creates and revokes tokens.
 
 use std::time::Duration;
 
 use common::clock::now_ms;
-use common::ids::MemberName;
 use common::member::Role;
 use proto::v1;
 
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
-use crate::state::{Command, State, Token};
+use crate::state::Command;
 
 /// The size of SHA-256.
 const HASH_BYTES: usize = 32;
@@ -42,21 +41,4 @@ pub async fn create(api: &Api, request: v1::CreateTokenRequest) -> Result<v1::Ch
 pub async fn revoke(api: &Api, request: v1::RevokeTokenRequest) -> Result<v1::ChangeReply, ApiError> {
     let command = Command::RemoveToken { name: parse::name(&request.name)? };
     api.change(parse::context(request.context)?, command, Vec::new()).await
-}
-
-pub async fn list(api: &Api, _: v1::ListTokensRequest) -> Result<v1::ListTokensReply, ApiError> {
-    let tokens = api.look(|leading| all(&leading.handle.state())).await?;
-    Ok(v1::ListTokensReply { tokens })
-}
-
-/// All tokens by name.
-pub fn all(state: &State) -> Vec<v1::Token> {
-    let row = |(name, token): (&MemberName, &Token)| v1::Token {
-        name: name.to_string(),
-        role: token.role.name().to_owned(),
-        created_ms: token.created_ms,
-        expires_ms: token.expires_ms,
-        created_by: token.created_by.clone(),
-    };
-    state.tokens().iter().map(row).collect()
 }

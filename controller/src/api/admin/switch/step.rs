@@ -13,11 +13,12 @@ use tokio::time::{Instant, timeout};
 
 use super::cutover::{self, Scope};
 use super::{handover, rolling};
-use crate::api::admin::{assignments, groups, routes, topics};
+use crate::api::admin::groups;
 use crate::api::base::errors::ApiError;
 use crate::api::base::switches::{OpenSearches, SwitchWork};
 use crate::api::base::{Api, Leadership, lookup};
 use crate::api::checks::{own_topics, route_check, schemas, source_writes};
+use crate::api::views::{assignments, routes, topics};
 use crate::leader::{LeaderHandle, RequestContext};
 use crate::state::{Command, Cutover, Rejection, Risk, State, Switch, SwitchChange};
 use crate::switch::request::RouteRows;
