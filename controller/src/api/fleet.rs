@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::base::errors::ApiError;
+use super::base::errors::RequestError;
 use super::base::{Api, Leadership};
 
 /// The queue between the link and the connection. A longer one would only contain outdated messages.
@@ -68,15 +68,15 @@ async fn serve(api: Api, leading: Leadership, up: Checked, down: ToWorker) {
             Ok(()) => return,
             Err(error) => error,
         },
-        () = over.cancelled() => ApiError::NotLeading("this controller no longer leads".into()),
+        () = over.cancelled() => RequestError::NotLeading("this controller no longer leads".into()),
     };
     // The worker may have disconnected.
     let _ = down.send(Err(api.status(error))).await;
 }
 
 /// Passes messages in both directions. A pending message to the worker never delays a heartbeat from it.
-async fn pump(leading: &Leadership, mut worker: Checked, down: &ToWorker) -> Result<(), ApiError> {
-    let closed = |_| ApiError::NotLeading("the leader closed the connection".into());
+async fn pump(leading: &Leadership, mut worker: Checked, down: &ToWorker) -> Result<(), RequestError> {
+    let closed = |_| RequestError::NotLeading("the leader closed the connection".into());
     let mut link: LeaderLink = leading.dialer.dial().await.map_err(closed)?;
     let mut inventory = Parts::<v1::Inventory>::default();
     let mut parts = Vec::new().into_iter();
@@ -98,7 +98,7 @@ async fn pump(leading: &Leadership, mut worker: Checked, down: &ToWorker) -> Res
                     is_forwarding = link.send(message).await.is_ok();
                 },
                 Ok(None) => return Ok(()),
-                Err(status) => return Err(ApiError::Invalid(format!("cannot read the message: {}", status.message()))),
+                Err(status) => return Err(RequestError::Invalid(format!("cannot read the message: {}", status.message()))),
             },
             permit = down.reserve(), if room.is_none() => match permit {
                 Ok(permit) => match parts.next() {

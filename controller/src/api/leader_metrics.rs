@@ -94,8 +94,8 @@ impl Metrics {
             lags,
             waiting: waiting.collect(),
             incidents: handle.incidents(&state),
-            schemas: schemas::gauges(&state, handle.schemas()),
-            stranded: stranded::gauges(&state, handle.stranded()),
+            schemas: schemas::gauges(&state, &handle.schemas()),
+            stranded: stranded::gauges(&state, &handle.stranded()),
             groups: groups.collect(),
             reachable: state.clusters().keys().filter_map(reachable).collect(),
             throttled: used.map(|name| (name.clone(), throttled.contains(&name))).collect(),
@@ -263,7 +263,6 @@ mod tests {
 
     use super::*;
     use crate::condition::Code;
-    use crate::leader::TaskName;
     use crate::leader::groups::{GroupState, GroupStatus};
 
     #[tokio::test(start_paused = true)]
@@ -271,7 +270,7 @@ mod tests {
         let duration = std::time::Duration::from_millis(1_500);
         let busy = Health { current_at: Some(Instant::now()), duration, failure: None };
         let id = |task| (task, RouteName::new("r").unwrap());
-        let tasks = [(id(TaskName::Groups), busy), (id(TaskName::Lag), Health::default())].into();
+        let tasks = [(id("groups"), busy), (id("lag"), Health::default())].into();
         let metrics = Metrics { tasks, ..Metrics::default() };
         tokio::time::advance(duration * 2).await;
         let mut scrape = Scrape::default();

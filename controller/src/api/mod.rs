@@ -37,6 +37,7 @@ mod leader_metrics_test;
 pub(crate) mod reachability_task;
 #[cfg(test)]
 mod rebalance_test;
+mod responses;
 #[cfg(test)]
 mod routes_test;
 #[cfg(test)]

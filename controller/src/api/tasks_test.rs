@@ -13,7 +13,6 @@ use tokio::time::timeout;
 
 use super::CurrentLeader;
 use super::admin::status::survey;
-use super::checks::standing::for_switch;
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::LeaderConfig;
 use crate::leader::clusters::ClusterAccess;
@@ -60,7 +59,7 @@ async fn a_panicking_check_leaves_workers_connected_and_status_names_it() {
     assert!(timeout(Duration::from_secs(10), fleet._leader.ended()).await.is_err());
     assert!(fleet.handle.liveness()[&worker.session].connected);
     assert!(survey(&leading).conditions.into_iter().find(names_it).unwrap().problem().is_some());
-    let of_switch = for_switch(&leading, &fleet.handle.state(), &route());
+    let of_switch = fleet.handle.conditions_for_switch(&fleet.handle.state(), &route());
     assert_eq!(of_switch.into_iter().find(names_it).unwrap().state, ConditionState::Unknown);
 
     access.panics.store(false, Ordering::Relaxed);

@@ -6,6 +6,7 @@ use common::states::Severity::{Critical, Info, Warning};
 use super::rule::Area::{
     Balancing, Certificates, Clusters, Controllers, Groups, Partitions, Quotas, Routes, Topics, Versions, Workers,
 };
+use super::rule::Needs::{BothClusters, Target};
 use super::rule::{Effect, Rule};
 use crate::state::Risk;
 
@@ -86,18 +87,19 @@ codes! {
         Rule::at_switch(Clusters).stops("source", Risk::OtherCluster).if_unknown(Effect::Stop),
     /// The target lacks topics that the route knew. This also stops a failover.
     TargetReplaced = "target-replaced" =>
-        Rule::at_switch(Clusters).stops("target", Risk::OtherCluster).if_unknown(Effect::Stop).in_failover(Effect::Stop),
+        Rule::at_switch(Clusters).stops("target", Risk::OtherCluster).if_unknown(Effect::Stop)
+            .in_failover(Effect::Stop),
 
     // What a route covers
 
     /// How many topics and groups of its source a route covers. It never fails, but it can be unknown.
-    Coverage = "coverage" => Rule::at_switch(Routes).warns("coverage"),
+    Coverage = "coverage" => Rule::at_switch(Routes).warns("coverage").needs(BothClusters),
     /// A route selects no topic of its source.
-    NoTopics = "no-topics" => Rule::at_switch(Routes).refuses("records").noted(),
+    NoTopics = "no-topics" => Rule::at_switch(Routes).refuses("records").noted().needs(BothClusters),
     /// The source denies access to a topic that a route names.
-    TopicsDenied = "topics-denied" => Rule::new(Topics, Warning).refuses("records"),
+    TopicsDenied = "topics-denied" => Rule::new(Topics, Warning).refuses("records").needs(BothClusters),
     /// The source denies access to a group that a route names.
-    GroupsDenied = "groups-denied" => Rule::new(Groups, Warning).refuses("coverage"),
+    GroupsDenied = "groups-denied" => Rule::new(Groups, Warning).refuses("coverage").needs(BothClusters),
     /// A pattern matches no topic, or is a glob that misses some.
     TopicsUnmatched = "topics-unmatched" => Rule::at_switch(Topics).warns("coverage").noted(),
     /// A pattern matches no group, or is a glob that misses some.
@@ -108,7 +110,7 @@ codes! {
     // Copying
 
     /// The leader cannot read the topics of a route.
-    InspectionFailed = "inspection-failed" => Rule::new(Routes, Warning).waits("records"),
+    InspectionFailed = "inspection-failed" => Rule::new(Routes, Warning).waits("records").rechecked(),
     /// A task of the leader has panicked or cannot start. Workers continue to copy.
     TaskFailed = "task-failed" => Rule::new(Routes, Warning).waits("tasks"),
     /// Partitions have lost their worker and cannot be claimed.
@@ -126,7 +128,7 @@ codes! {
     /// Workers are copying records that are not at the target yet.
     RecordsInFlight = "records-in-flight" => Rule::at_switch(Partitions).waits("records"),
     /// Records may be missing at the target, and not all partitions are being copied.
-    RecordsBehind = "records-behind" => Rule::at_switch(Partitions).waits("records"),
+    RecordsBehind = "records-behind" => Rule::at_switch(Partitions).waits("records").needs(BothClusters),
     /// A route lags because of a cluster's quota.
     Throttled = "throttled" => Rule::new(Quotas, Warning),
     /// A route lags because of its own rate limit.
@@ -139,11 +141,12 @@ codes! {
     /// The target has lost records that it had acknowledged.
     CopiesLost = "copies-lost" => Rule::new(Topics, Critical).stops("records", Risk::LostRecords),
     /// The target has deleted records that the source still has, and its retention does not explain that.
-    CopiesDeleted = "copies-deleted" => Rule::new(Topics, Critical).stops("records", Risk::LostRecords).noted(),
+    CopiesDeleted = "copies-deleted" =>
+        Rule::new(Topics, Critical).stops("records", Risk::LostRecords).noted().needs(Target),
     /// The retention of the target has deleted records that the source still has.
-    CopiesExpired = "copies-expired" => Rule::at_switch(Topics).warns("records"),
+    CopiesExpired = "copies-expired" => Rule::at_switch(Topics).warns("records").needs(Target),
     /// A cluster refuses the requests that would show deleted copies.
-    ContentsUnreadable = "contents-unreadable" => Rule::at_switch(Topics).warns("records").noted(),
+    ContentsUnreadable = "contents-unreadable" => Rule::at_switch(Topics).warns("records").noted().needs(Target),
     /// A route continues after existing copies, which lack some of the source's earlier records.
     CopiesIncomplete = "copies-incomplete" => Rule::at_switch(Topics).warns("start").noted(),
     /// A plan cannot tell whether the records of a target topic are copies.
@@ -151,12 +154,16 @@ codes! {
     /// Another producer writes to a target topic.
     OtherProducer = "other-producer" => Rule::new(Topics, Warning).warns("writers"),
     /// The target has keys whose tombstones the source removed before they were copied.
-    StaleKeys = "stale-keys" => Rule::new(Topics, Critical).stops("tombstones", Risk::StaleKeys),
+    StaleKeys = "stale-keys" =>
+        Rule::new(Topics, Critical).stops("tombstones", Risk::StaleKeys).needs(BothClusters).about_compaction()
+            .rechecked(),
     /// A partition may have stale keys, and is too large for the leader to compare. `verify` can tell.
     KeysNotCompared = "keys-not-compared" =>
-        Rule::at_switch(Topics).stops("tombstones", Risk::StaleKeys).if_unknown(Effect::Stop).noted(),
+        Rule::at_switch(Topics).stops("tombstones", Risk::StaleKeys).if_unknown(Effect::Stop).noted()
+            .about_compaction().rechecked(),
     /// The source may remove tombstones before they are copied.
-    TombstonesAtRisk = "tombstones-at-risk" => Rule::new(Topics, Warning).warns("tombstones"),
+    TombstonesAtRisk = "tombstones-at-risk" =>
+        Rule::new(Topics, Warning).warns("tombstones").needs(BothClusters).about_compaction(),
     /// Offsets differ although the route has `--offsets identical`.
     OffsetsDiffer = "offsets-differ" =>
         Rule::new(Topics, Warning).stops("offsets", Risk::OffsetsDiffer).if_unknown(Effect::Stop),
@@ -174,13 +181,14 @@ codes! {
     // Consumer groups
 
     /// The offsets of consumer groups do not reach the target.
-    GroupSyncFailed = "group-sync-failed" => Rule::new(Groups, Warning).waits("groups"),
+    GroupSyncFailed = "group-sync-failed" => Rule::new(Groups, Warning).waits("groups").rechecked(),
     /// The latest committed offsets of a group are not at the target yet.
     GroupsBehind = "groups-behind" => Rule::at_switch(Groups).waits("groups"),
     /// A group is further at the target than at the source, and would skip records.
-    GroupsAhead = "groups-ahead" => Rule::at_switch(Groups).stops("groups", Risk::GroupsAhead).noted(),
+    GroupsAhead = "groups-ahead" => Rule::at_switch(Groups).stops("groups", Risk::GroupsAhead).noted().rechecked(),
     /// A group would miss records that it has not read.
-    UnreadRecords = "unread-records" => Rule::at_switch(Groups).stops("groups", Risk::UnreadRecords).noted(),
+    UnreadRecords = "unread-records" =>
+        Rule::at_switch(Groups).stops("groups", Risk::UnreadRecords).noted().rechecked(),
     /// A group reads both topics that move and topics that stay.
     SplitGroups = "split-groups" => Rule::at_switch(Groups).stops("groups", Risk::SplitGroups),
     /// A group is in use at the target, so its offsets there are left alone.
@@ -190,15 +198,15 @@ codes! {
     /// A group has members or offsets of its own at the cluster that is not its home.
     GroupsDiverged = "groups-diverged" => Rule::new(Groups, Warning),
     /// A group has offsets away from its home in partitions in which it has none at home.
-    GroupsOnlyAtStandby = "groups-only-at-standby" => Rule::at_switch(Groups).warns("other-groups").noted(),
+    GroupsOnlyAtStandby = "groups-only-at-standby" => Rule::at_switch(Groups).warns("other-groups").noted().rechecked(),
     /// A group stays before records that another producer has written to the target, and would repeat the later copies.
-    GroupsHeld = "groups-held" => Rule::new(Groups, Warning).warns("groups"),
+    GroupsHeld = "groups-held" => Rule::new(Groups, Warning).warns("groups").rechecked(),
     /// A group has members at the source of a switch, so it does not move with it.
-    GroupsStayed = "groups-stayed" => Rule::at_switch(Groups).warns("groups").noted(),
+    GroupsStayed = "groups-stayed" => Rule::at_switch(Groups).warns("groups").noted().rechecked(),
     /// After a switch back, a group would get stranded records that were recovered or dismissed.
     RepeatedRecords = "repeated-records" => Rule::at_switch(Groups).stops("groups", Risk::RepeatedRecords),
     /// After a switch back, a group that the route does not select would continue at old offsets.
-    GroupsUnselected = "groups-unselected" => Rule::at_switch(Groups).warns("other-groups"),
+    GroupsUnselected = "groups-unselected" => Rule::at_switch(Groups).warns("other-groups").needs(Target),
     /// A group can read records again.
     GroupsRepeat = "groups-repeat" => Rule::at_switch(Groups).warns("groups"),
     /// The route keeps no groups, or not all offsets of one.
@@ -217,7 +225,8 @@ codes! {
     /// Other routes read the source, and get nothing while it is lost. Only a failover warns.
     SourceReaders = "source-readers" => Rule::at_switch(Routes).warns("readers").in_failover(Effect::Warn),
     /// A failover has left records at the old source.
-    StrandedRecords = "stranded-records" => Rule::new(Topics, Critical).stops("stranded", Risk::StrandedRecords),
+    StrandedRecords = "stranded-records" =>
+        Rule::new(Topics, Critical).stops("stranded", Risk::StrandedRecords).rechecked(),
     /// The old source has lost stranded records.
     StrandedLost = "stranded-lost" => Rule::new(Topics, Critical),
     /// The engine `records` cannot tell stranded records from its copies.
@@ -229,7 +238,7 @@ codes! {
     TargetWider = "target-wider" => Rule::at_switch(Topics).warns("partitions").action("differs").noted(),
     /// A target topic deletes or compacts records that its source keeps.
     TargetKeepsLess = "target-keeps-less" =>
-        Rule::new(Topics, Critical).stops("retention", Risk::LostRecords).action("differs"),
+        Rule::new(Topics, Critical).stops("retention", Risk::LostRecords).action("differs").needs(BothClusters),
     /// The topic that the applications have left keeps less than somebody has set on the one that they use now.
     OriginalKeepsLess = "original-keeps-less" => Rule::new(Topics, Warning).warns("retention").action("differs"),
     /// A target topic is not compacted although its source is, so it grows with each update of a key.
@@ -248,7 +257,8 @@ codes! {
     /// A target topic keeps on the brokers' disks what its source moves to tiered storage.
     TargetNotTiered = "target-not-tiered" => Rule::new(Topics, Warning).warns("retention").action("differs"),
     /// A cluster refuses to show the settings of a topic, so the target may keep less than the source.
-    SettingsHidden = "settings-hidden" => Rule::new(Topics, Warning).warns("retention").action("unknown"),
+    SettingsHidden = "settings-hidden" =>
+        Rule::new(Topics, Warning).warns("retention").action("unknown").needs(BothClusters),
     /// With identical offsets, a target topic does not follow a lower `retention.bytes`, because its markers need room.
     LimitNotFollowed = "limit-not-followed" => Rule::new(Topics, Warning).warns("retention"),
     /// The copy of a compacted topic starts after its first record, so it lacks the keys that were not written since.
@@ -286,10 +296,10 @@ codes! {
     /// An open transaction makes no progress, and blocks consumers at the cluster that applications would move or
     /// return to.
     BlockingTransaction = "blocking-transaction" =>
-        Rule::new(Topics, Warning).stops("transactions", Risk::OpenTransactions),
+        Rule::new(Topics, Warning).stops("transactions", Risk::OpenTransactions).needs(Target).rechecked(),
     /// The target has topics of its own that match the route's patterns. The reverse route leaves them out. It fails
     /// if they are too many to store.
-    OwnTopics = "own-topics" => Rule::at_switch(Topics).warns("own-topics").in_failover(Effect::Warn),
+    OwnTopics = "own-topics" => Rule::at_switch(Topics).warns("own-topics").in_failover(Effect::Warn).needs(Target),
 
     // During a rolling switch
 
@@ -303,7 +313,7 @@ codes! {
     // Permissions and quotas
 
     /// The fleet may not write to the source or read the target, so the reverse route of a switch would wait.
-    ReverseDenied = "reverse-denied" => Rule::at_switch(Clusters).warns("reverse-route"),
+    ReverseDenied = "reverse-denied" => Rule::at_switch(Clusters).warns("reverse-route").needs(BothClusters),
     /// With `--acls on`, the ACLs of the target do not follow the source.
     AclsNotSynced = "acls-not-synced" => Rule::new(Topics, Warning),
     /// The target lacks ACLs that applications have at the source.
@@ -321,43 +331,50 @@ codes! {
     StateTopicLeftOut = "state-topic-left-out" => Rule::at_switch(Topics).warns("state-topics").action("skip").noted(),
     /// A schema is in conflict with the target's registry.
     SchemaConflict = "schema-conflict" =>
-        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs").with_sentences(),
+        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("differs").with_sentences()
+            .rechecked(),
     /// The subject of a topic is in another context of the source's registry than the one that the route reads.
     SubjectInOtherContext = "subject-in-other-context" =>
-        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences(),
+        Rule::new(Routes, Critical).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences().rechecked(),
     /// Because of a context, the consumers of a topic may get no schema at the target, or another one.
-    SchemaContext = "schema-context" => Rule::new(Routes, Warning).warns("schemas").action("differs").with_sentences(),
+    SchemaContext = "schema-context" =>
+        Rule::new(Routes, Warning).warns("schemas").action("differs").with_sentences().rechecked(),
     /// The target's registry lacks schemas.
     SchemasMissing = "schemas-missing" =>
-        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences(),
+        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences().rechecked(),
     /// Schemas are not compared or copied yet.
-    SchemasPending = "schemas-pending" => Rule::new(Routes, Info).warns("schemas").action("schemas").with_sentences(),
+    SchemasPending = "schemas-pending" =>
+        Rule::new(Routes, Info).warns("schemas").action("schemas").with_sentences().rechecked(),
     /// The source lists no subject of the route's topics, or not all its subjects.
     SubjectsNotFound = "subjects-not-found" => Rule::at_switch(Routes).warns("schemas"),
     /// The schema ids in keys are not translated.
-    SchemaKeys = "schema-keys" => Rule::new(Routes, Warning).warns("schema-keys").action("differs").with_sentences(),
+    SchemaKeys = "schema-keys" =>
+        Rule::new(Routes, Warning).warns("schema-keys").action("differs").with_sentences().rechecked(),
     /// A setting, an alias, an association, the rules or the latest version of a subject are different at the target.
     SchemaSettings = "schema-settings" =>
-        Rule::new(Routes, Warning).stops("schema-settings", Risk::MissingSchemas).action("differs").with_sentences(),
+        Rule::new(Routes, Warning).stops("schema-settings", Risk::MissingSchemas).action("differs").with_sentences()
+            .rechecked(),
     /// A subject differs in a way that few applications notice, such as its metadata or the number of a version.
     SchemaDetails = "schema-details" =>
-        Rule::new(Routes, Info).warns("schema-settings").action("differs").with_sentences(),
+        Rule::new(Routes, Info).warns("schema-settings").action("differs").with_sentences().rechecked(),
     /// A rule of a schema encrypts, and the target's registry lacks its data keys.
     EncryptionKeys = "encryption-keys" =>
-        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences(),
+        Rule::new(Routes, Warning).stops("schemas", Risk::MissingSchemas).action("lacks").with_sentences().rechecked(),
     /// A schema has another GUID at the target, so `--schemas copy` holds records that have the GUID in a header.
-    SchemaGuids = "schema-guids" => Rule::new(Routes, Info).warns("schemas").action("differs").with_sentences(),
+    SchemaGuids = "schema-guids" =>
+        Rule::new(Routes, Info).warns("schemas").action("differs").with_sentences().rechecked(),
     /// Copies have schema ids for which consumers at the target get another schema than at the source, or none.
     WrongSchemaIds = "wrong-schema-ids" =>
-        Rule::new(Topics, Critical).stops("schema-ids", Risk::MissingSchemas),
+        Rule::new(Topics, Critical).stops("schema-ids", Risk::MissingSchemas).needs(BothClusters).rechecked(),
     /// The leader has only sampled the copies that no worker has reported, or a dry run has ended before its check.
     SchemaIds = "schema-ids" => Rule::at_switch(Routes).warns("schema-ids"),
     /// A route of 0.3.0 translates whatever looks like the id of a record name, also in topics without a subject.
     SchemasAssumed = "schemas-assumed" => Rule::new(Routes, Info).warns("schema-ids"),
     /// The keys of a compacted topic have other schema ids at the target, so producers could not replace or delete them.
-    TableKeys = "table-keys" => Rule::new(Routes, Warning).stops("schema-keys", Risk::MissingSchemas).action("differs"),
+    TableKeys = "table-keys" =>
+        Rule::new(Routes, Warning).stops("schema-keys", Risk::MissingSchemas).action("differs").rechecked(),
     /// Translated keys hash to other partitions than those with their copies.
-    KeysMove = "keys-move" => Rule::at_switch(Routes).warns("schema-keys"),
+    KeysMove = "keys-move" => Rule::at_switch(Routes).warns("schema-keys").rechecked(),
     /// The reverse route would hold the records of a new schema.
     ReverseSchemas = "reverse-schemas" => Rule::at_switch(Routes).warns("reverse-schemas"),
     /// The reverse route of one with `--schemas copy` gets `translate`.

@@ -23,11 +23,12 @@ use std::fmt::Display;
 
 use common::ids::{RouteName, TopicName};
 use common::states::Severity;
+use kafka_core::error::Error;
 
 pub use codes::Code;
 pub use merge::{merge_topics, refresh, remember};
 pub use onsets::Onsets;
-pub use rule::{Area, Effect, Rule};
+pub use rule::{Area, Effect, Needs, Rule};
 pub use views::{add_outlook, followed_by_names, notes, problems};
 
 /// How many names one condition keeps.
@@ -44,6 +45,8 @@ pub struct Condition {
     pub detail: String,
     /// Empty if there is nothing to do.
     pub remedy: String,
+    /// Set if it only says that a request of a task has failed. The outage of a cluster can explain that.
+    pub request_error: Option<Error>,
 }
 
 /// What a condition is about.
@@ -89,11 +92,23 @@ impl Condition {
     }
 
     fn new(code: Code, state: ConditionState, detail: impl Display) -> Self {
-        Self { code, scope: Scope::default(), state, since_ms: None, detail: detail.to_string(), remedy: String::new() }
+        Self {
+            code,
+            scope: Scope::default(),
+            state,
+            since_ms: None,
+            detail: detail.to_string(),
+            remedy: String::new(),
+            request_error: None,
+        }
     }
 
     pub fn with_remedy(self, remedy: impl Display) -> Self {
         Self { remedy: remedy.to_string(), ..self }
+    }
+
+    pub fn of_request(self, error: &Error) -> Self {
+        Self { request_error: Some(error.clone()), ..self }
     }
 
     pub fn on_route(mut self, route: impl Display) -> Self {
@@ -143,6 +158,13 @@ impl Condition {
     /// Whether `status` shows it although it is no problem.
     pub fn is_note(&self) -> bool {
         self.code.rule().is_noted && self.state != ConditionState::Ok && self.severity().is_none()
+    }
+
+    /// Whether a switch takes it from the last result of a task. Otherwise its own checks decide. They also repeat the
+    /// requests behind a note that says that something is unknown.
+    pub fn counts_at_switch(&self) -> bool {
+        let is_unknown_note = self.is_note() && self.state == ConditionState::Unknown;
+        !self.code.rule().is_rechecked && !is_unknown_note
     }
 
     pub fn is_on_route(&self, route: &RouteName) -> bool {

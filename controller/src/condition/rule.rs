@@ -19,12 +19,27 @@ pub struct Rule {
     pub if_unknown: Effect,
     /// A failover accepts each obstacle unless this is `Stop`. With `Warn`, it warns even if the state is ok.
     pub in_failover: Effect,
+    /// Whether a switch ignores what a task has found, because it has a check of its own, even in a failover.
+    pub is_rechecked: bool,
+    /// While one of these clusters does not respond, a switch reports that, and not that this is unknown.
+    pub needs: Needs,
+    /// Whether it concerns only compacted topics, which a rolling switch leaves out.
+    pub is_about_compaction: bool,
     /// The value of `--accept` that lets a switch pass.
     pub risk: Option<Risk>,
     /// The name of its line in a switch. Several codes can share one.
     pub check: &'static str,
     /// The action of its row in a plan.
     pub action: &'static str,
+}
+
+/// The clusters without which the state of a condition is unknown.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Needs {
+    /// None, or the condition says more than that they do not respond.
+    Nothing,
+    Target,
+    BothClusters,
 }
 
 common::named_enums! {
@@ -68,6 +83,9 @@ impl Rule {
             if_failed: Effect::None,
             if_unknown: Effect::None,
             in_failover: Effect::None,
+            is_rechecked: false,
+            needs: Needs::Nothing,
+            is_about_compaction: false,
             risk: None,
             check: "",
             action: "warning",
@@ -76,6 +94,18 @@ impl Rule {
 
     pub const fn noted(self) -> Self {
         Self { is_noted: true, ..self }
+    }
+
+    pub const fn rechecked(self) -> Self {
+        Self { is_rechecked: true, ..self }
+    }
+
+    pub const fn needs(self, needs: Needs) -> Self {
+        Self { needs, ..self }
+    }
+
+    pub const fn about_compaction(self) -> Self {
+        Self { is_about_compaction: true, ..self }
     }
 
     pub const fn with_sentences(self) -> Self {

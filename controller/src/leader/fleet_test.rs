@@ -17,6 +17,7 @@ use common::offsets::{NextOffset, Position, StartPosition};
 use common::weight::Weight;
 use futures_util::future::BoxFuture;
 use kafka_core::client::offsets::GroupOffset;
+use kafka_core::error::ErrorKind;
 use kafka_core::fake::{FakeClients, FakeCluster};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -27,6 +28,7 @@ use super::base::net::{Dialer, in_process};
 use super::clusters::ClusterAccess;
 use super::{Leader, LeaderConfig, LeaderHandle};
 use crate::command_log::{CommandLog, LocalLog, ProposeError};
+use crate::condition::Code;
 use crate::state::{AssignmentState, Command, Envelope, EventKind, Outcome, State, TopicState};
 
 pub const GROUP: &str = "g";
@@ -249,6 +251,12 @@ impl Fleet {
 
     pub fn topic_state(&self, name: &str) -> TopicState {
         self.handle.state().topic_state(&route(), &topic(name)).unwrap()
+    }
+
+    /// The kinds of the errors behind the conditions with this code.
+    pub fn request_errors(&self, code: Code) -> Vec<ErrorKind> {
+        let conditions = self.handle.conditions(&self.handle.state()).into_iter().filter(|one| one.code == code);
+        conditions.map(|one| one.request_error.unwrap().kind).collect()
     }
 
     pub fn event_texts(&self, kind: EventKind) -> Vec<String> {

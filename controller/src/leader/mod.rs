@@ -27,7 +27,7 @@
 //! - Calls to Kafka and work on the whole table run on a limited number of blocking threads, never on those of the runtime.
 
 mod assignment;
-mod base;
+pub(crate) mod base;
 mod checkpoints;
 mod claims;
 pub mod clusters;
@@ -45,6 +45,7 @@ pub(crate) mod observed;
 mod operators_test;
 pub(crate) mod purges;
 mod retire;
+mod routes;
 pub(crate) mod schema_ids;
 pub(crate) mod schemas;
 mod sessions;
@@ -65,15 +66,16 @@ use crate::state::Command;
 use assignment::{offsets, push, reconcile, traffic};
 use base::context::Context;
 use base::tasks::Tasks;
-use clusters::{ClusterAccess, KafkaThreads};
+use clusters::ClusterAccess;
 
 pub(crate) use base::catch_panic::catch_panic;
+pub use base::checker::Checker;
 pub use base::config::LeaderConfig;
 pub(crate) use base::context::own_envelope;
 pub(crate) use base::entries::entries;
 pub use base::latest::Latest;
 pub use base::net;
-pub use base::task_health::{Health, TaskId, TaskName};
+pub use base::task_health::{Health, TaskId};
 pub use base::tasks::End;
 pub use handle::{LeaderHandle, RequestContext};
 pub use observed::registry::Liveness;
@@ -99,46 +101,12 @@ impl Leader {
         }
         context.registry.align(context.log.read().sessions().keys(), Instant::now() + config.lease);
         let handle = LeaderHandle::new(context.clone());
-        let kafka = KafkaThreads::new(clusters.clone());
         let mut tasks = Tasks::default();
         tasks.spawn(sessions::serve::accept(context.clone(), handle.observations.clone(), net));
         tasks.spawn(sessions::leases::watch(context.clone()));
-        tasks.spawn(topics::run(context.clone(), kafka.pools(), handle.topics.clone(), handle.observations.clone()));
-        tasks.spawn(claims::run(context.clone(), kafka.pools(), handle.claim_errors.clone()));
-        tasks.spawn(lag::run(
-            context.clone(),
-            kafka.pools(),
-            handle.topics.errors.clone(),
-            handle.lags.clone(),
-            handle.observations.clone(),
-        ));
-        tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
-        // A mirror has neither the option nor a status.
-        if !config.is_mirror {
-            tasks.spawn(purges::run(
-                context.clone(),
-                kafka.pools(),
-                handle.topics.errors.clone(),
-                handle.purges.clone(),
-            ));
-            tasks.spawn(schema_ids::run(
-                context.clone(),
-                kafka.pools(),
-                handle.observations.clone(),
-                handle.schema_ids.clone(),
-            ));
+        for task in routes::start_all(&handle, &clusters) {
+            tasks.spawn(task);
         }
-        tasks.spawn(stranded::run(
-            context.clone(),
-            kafka.pools(),
-            handle.stranded.clone(),
-            handle.transactions.clone(),
-        ));
-        let inputs = tombstones::Inputs { observations: handle.observations.clone(), lags: handle.lags.clone() };
-        tasks.spawn(tombstones::run(context.clone(), kafka.pools(), inputs, handle.tombstones.clone()));
-        tasks.spawn(schemas::end_imports(context.clone(), clusters, handle.imports.clone()));
-        tasks.spawn(schemas::run(context.clone(), kafka.pools(), handle.schemas.clone()));
-        tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
         tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));
         tasks.spawn(traffic::run(context.clone(), handle.observations.clone()));
         tasks.spawn(push::run(context.clone()));

@@ -20,6 +20,7 @@ use super::clusters::ClusterAccess;
 use super::fleet_test::{Fleet, GROUP, clusters, id, lead, route, settings, stored, topic};
 use super::{Leader, LeaderConfig};
 use crate::command_log::LocalLog;
+use crate::condition::Code;
 use crate::state::{AssignmentState, Cause, Command, EventKind, TopicState};
 
 fn worker(number: u32) -> WorkerId {
@@ -164,7 +165,7 @@ async fn the_offsets_of_a_removed_route_are_deleted_as_soon_as_that_is_possible(
     propose(&fleet, Command::RemoveRoute { route: route(), keep_offsets: false }).await;
     fleet.until(|state| state.routes().is_empty()).await;
     sleep(Duration::from_secs(30)).await;
-    assert_eq!(fleet.handle.topic_errors()[&route()].kind, ErrorKind::GroupHasMembers);
+    assert_eq!(fleet.request_errors(Code::OffsetsNotDeleted), [ErrorKind::GroupHasMembers]);
     assert!(fleet.handle.state().retired().contains_key(&route()));
     fleet.source.set_members(GROUP, vec![]);
     fleet.until(|state| state.retired().is_empty()).await;
@@ -177,7 +178,7 @@ async fn the_offsets_of_a_removed_route_are_deleted_as_soon_as_that_is_possible(
         }
     };
     timeout(Duration::from_secs(60), deleted).await.unwrap();
-    assert_eq!(fleet.handle.topic_errors().len(), 0);
+    assert_eq!(fleet.request_errors(Code::OffsetsNotDeleted), []);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,6 @@
 //! afterwards, unless a new route has the group. Even later commits contain the incarnation of the removed route, which
 //! no other route accepts: see `docs/design/choices.md`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
@@ -19,12 +18,13 @@ use tracing::warn;
 
 use super::base::context::Context;
 use super::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route};
-use super::base::latest::{Latest, Round};
-use super::base::route_errors::RouteErrors;
-use super::base::task_health::TaskName;
-use super::base::tasks::End;
+use super::base::latest::Round;
 use super::clusters::Pools;
-use crate::state::{Command, State};
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
+use crate::leader::base::each_route::Driving;
+use crate::leader::base::latest::Latest;
+use crate::state::{Command, Retired, State};
 
 /// The pause after a failure. Only a new route with the same name waits for the deletion.
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
@@ -32,45 +32,42 @@ const AFTER_FAILURE: Duration = Duration::from_secs(10);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Handles each removed route.
-pub(crate) async fn run(context: Context, pools: Pools<1>, errors: Arc<RouteErrors>) -> Option<End> {
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<1>) -> Driving {
+    let context = handle.context.clone();
     let retired =
         |state: &State| state.retired().iter().map(|(route, retired)| (route.clone(), retired.incarnation)).collect();
-    each_route(context.clone(), retired, Latest::default(), move |route| RetireTask {
-        context: context.clone(),
-        pools: pools.clone(),
-        errors: errors.clone(),
-        route,
-    })
-    .await
+    each_route(handle, retired, move |route| RetireTask { context: context.clone(), pools: pools.clone(), route })
 }
 
 /// Deletes one group.
 struct RetireTask {
     context: Context,
     pools: Pools<1>,
-    errors: Arc<RouteErrors>,
     route: Incarnation,
 }
 
 impl RouteTask for RetireTask {
-    const NAME: TaskName = TaskName::Retire;
-    type Output = ();
+    const NAME: &'static str = "retire";
+    type Output = LastError;
 
-    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+    async fn round(&mut self, round: &Round<LastError>) -> RoundResult<LastError> {
         let (route, incarnation) = self.route.clone();
-        let found = find(&self.context.log.read(), &route, incarnation);
-        let Some((source, group)) = found else {
-            self.errors.forget(&route);
-            return Err(Stop::Done);
-        };
+        let (source, group) = find(&self.context.log.read(), &route, incarnation).ok_or(Stop::Done)?;
+        let mut last_error = round.last();
         if let Err(error) = delete_group(&mut self.pools, &source, group.clone()).await {
-            self.errors.note(&route, "deleting the offsets of a removed route", error);
+            last_error.note(&route, "deleting the offsets of a removed route", error);
+            round.publish(last_error);
             return Ok((RoundOutcome::Incomplete, Next::At(Instant::now() + AFTER_FAILURE)));
         }
         self.context.propose_or_log(Command::OffsetsDeleted { route: route.clone(), incarnation }).await?;
-        self.errors.clear(&route);
+        last_error.clear(&route);
+        round.publish(last_error.clone());
         delete_late_offsets(&self.context, &mut self.pools, &route, (source, group)).await;
-        Ok((RoundOutcome::Complete(()), Next::now()))
+        Ok((RoundOutcome::Complete(last_error), Next::now()))
+    }
+
+    fn conditions(results: &Latest<LastError>, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        results.all().iter().filter_map(|(route, last)| of_error(state, route, last.get()?)).collect()
     }
 }
 
@@ -107,4 +104,13 @@ async fn delete_group(pools: &mut Pools<1>, source: &ClusterConfig, group: Strin
 fn find(state: &State, route: &RouteName, incarnation: Revision) -> Option<(ClusterConfig, String)> {
     let retired = state.retired().get(route).filter(|retired| retired.incarnation == incarnation)?;
     Some((state.clusters().get(&retired.source)?.clone(), retired.group.clone()))
+}
+
+fn of_error(state: &State, route: &RouteName, error: &Error) -> Option<Condition> {
+    let Retired { source, group, .. } = state.retired().get(route)?;
+    let detail =
+        format!("removed route {route}: its offsets (group {group} on cluster {source}) cannot be deleted: {error}");
+    let keep = format!("`replisome route remove {route} --keep-offsets`");
+    let remedy = format!("correct the cause on cluster {source}, or keep the offsets: {keep}");
+    Some(Condition::failed(Code::OffsetsNotDeleted, detail, remedy).of_request(error))
 }

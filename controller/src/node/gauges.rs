@@ -12,7 +12,6 @@ use metrics::gauge;
 use tokio::time::{Instant, sleep};
 
 use crate::api::base::view::{NEVER_SEEN, PartitionState};
-use crate::api::checks::regular;
 use crate::api::leader_metrics::Metrics;
 use crate::api::{Api, CurrentLeader, Leadership, reachability_task};
 use crate::leader::{LeaderHandle, catch_panic};
@@ -70,7 +69,6 @@ async fn of_leaderships(current_leader: &CurrentLeader, api: &Api) -> Infallible
             tokio::select! {
                 never = of_fleet(api, &leading) => never,
                 never = reachability_task::run(api, &leading) => never,
-                never = regular::run(api, &leading) => never,
             }
         };
         tokio::select! {

@@ -6,7 +6,7 @@ use tokio_stream::Iter;
 use tonic::Status;
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 
 /// The maximum size of one message.
 const PIECE_BYTES: usize = 1024 * 1024;
@@ -15,7 +15,7 @@ const PIECE_BYTES: usize = 1024 * 1024;
 pub type Stream = Iter<std::vec::IntoIter<Result<v1::BackupPiece, Status>>>;
 
 /// Creates a backup of the current local table.
-pub async fn make(api: &Api, request: v1::BackupRequest) -> Result<Stream, ApiError> {
+pub async fn make(api: &Api, request: v1::BackupRequest) -> Result<Stream, RequestError> {
     let led = match api.confirmed().await {
         Ok(_) => true,
         Err(_) if request.unled => false,
@@ -24,7 +24,8 @@ pub async fn make(api: &Api, request: v1::BackupRequest) -> Result<Stream, ApiEr
     let raft = api.raft.clone();
     // Encoding a large table takes too long for the runtime's threads.
     let bytes = spawn_blocking(move || raft.backup().map(|backup| backup.to_bytes())).await.expect("it panics not");
-    let bytes = bytes.ok_or_else(|| ApiError::NotLeading("this controller does not belong to a fleet yet".into()))?;
+    let bytes =
+        bytes.ok_or_else(|| RequestError::NotLeading("this controller does not belong to a fleet yet".into()))?;
     let piece = |bytes: &[u8]| Ok(v1::BackupPiece { bytes: bytes.to_vec(), led });
     Ok(tokio_stream::iter(bytes.chunks(PIECE_BYTES).map(piece).collect::<Vec<_>>()))
 }

@@ -12,7 +12,7 @@ use kafka_core::error::Error;
 use kafka_core::properties::registry;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, lookup, parse};
 use crate::leader::clusters::ClusterAccess;
 
@@ -22,11 +22,11 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// The name of the finding that only a cluster with a schema registry has.
 pub const REGISTRY_FINDING: &str = "schema-registry";
 
-pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::CheckClusterReply, ApiError> {
+pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::CheckClusterReply, RequestError> {
     let name: ClusterName = parse::name(&request.name)?;
     let topic: TopicName = parse::name(&request.scratch_topic)?;
     if !topic.is_scratch() {
-        return Err(ApiError::Invalid(format!("scratch_topic: {topic} must end with {SCRATCH_TOPIC}- and a ULID")));
+        return Err(RequestError::Invalid(format!("scratch_topic: {topic} must end with {SCRATCH_TOPIC}- and a ULID")));
     }
     let cluster = api.look(move |leading| lookup::cluster(&leading.handle.state(), &name)).await??;
     tracing::info!(cluster = %cluster.name, %topic, "checking a cluster on a scratch topic");

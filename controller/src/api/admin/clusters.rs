@@ -11,17 +11,17 @@ use kafka_core::properties::{self, registry, shown_bootstrap};
 use proto::{Malformed, v1};
 
 use super::same_cluster::{self, Comparison};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::schemas;
 use crate::api::views::clusters::{probe, users};
 use crate::state::{Command, State};
 
 /// Names a cluster. One that does not respond is named all the same: brokers may come later.
-pub async fn add(api: &Api, request: v1::AddClusterRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn add(api: &Api, request: v1::AddClusterRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     let cluster: ClusterConfig = request.cluster.ok_or_else(|| Malformed::missing("cluster"))?.try_into()?;
-    let wrong = |refusals| ApiError::Invalid(format!("cluster {}: {refusals}", cluster.name));
+    let wrong = |refusals| RequestError::Invalid(format!("cluster {}: {refusals}", cluster.name));
     let mut notes = properties::check_for_table(&cluster.properties).map_err(wrong)?;
     // Whoever does not lead says so at once: the leader will probe the cluster.
     api.leading().await?;
@@ -31,7 +31,7 @@ pub async fn add(api: &Api, request: v1::AddClusterRequest) -> Result<v1::Change
 }
 
 /// Changes client properties of a cluster.
-pub async fn update(api: &Api, request: v1::UpdateClusterRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn update(api: &Api, request: v1::UpdateClusterRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
@@ -50,12 +50,12 @@ pub async fn update(api: &Api, request: v1::UpdateClusterRequest) -> Result<v1::
     for key in request.unset {
         if to.properties.0.remove(&key).is_none() {
             let known = from.properties.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-            return Err(ApiError::Invalid(format!("cluster {name} has no property {key}; it has: {known}")));
+            return Err(RequestError::Invalid(format!("cluster {name} has no property {key}; it has: {known}")));
         }
     }
     let unused = notes_on_unused(|key| request.set.contains_key(key));
     to.properties.0.extend(request.set);
-    let wrong = |refusals| ApiError::Invalid(format!("cluster {name}: {refusals}"));
+    let wrong = |refusals| RequestError::Invalid(format!("cluster {name}: {refusals}"));
     // Earlier releases have stored the properties of registries unchecked.
     let mut checked = to.properties.clone();
     checked.0.retain(|key, value| !registry::is_property(key) || from.properties.0.get(key) != Some(value));
@@ -83,7 +83,7 @@ pub async fn update(api: &Api, request: v1::UpdateClusterRequest) -> Result<v1::
 
 /// Refuses the address of a cluster at the other end of a route. Any other cluster gets a note, because it can be the
 /// successor of a lost one.
-async fn check_address(api: &Api, from: &ClusterConfig, to: &ClusterConfig) -> Result<Option<String>, ApiError> {
+async fn check_address(api: &Api, from: &ClusterConfig, to: &ClusterConfig) -> Result<Option<String>, RequestError> {
     let name = &to.name;
     let address = shown_bootstrap(&to.properties);
     let other_ends = other_ends(&api.leading().await?.handle.state(), name);
@@ -93,7 +93,7 @@ async fn check_address(api: &Api, from: &ClusterConfig, to: &ClusterConfig) -> R
     let compare = |other: &ClusterConfig| same_cluster::compare(&api.probes, to.clone(), other.clone());
     let (with_earlier, with_ends) = tokio::join!(compare(from), join_all(other_ends.iter().map(compare)));
     if let Some((other, _)) = other_ends.iter().zip(with_ends).find(|(_, found)| matches!(found, Comparison::One)) {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "cluster {name}: bootstrap.servers={address} leads to cluster {}, and a route copies between the two; correct \
              the address, or, to change the direction, switch the route",
             other.name
@@ -118,7 +118,7 @@ fn other_ends(state: &State, cluster: &ClusterName) -> Vec<ClusterConfig> {
 
 async fn notes_on_access(api: &Api, cluster: &ClusterConfig, done: &str) -> Vec<String> {
     let (of_brokers, of_registry) =
-        tokio::join!(note_on_brokers(api, cluster, done), schemas::note_on_registry(api, cluster));
+        tokio::join!(note_on_brokers(api, cluster, done), schemas::note_on_registry(&api.probes, cluster));
     of_brokers.into_iter().chain(of_registry).collect()
 }
 
@@ -133,7 +133,7 @@ async fn note_on_brokers(api: &Api, cluster: &ClusterConfig, done: &str) -> Opti
 }
 
 /// Forgets a cluster that no route uses.
-pub async fn remove(api: &Api, request: v1::RemoveClusterRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn remove(api: &Api, request: v1::RemoveClusterRequest) -> Result<v1::ChangeReply, RequestError> {
     let cluster = parse::name(&request.name)?;
     api.change(parse::context(request.context)?, Command::RemoveCluster { cluster }, Vec::new()).await
 }

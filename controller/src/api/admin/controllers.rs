@@ -6,14 +6,14 @@
 
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, Leadership, parse};
 use crate::leader::RequestContext;
 use crate::raft::{MemberStep, Refused};
 use crate::state::{Command, EventKind, NewEvent};
 
 /// Executes the next step to add a controller.
-pub async fn add(api: &Api, request: v1::AddControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
+pub async fn add(api: &Api, request: v1::AddControllerRequest) -> Result<v1::ControllerChangeReply, RequestError> {
     let v1::AddControllerRequest { context, id, address } = request;
     let context = parse::context(context)?;
     let id = parse::node("id", id)?;
@@ -32,7 +32,10 @@ pub async fn add(api: &Api, request: v1::AddControllerRequest) -> Result<v1::Con
 }
 
 /// Executes the next step to remove a controller.
-pub async fn remove(api: &Api, request: v1::RemoveControllerRequest) -> Result<v1::ControllerChangeReply, ApiError> {
+pub async fn remove(
+    api: &Api,
+    request: v1::RemoveControllerRequest,
+) -> Result<v1::ControllerChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     let id = parse::node("id", request.id)?;
     let leading = api.confirmed().await?;
@@ -48,7 +51,7 @@ pub async fn remove(api: &Api, request: v1::RemoveControllerRequest) -> Result<v
                 notes: notes(api),
                 ..Default::default()
             })),
-            None => Err(ApiError::NotFound(format!("there is no controller {id}"))),
+            None => Err(RequestError::NotFound(format!("there is no controller {id}"))),
         },
     }
 }
@@ -59,7 +62,7 @@ async fn advance(
     context: RequestContext,
     goal: &str,
     step: MemberStep,
-) -> Result<v1::ControllerChangeReply, ApiError> {
+) -> Result<v1::ControllerChangeReply, RequestError> {
     let event = Command::RecordEvents(vec![NewEvent::new(EventKind::Admin, goal)]);
     let context = api.signed(context);
     api.check_support(&event, context.address.is_some()).await?;
@@ -82,7 +85,7 @@ fn notes(api: &Api) -> Vec<String> {
     }
 }
 
-impl From<Refused> for ApiError {
+impl From<Refused> for RequestError {
     fn from(Refused(text): Refused) -> Self {
         Self::Conflict(text)
     }

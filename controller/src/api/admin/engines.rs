@@ -14,7 +14,7 @@ use kafka_core::error::{Error, ErrorKind};
 use kafka_core::properties;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::delivery::needs_sequences;
@@ -22,14 +22,14 @@ use crate::name_matcher::NameMatcher;
 use crate::state::stored::{MESSAGES, TARGETS};
 
 /// What a request asks for.
-pub fn wanted(engine: i32, delivery: i32) -> Result<Wanted, ApiError> {
+pub fn wanted(engine: i32, delivery: i32) -> Result<Wanted, RequestError> {
     let engine = v1::Engine::try_from(engine)
-        .map_err(|_| ApiError::Invalid("engine: must be auto, records or batches".into()))?;
+        .map_err(|_| RequestError::Invalid("engine: must be auto, records or batches".into()))?;
     let is_exact = is_exact(delivery);
     Ok(match engine {
         v1::Engine::Records if is_exact => {
             let text = "--delivery exactly-once needs whole batches: leave out --engine records";
-            return Err(ApiError::Invalid(text.into()));
+            return Err(RequestError::Invalid(text.into()));
         }
         v1::Engine::Unspecified if !is_exact => Wanted::Auto,
         v1::Engine::Records => Wanted::Only(Engine::Records),
@@ -50,7 +50,7 @@ pub struct TargetTopics {
 }
 
 impl TargetTopics {
-    pub fn new(settings: &RouteSettings, known: BTreeSet<TopicName>) -> Result<Self, ApiError> {
+    pub fn new(settings: &RouteSettings, known: BTreeSet<TopicName>) -> Result<Self, RequestError> {
         let matcher = parse::matcher(&settings.filter)?;
         Ok(Self { settings: settings.clone(), matcher, known })
     }
@@ -77,10 +77,10 @@ pub async fn find(
     settings: &RouteSettings,
     (source, target): (&ClusterConfig, &ClusterConfig),
     exact: Option<TargetTopics>,
-) -> Result<(Engine, Vec<String>), ApiError> {
+) -> Result<(Engine, Vec<String>), RequestError> {
     if wanted == Wanted::Only(Engine::Records) {
         for cluster in [source, target] {
-            check_records(cluster).map_err(|error| ApiError::Conflict(error.text))?;
+            check_records(cluster).map_err(|error| RequestError::Conflict(error.text))?;
         }
         return Ok((Engine::Records, Vec::new()));
     }
@@ -88,17 +88,17 @@ pub async fn find(
     let mut notes = Vec::new();
     if let Some(exact) = exact {
         if hides_sequences(api, target).await? {
-            return Err(ApiError::Conflict(needs_sequences(target.name.as_str())));
+            return Err(RequestError::Conflict(needs_sequences(target.name.as_str())));
         }
         match unreadable(api, target, exact).await {
             Ok(None) => {}
-            Ok(Some(topic)) => return Err(ApiError::Conflict(needs_read(target, &topic))),
+            Ok(Some(topic)) => return Err(RequestError::Conflict(needs_read(target, &topic))),
             Err(error) => notes.push(read_unknown(target, &error)),
         }
     }
     let batches_flag = settings.needs_batches().or_else(|| needs_batches([source, target]));
     let EngineDecision { engine, reason } =
-        choose(wanted, batches_flag, &known).map_err(|conflict| ApiError::Conflict(conflict.to_string()))?;
+        choose(wanted, batches_flag, &known).map_err(|conflict| RequestError::Conflict(conflict.to_string()))?;
     match engine {
         Engine::Records => notes.push(format!("records are copied one by one, and can arrive twice: {reason}")),
         Engine::Batches => notes.extend(unknown.iter().map(|unknown| {
@@ -109,13 +109,13 @@ pub async fn find(
 }
 
 /// Refuses new properties of a cluster that would stop those of its routes that are not among `in_batches`.
-pub fn check_cluster(cluster: &ClusterConfig, routes: &[String], in_batches: &[String]) -> Result<(), ApiError> {
+pub fn check_cluster(cluster: &ClusterConfig, routes: &[String], in_batches: &[String]) -> Result<(), RequestError> {
     let Some(route) = routes.iter().find(|route| !in_batches.contains(route)) else { return Ok(()) };
-    check_records(cluster).map_err(|error| ApiError::Conflict(format!("{error} for route {route} first")))
+    check_records(cluster).map_err(|error| RequestError::Conflict(format!("{error} for route {route} first")))
 }
 
 /// Sets why a route has its engine, and the delivery that holds, by the current state of its clusters and of the fleet.
-pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
+pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), RequestError> {
     let name: RouteName = parse::name(&route.name)?;
     let (source, target, written) = {
         let leading = api.leading().await?;
@@ -159,7 +159,7 @@ pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
 }
 
 /// Whether any route has found that out about this cluster.
-async fn hides_sequences(api: &Api, cluster: &ClusterConfig) -> Result<bool, ApiError> {
+async fn hides_sequences(api: &Api, cluster: &ClusterConfig) -> Result<bool, RequestError> {
     let leading = api.leading().await?;
     let state = leading.handle.state();
     let routes = leading.handle.routes_with_hidden_sequences(&state);
@@ -184,7 +184,7 @@ async fn obstacles(
     source: &ClusterConfig,
     target: &ClusterConfig,
     timeout: Duration,
-) -> Result<Obstacles, ApiError> {
+) -> Result<Obstacles, RequestError> {
     let mut obstacles = support(api, source, target, timeout).await;
     if properties::codec(&target.properties).is_some()
         && let Some(why) = recompression_obstacle(api).await?
@@ -201,7 +201,7 @@ async fn obstacles(
 }
 
 /// Why this fleet cannot give whole batches another codec.
-async fn recompression_obstacle(api: &Api) -> Result<Option<String>, ApiError> {
+async fn recompression_obstacle(api: &Api) -> Result<Option<String>, RequestError> {
     let leading = api.leading().await?;
     let format = leading.handle.state().enabled_format();
     if format < TARGETS {
@@ -234,7 +234,7 @@ async fn support(api: &Api, source: &ClusterConfig, target: &ClusterConfig, time
 pub async fn older_workers(
     api: &Api,
     ability: impl Fn(Abilities) -> bool + Send + 'static,
-) -> Result<Option<String>, ApiError> {
+) -> Result<Option<String>, RequestError> {
     let older = api.look(move |leading| leading.handle.workers_without(ability)).await?;
     let names: Vec<&str> = older.iter().map(|worker| worker.as_str()).collect();
     Ok((!names.is_empty())

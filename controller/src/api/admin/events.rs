@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, Leadership, NO_TOKEN};
 use crate::state::{Change, Event, EventKind};
 
@@ -25,7 +25,7 @@ const GATHER: Duration = Duration::from_millis(50);
 type Listener = mpsc::Sender<Result<v1::Event, Status>>;
 
 /// Lists events, oldest first.
-pub async fn list(api: &Api, request: v1::ListEventsRequest) -> Result<Stream, ApiError> {
+pub async fn list(api: &Api, request: v1::ListEventsRequest) -> Result<Stream, RequestError> {
     let leading = api.confirmed().await?;
     let (listener, receiver) = mpsc::channel(QUEUE_MAX);
     tokio::spawn(stream_to(api.clone(), leading, request, listener));
@@ -55,7 +55,7 @@ async fn stream_to(api: Api, leading: Leadership, request: v1::ListEventsRequest
         }
         sleep(GATHER).await;
     }
-    let error = ApiError::NotLeading("this controller no longer leads".into());
+    let error = RequestError::NotLeading("this controller no longer leads".into());
     // The client may have disconnected.
     let _ = listener.send(Err(api.status(error))).await;
 }

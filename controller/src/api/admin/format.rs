@@ -3,16 +3,16 @@
 use proto::v1;
 
 use super::engines;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, parse};
 use crate::state::stored::{FAILOVER, NEWEST, TARGETS, TOPOLOGIES};
 use crate::state::{Command, State};
 
-pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     // Such workers would copy the late copies of a lost worker back.
     if let Some(older) = engines::older_workers(api, |worker| worker.batch_filters).await? {
-        return Err(ApiError::Conflict(older));
+        return Err(RequestError::Conflict(older));
     }
     api.change(context, Command::EnableFormat { format: NEWEST }, Vec::new()).await
 }

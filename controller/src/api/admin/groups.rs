@@ -10,14 +10,14 @@ use kafka_core::error::{Error, ErrorKind};
 use proto::v1;
 use tokio::time::Instant;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::group_homes::Homes;
 use crate::api::base::page::Page;
 use crate::api::base::{Api, lookup, parse};
 use crate::leader::groups::{GroupState, GroupStatus, Position, RereadReason, SyncResult, other_copies};
 use crate::state::State;
 
-pub async fn list(api: &Api, request: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
+pub async fn list(api: &Api, request: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, RequestError> {
     let wanted: Option<RouteName> = parse::filter(&request.route)?;
     let leading = api.confirmed().await?;
     let syncs = leading.handle.groups();
@@ -72,7 +72,7 @@ pub async fn note_on_removal(
     api: &Api,
     route: RouteName,
     topic: Option<TopicName>,
-) -> Result<Option<String>, ApiError> {
+) -> Result<Option<String>, RequestError> {
     api.look(move |leading| {
         let mut links = other_copies(&leading.handle.state(), &route);
         links.retain(|link| topic.as_ref().is_none_or(|topic| *topic == link.own.source.topic));

@@ -24,6 +24,7 @@ mod route_conflicts;
 mod route_group;
 mod route_plan;
 mod route_positions;
+mod route_reads;
 mod route_recover;
 mod route_settings;
 mod route_start;
@@ -41,7 +42,7 @@ use tls::Peer;
 use tonic::{Request, Response, Status};
 
 use crate::api::base::Api;
-use crate::api::checks::{coverage, route_check, stranded};
+use crate::api::checks::route_check;
 use crate::api::views;
 
 pub use cluster_check::{REGISTRY_FINDING, check_cluster};
@@ -96,7 +97,7 @@ macro_rules! service {
                 request: Request<v1::GetCoverageRequest>,
             ) -> Result<Response<v1::GetCoverageReply>, Status> {
                 let api = self.0.of(request.extensions().get::<Peer>());
-                api.respond(coverage::get(&api, request.into_inner())).await
+                api.respond(route_reads::coverage(&api, request.into_inner())).await
             }
 
             async fn get_status(
@@ -114,7 +115,7 @@ service! {
     reads {
         list_clusters: ListClustersRequest => ListClustersReply by views::clusters::list;
         check_cluster: CheckClusterRequest => CheckClusterReply by cluster_check::check;
-        list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
+        list_routes: ListRoutesRequest => ListRoutesReply by route_reads::list;
         get_history: GetHistoryRequest => GetHistoryReply by views::routes::history;
         get_topology: GetTopologyRequest => GetTopologyReply by topology::get;
         get_migration: GetMigrationRequest => GetMigrationReply by migration::get;
@@ -122,7 +123,7 @@ service! {
         check_route: CheckRouteRequest => CheckRouteReply by route_check::check;
         read_positions: ReadPositionsRequest => ReadPositionsReply by route_positions::read;
         translate_offsets: TranslateOffsetsRequest => TranslateOffsetsReply by offsets::translate;
-        list_stranded: ListStrandedRequest => ListStrandedReply by stranded::list;
+        list_stranded: ListStrandedRequest => ListStrandedReply by route_reads::stranded;
         list_topics: ListTopicsRequest => ListTopicsReply by views::topics::list;
         list_groups: ListGroupsRequest => ListGroupsReply by groups::list;
         list_assignments: ListAssignmentsRequest => ListAssignmentsReply by views::assignments::list;

@@ -8,7 +8,7 @@ use common::ids::{Partition, RouteName, RoutePartition, TopicName};
 use kafka_core::client::reader::Cancellation;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, Leadership, lookup, parse};
 use crate::leader::groups::other_copies;
 use crate::leader::translation::flows::Flows;
@@ -18,9 +18,12 @@ const OFFSETS_MAX: usize = 100_000;
 /// Shorter than the default timeout of commands.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-pub async fn translate(api: &Api, request: v1::TranslateOffsetsRequest) -> Result<v1::TranslateOffsetsReply, ApiError> {
+pub async fn translate(
+    api: &Api,
+    request: v1::TranslateOffsetsRequest,
+) -> Result<v1::TranslateOffsetsReply, RequestError> {
     if request.offsets.len() > OFFSETS_MAX {
-        return Err(ApiError::Invalid(format!(
+        return Err(RequestError::Invalid(format!(
             "offsets: the limit is {OFFSETS_MAX}; send the rest in another request"
         )));
     }
@@ -44,7 +47,8 @@ pub async fn translate(api: &Api, request: v1::TranslateOffsetsRequest) -> Resul
                 .search(&*access, source, target)),
         api.probes.send(lookup.target.clone(), TIMEOUT, move |target| to_estimate.estimate(&*target_access, target))
     );
-    let estimated = estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.target.name)));
+    let estimated =
+        estimated.map_err(|error| RequestError::Conflict(format!("cluster {}: {error}", lookup.target.name)));
     let (translated, source_error) = match found {
         Ok(translated) => (translated, None),
         Err(error) => (estimated?, Some(error)),
@@ -74,12 +78,12 @@ fn other_writers(leading: &Leadership, route: &RouteName) -> BTreeMap<TopicName,
 }
 
 /// Also returns whether all the topics are still being copied.
-fn lookup(leading: &Leadership, request: &v1::TranslateOffsetsRequest) -> Result<(Lookup, bool), ApiError> {
+fn lookup(leading: &Leadership, request: &v1::TranslateOffsetsRequest) -> Result<(Lookup, bool), RequestError> {
     let name: RouteName = parse::name(&request.route)?;
     let state = leading.handle.state();
     let route = lookup::route(&state, &name)?;
     if route.settings.has_provenance() {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "route {name} has --provenance header, so the clusters have the records in different orders, and no offset corresponds"
         )));
     }
@@ -91,14 +95,14 @@ fn lookup(leading: &Leadership, request: &v1::TranslateOffsetsRequest) -> Result
     for &v1::SourceOffset { ref topic, partition, offset } in &request.offsets {
         let id = RoutePartition { route: name.clone(), topic: parse::name(topic)?, partition: Partition(partition) };
         if offset < 0 {
-            return Err(ApiError::Invalid(format!(
+            return Err(RequestError::Invalid(format!(
                 "partition {partition} of topic {topic}: offset {offset} is negative"
             )));
         }
         let row = state.topics().get(&(name.clone(), id.topic.clone()));
         let facts = row.and_then(|row| row.facts);
         let (Some(row), Some(facts), Some(partition_row)) = (row, facts, state.partitions().get(&id)) else {
-            return Err(ApiError::NotFound(format!(
+            return Err(RequestError::NotFound(format!(
                 "route {name} does not copy partition {partition} of topic {topic}"
             )));
         };

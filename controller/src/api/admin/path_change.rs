@@ -12,7 +12,7 @@ use proto::v1;
 use tokio::time::{Instant, sleep};
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::leader::{LeaderHandle, RequestContext};
 use crate::state::Command;
 
@@ -25,7 +25,7 @@ pub async fn propose(
     context: RequestContext,
     command: Command,
     notes: Vec<String>,
-) -> Result<v1::ChangeReply, ApiError> {
+) -> Result<v1::ChangeReply, RequestError> {
     let handle = api.leading().await?.handle;
     let mut reply = api.change(context, command, notes).await?;
     let deadline = Instant::now() + TIMEOUT;

@@ -2,7 +2,7 @@
 
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, Leadership, parse};
 use crate::api::views::rebalance::{moves_max, shifts};
 use crate::planner::WAVE_MAX;
@@ -10,7 +10,7 @@ use crate::state::{Balance, Cause, Command, Run};
 
 /// Moves partitions until each worker has its even share. Starts nothing if there is nothing to move. A repeated
 /// request gets the same response as the first one, even if nothing is left to move.
-pub async fn run(api: &Api, request: v1::RunRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn run(api: &Api, request: v1::RunRebalanceRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     let moves_max = moves_max(request.moves_max)?;
     let request_id = context.request;
@@ -38,11 +38,11 @@ pub async fn run(api: &Api, request: v1::RunRebalanceRequest) -> Result<v1::Chan
 }
 
 /// Stops optional moves: balancing, and moves to pinned workers.
-pub async fn freeze(api: &Api, request: v1::FreezeRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn freeze(api: &Api, request: v1::FreezeRebalanceRequest) -> Result<v1::ChangeReply, RequestError> {
     api.change(parse::context(request.context)?, Command::Freeze, Vec::new()).await
 }
 
 /// Allows optional moves again.
-pub async fn unfreeze(api: &Api, request: v1::UnfreezeRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn unfreeze(api: &Api, request: v1::UnfreezeRebalanceRequest) -> Result<v1::ChangeReply, RequestError> {
     api.change(parse::context(request.context)?, Command::Unfreeze, Vec::new()).await
 }

@@ -6,13 +6,13 @@ use common::route_options::{Provenance, RouteOptions, Schemas};
 use common::shell;
 use kafka_core::schema_names::Contexts;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::state::State;
 
 /// Refuses invalid values, and combinations that are not known to work.
-pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
-    kafka_core::transform::check_options(options).map_err(|error| ApiError::Invalid(error.to_string()))?;
-    kafka_core::schema_names::check_options(options).map_err(ApiError::Invalid)?;
+pub fn check(options: &RouteOptions) -> Result<(), RequestError> {
+    kafka_core::transform::check_options(options).map_err(|error| RequestError::Invalid(error.to_string()))?;
+    kafka_core::schema_names::check_options(options).map_err(RequestError::Invalid)?;
     let schemas = options.schemas;
     let has_filter = !options.record_filter().is_empty();
     let mistakes = [
@@ -54,16 +54,16 @@ pub fn check(options: &RouteOptions) -> Result<(), ApiError> {
         ),
     ];
     match mistakes.into_iter().find(|(is_made, _)| *is_made) {
-        Some((_, text)) => Err(ApiError::Invalid(text.to_owned())),
+        Some((_, text)) => Err(RequestError::Invalid(text.to_owned())),
         None => Ok(()),
     }
 }
 
 /// Refuses a filter among routes that offer a record several paths. It takes only one, and could be dropped there
 /// although another one would copy it.
-pub fn check_paths(state: &State, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
+pub fn check_paths(state: &State, route: &RouteName, settings: &RouteSettings) -> Result<(), RequestError> {
     let Some(filtered) = state.filter_among_several_paths(route, settings) else { return Ok(()) };
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "route {route}: with --provenance header, records could reach a cluster on several paths, and take only one of \
          them; that does not work with the record filter of route {filtered}; remove the filter, or one of the paths"
     )))

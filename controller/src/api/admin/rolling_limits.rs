@@ -9,7 +9,7 @@ use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::properties::shown_bootstrap;
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::leader::topics::selection::{Described, describe};
 use crate::state::State;
@@ -24,11 +24,11 @@ pub fn check_update(
     route: &RouteName,
     from: &RouteSettings,
     to: &RouteSettings,
-) -> Result<(), ApiError> {
+) -> Result<(), RequestError> {
     let Some((forward, _)) = state.rolling_of(route) else { return Ok(()) };
     let renames = (from.rename != to.rename).then(|| "a change of --rename".to_owned());
     match unsupported(to).or(renames) {
-        Some(option) => Err(ApiError::Conflict(format!(
+        Some(option) => Err(RequestError::Conflict(format!(
             "route {route} is in a rolling switch, which does not work with {option}; first end it: {}; or cancel it: {}",
             command!("replisome route switch {}", forward),
             command!("replisome route switch {} --cancel", forward)
@@ -38,7 +38,7 @@ pub fn check_update(
 }
 
 /// Refuses to add a topic that the route's partner copies one way. Only a switch finds where its copies end.
-pub fn check_added_topic(state: &State, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
+pub fn check_added_topic(state: &State, route: &RouteName, topic: &TopicName) -> Result<(), RequestError> {
     let Some(writer) = Topology::of(state).one_way_writer(route, topic) else { return Ok(()) };
     let switch = || command!("replisome route switch {} --topic {}", writer.route, writer.source.topic);
     let mut text = format!(
@@ -49,18 +49,18 @@ pub fn check_added_topic(state: &State, route: &RouteName, topic: &TopicName) ->
     if state.routes()[route].rolling.is_none() {
         text += &format!("; to copy in both directions: {}", switch().and("--rolling"));
     }
-    Err(ApiError::Conflict(text))
+    Err(RequestError::Conflict(text))
 }
 
 /// Old records would arrive behind new ones in a topic that applications use.
-pub fn check_from_start(state: &State, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
+pub fn check_from_start(state: &State, route: &RouteName, topic: &TopicName) -> Result<(), RequestError> {
     if state.rolling_role(route, topic).is_none() {
         return Ok(());
     }
     let partner = state.rolling_partner(route).expect("it has a rolling topic");
     let copy = &state.topics()[&(route.clone(), topic.clone())].target;
     let RouteSettings { source, target, .. } = &state.routes()[route].settings;
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "--from-start: topic {topic} is in a rolling switch; if cluster {target} has lost it, move its applications to \
          cluster {source}, make it one-way with {}, and repeat this command",
         command!("replisome route switch {} --topic {} --back {} --now", partner, copy, route)
@@ -68,7 +68,7 @@ pub fn check_from_start(state: &State, route: &RouteName, topic: &TopicName) -> 
 }
 
 /// Refuses an address at which another cluster responds. One that does not respond is checked by the inspections.
-pub async fn check_cluster(api: &Api, from: &ClusterConfig, to: &ClusterConfig) -> Result<(), ApiError> {
+pub async fn check_cluster(api: &Api, from: &ClusterConfig, to: &ClusterConfig) -> Result<(), RequestError> {
     if shown_bootstrap(&from.properties) == shown_bootstrap(&to.properties) {
         return Ok(());
     }
@@ -84,7 +84,7 @@ pub async fn check_cluster(api: &Api, from: &ClusterConfig, to: &ClusterConfig) 
     if api.probes.send(to.clone(), TIMEOUT, request).await != Ok(true) {
         return Ok(());
     }
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "cluster {}: the brokers at bootstrap.servers={} lack the topics of the rolling switch of route {route}; correct \
          the address, or, if the cluster is lost, fail over first: {}",
         to.name,

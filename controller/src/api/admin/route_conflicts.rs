@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use kafka_core::client::admin::ClusterAdmin;
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::parse::matcher;
 use crate::state::State;
 use crate::switch::reverse;
@@ -33,7 +33,7 @@ pub async fn check_route(
     route: &RouteName,
     settings: &RouteSettings,
     topics: Topics,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<Vec<String>, RequestError> {
     let route = route.clone();
     let wanted = settings.clone();
     let added = api.look(move |leading| added_flows(&leading.handle.state(), &route, &wanted, topics)).await??;
@@ -46,7 +46,7 @@ pub async fn check_identical(
     route: &RouteName,
     settings: &RouteSettings,
     dropped: BTreeSet<TopicName>,
-) -> Result<(), ApiError> {
+) -> Result<(), RequestError> {
     let route = route.clone();
     let wanted = settings.clone();
     let flows = api.look(move |leading| {
@@ -68,7 +68,7 @@ pub async fn check_topic(
     route: &RouteName,
     topic: &TopicName,
     target: &TopicName,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<Vec<String>, RequestError> {
     let settings = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
@@ -80,7 +80,7 @@ pub async fn check_topic(
 }
 
 /// Refuses to remove a route if its reverse route would then copy the topics of third clusters.
-pub fn check_removed_route(state: &State, route: &RouteName) -> Result<(), ApiError> {
+pub fn check_removed_route(state: &State, route: &RouteName) -> Result<(), RequestError> {
     if state.keeps_target_state() {
         return Ok(());
     }
@@ -100,7 +100,7 @@ pub fn check_removed_route(state: &State, route: &RouteName) -> Result<(), ApiEr
     if foreign.is_empty() {
         return Ok(());
     }
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "without route {route}, route {name} would copy these topics of other routes to cluster {}: {}; exclude them on \
          that route, or let the fleet remember to leave them out: {}",
         reverse.settings.target,
@@ -110,10 +110,10 @@ pub fn check_removed_route(state: &State, route: &RouteName) -> Result<(), ApiEr
 }
 
 /// Refuses to resume a switched route, or one with a topic that cannot be resumed.
-pub fn check_resumed_route(state: &State, route: &RouteName) -> Result<(), ApiError> {
+pub fn check_resumed_route(state: &State, route: &RouteName) -> Result<(), RequestError> {
     let topology = Topology::of(state);
     if state.routes().get(route).is_some_and(|route| route.switched) {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "route {route} was switched, and would copy the records of its target back to it; {}",
             how_to_return(&topology, route, None)
         )));
@@ -122,10 +122,10 @@ pub fn check_resumed_route(state: &State, route: &RouteName) -> Result<(), ApiEr
     resumed.try_for_each(|(topic, _)| check_resumed(&topology, route, topic))
 }
 
-pub fn check_resumed_topic(state: &State, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
+pub fn check_resumed_topic(state: &State, route: &RouteName, topic: &TopicName) -> Result<(), RequestError> {
     let topology = Topology::of(state);
     if let Some(row) = state.topics().get(&(route.clone(), topic.clone())).filter(|row| row.switched) {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "topic {topic} was switched, and would get its own records back; {}",
             how_to_return(&topology, route, Some(&row.target))
         )));
@@ -134,9 +134,9 @@ pub fn check_resumed_topic(state: &State, route: &RouteName, topic: &TopicName) 
 }
 
 /// Another route may copy the topic in the opposite direction by now.
-fn check_resumed(topology: &Topology<'_>, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
+fn check_resumed(topology: &Topology<'_>, route: &RouteName, topic: &TopicName) -> Result<(), RequestError> {
     match topology.conflict_of_resumed(route, topic) {
-        Some(conflict) => Err(ApiError::Conflict(format!("{conflict}; pause or remove the topic there first"))),
+        Some(conflict) => Err(RequestError::Conflict(format!("{conflict}; pause or remove the topic there first"))),
         None => Ok(()),
     }
 }
@@ -157,7 +157,7 @@ fn added_flows(
     route: &RouteName,
     settings: &RouteSettings,
     mut topics: Topics,
-) -> Result<Vec<Flow>, ApiError> {
+) -> Result<Vec<Flow>, RequestError> {
     let matcher = matcher(&settings.filter)?;
     let topology = Topology::of(state);
     // What other routes bring to the source may not be there yet.
@@ -201,7 +201,7 @@ fn added_flows(
 }
 
 /// Compares requested flows with the other routes at their target topics. Returns notes.
-async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) -> Result<Vec<String>, ApiError> {
+async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) -> Result<Vec<String>, RequestError> {
     if flows.is_empty() {
         return Ok(Vec::new());
     }
@@ -275,11 +275,11 @@ struct Conflict {
 }
 
 /// Fails with the first conflict, and the number of the others.
-fn refuse(conflicts: &[Conflict]) -> Result<(), ApiError> {
+fn refuse(conflicts: &[Conflict]) -> Result<(), RequestError> {
     let Some((Conflict { what, remedy }, others)) = conflicts.split_first() else { return Ok(()) };
     let others = match others.len() {
         0 => String::new(),
         count => format!(" (the same applies to {})", counted(count, "more topic")),
     };
-    Err(ApiError::Conflict(format!("{what}{others}; {remedy}")))
+    Err(RequestError::Conflict(format!("{what}{others}; {remedy}")))
 }

@@ -12,7 +12,7 @@ use kafka_core::error::{Error, ErrorKind};
 use tokio::time::timeout;
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::leader::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
 use crate::state::{Rejection, State};
@@ -21,7 +21,7 @@ use crate::state::{Rejection, State};
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Refuses the group of another route. Waits for one that is being removed, as when `apply` renames a route.
-pub async fn check_in_fleet(api: &Api, settings: &RouteSettings) -> Result<(), ApiError> {
+pub async fn check_in_fleet(api: &Api, settings: &RouteSettings) -> Result<(), RequestError> {
     if settings.options.group_id.is_empty() {
         return Ok(());
     }
@@ -46,7 +46,7 @@ pub async fn check_at_source(
     settings: &RouteSettings,
     taken_over: String,
     source: ClusterConfig,
-) -> Result<(), ApiError> {
+) -> Result<(), RequestError> {
     if settings.options.group_id.is_empty() {
         return Ok(());
     }
@@ -100,6 +100,6 @@ fn other_use(admin: &dyn ClusterAdmin, route: &RouteSettings, taken_over: &str) 
     )))
 }
 
-fn refusal(settings: &RouteSettings, why: &str) -> ApiError {
-    ApiError::Conflict(format!("--group-id {}: {why}", shell::word(&settings.group)))
+fn refusal(settings: &RouteSettings, why: &str) -> RequestError {
+    RequestError::Conflict(format!("--group-id {}: {why}", shell::word(&settings.group)))
 }

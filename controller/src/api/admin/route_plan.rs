@@ -6,9 +6,8 @@ use proto::v1;
 use tokio::time::Instant;
 
 use super::routes;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::route_preview::preview;
 use crate::api::base::view::Observed;
 use crate::api::base::{Api, Leadership, parse};
 use crate::api::checks::access::{Access, compare};
@@ -20,20 +19,21 @@ use crate::api::checks::{coverage, existing_copies, schemas, standing};
 use crate::condition::{Code, Condition, refresh};
 use crate::leader::topics::change::Change;
 use crate::leader::topics::old_records;
-use crate::leader::topics::preview::Planned;
+use crate::leader::topics::preview::{Planned, preview};
 use crate::leader::topics::view::RouteView;
 use crate::state::Command;
 
-pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
+pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, RequestError> {
     let api = &api.with_shared_admins();
     let received_at = Instant::now();
     let request = request.route.unwrap_or_default();
     let route: RouteName = parse::name(&request.name)?;
-    let exists = api.confirmed().await?.handle.state().routes().contains_key(&route);
+    let checker = &api.checker().await?;
+    let exists = checker.handle.state().routes().contains_key(&route);
     let command = if exists {
         routes::check_update(api, request).await?.0
     } else if request.source.is_empty() || request.target.is_empty() {
-        return Err(ApiError::NotFound(format!(
+        return Err(RequestError::NotFound(format!(
             "there is no route {route}; to plan a new one, add --source and --target"
         )));
     } else {
@@ -54,23 +54,24 @@ pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRo
     let view = preview.view.clone();
     let registries = schemas::setup_of(&view)?;
     let sampler = Sampler::new(&preview.config, api.probes.access());
-    let markers = Markers::of(api, preview.view.clone());
-    let copies = existing_copies::forecast(api, view.clone(), preview.config.clone(), existing_copies::PLAN_TIMEOUT);
+    let markers = Markers::of(checker, preview.view.clone());
+    let copies =
+        existing_copies::forecast(checker, view.clone(), preview.config.clone(), existing_copies::PLAN_TIMEOUT);
     let responses = tokio::try_join!(
         api.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
-        async { Ok(tokio::join!(Access::of_both(api, &settings, clusters), markers)) }
+        async { Ok(tokio::join!(Access::of_both(&api.probes, &settings, clusters), markers)) }
     );
     let (Planned { mut changes, mut conditions, topics }, (access, markers)) =
-        responses.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
+        responses.map_err(|error| RequestError::Conflict(format!("a plan needs both clusters: {error}")))?;
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes, &mut conditions);
     }
     let (mut trial, advice, of_schemas, copies, checked) = tokio::join!(
-        try_filter(api, sampler, topics.keys().cloned().collect()),
+        try_filter(checker, sampler, topics.keys().cloned().collect()),
         speed_advice(api, view, topics.keys().cloned().collect()),
-        schemas::plan(api, &route, registries, &topics, received_at),
+        schemas::plan(checker, &route, registries, &topics, received_at),
         copies,
-        coverage::of_change(api, &route, &settings)
+        coverage::of_change(checker, &route, &settings)
     );
     let checked = checked?;
     conditions.extend(checked.conditions);
@@ -95,8 +96,8 @@ pub async fn plan(api: &Api, request: v1::PlanRouteRequest) -> Result<v1::PlanRo
     })
 }
 
-async fn standing_conditions(api: &Api, route: &RouteName) -> Result<Vec<Condition>, ApiError> {
-    let mut conditions = api.look(|leading| standing::all(leading, &leading.handle.state())).await?;
+async fn standing_conditions(api: &Api, route: &RouteName) -> Result<Vec<Condition>, RequestError> {
+    let mut conditions = api.look(|leading| standing::all(&leading.handle, &leading.handle.state()).of_targets).await?;
     conditions.retain(|condition| condition.is_on_route(route));
     Ok(conditions)
 }

@@ -5,18 +5,18 @@ use std::time::Duration;
 use common::ids::RouteName;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, parse};
 use crate::leader::topics::positions::{Position, PositionQuery};
 
 /// Longer than for other probes, because a route can have many partitions. Shorter than the default timeout of commands.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-pub async fn read(api: &Api, request: v1::ReadPositionsRequest) -> Result<v1::ReadPositionsReply, ApiError> {
+pub async fn read(api: &Api, request: v1::ReadPositionsRequest) -> Result<v1::ReadPositionsReply, RequestError> {
     let route: RouteName = parse::name(&request.route)?;
     let query = api.look(move |leading| PositionQuery::of(&leading.handle.state(), &route)).await?;
-    let query =
-        query.ok_or_else(|| ApiError::NotFound(format!("route {} does not exist or is switched", request.route)))?;
+    let query = query
+        .ok_or_else(|| RequestError::NotFound(format!("route {} does not exist or is switched", request.route)))?;
     let access = api.probes.access();
     let response = api.probes.send(query.source(), TIMEOUT, move |source| query.run(&*access, source)).await;
     Ok(match response {

@@ -12,7 +12,7 @@ use kafka_core::error::ErrorKind;
 use proto::v1;
 
 use super::engines;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::stranded;
@@ -24,7 +24,7 @@ use crate::topology::{ClusterTopic, Flow, Topology};
 /// How long an existing topic must keep recovered records. Some hosted services have no unlimited retention.
 const KEPT_MS_MIN: i64 = 86_400_000;
 
-pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
@@ -33,7 +33,7 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
     let active: ClusterName = parse::name(&request.active_cluster)?;
     let handover = Revision(request.switch_revision);
     let template = &request.template;
-    check_recovery_template(template).map_err(|why| ApiError::Invalid(format!("--to {template}: {why}")))?;
+    check_recovery_template(template).map_err(|why| RequestError::Invalid(format!("--to {template}: {why}")))?;
     let handle = api.confirmed().await?.handle;
     let sources = to_recover(&handle.state(), &route, handover, &active, template)?;
     if sources.is_empty() {
@@ -51,17 +51,17 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
         worker.batch_filters && (worker.holds_ambiguous_ids || !holds_ids) && (worker.tags_copies || !needs_tags)
     };
     if let Some(older) = engines::older_workers(api, is_able).await? {
-        return Err(ApiError::Conflict(format!("--to: {older}")));
+        return Err(RequestError::Conflict(format!("--to: {older}")));
     }
     let cluster = lookup::cluster(&handle.state(), &active)?;
     let targets: Vec<TopicName> = sources.keys().cloned().collect();
     let age_ms =
         greatest_age_ms(&handle.state(), &route, handover).map_or(i64::MAX, |age| age.saturating_add(KEPT_MS_MIN));
     let lossy = api.probes.send(cluster, TIMEOUT, move |admin| first_lossy(admin, &targets, age_ms)).await;
-    if let Some(topic) =
-        lossy.map_err(|error| ApiError::Conflict(format!("--to: checking the topics of cluster {active}: {error}")))?
+    if let Some(topic) = lossy
+        .map_err(|error| RequestError::Conflict(format!("--to: checking the topics of cluster {active}: {error}")))?
     {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "--to {template}: topic {topic} exists on cluster {active} and could delete the records; choose another name, \
              or set cleanup.policy=delete, retention.ms=-1 and retention.bytes=-1; a retention.ms that keeps the oldest \
              record for another day is enough"
@@ -71,7 +71,7 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
         .await
 }
 
-pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
@@ -97,21 +97,24 @@ pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v
     .await
 }
 
-pub async fn dismiss_schema_ids(api: &Api, request: v1::DismissSchemaIdsRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn dismiss_schema_ids(
+    api: &Api,
+    request: v1::DismissSchemaIdsRequest,
+) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     let route: RouteName = parse::name(&request.route)?;
     let handle = api.confirmed().await?.handle;
     // Even a rejected command would bring the new format into the log.
     if !handle.state().keeps_target_state() {
-        return Err(ApiError::Conflict(Rejection::FormatNotEnabled(TARGETS).to_string()));
+        return Err(RequestError::Conflict(Rejection::FormatNotEnabled(TARGETS).to_string()));
     }
     api.change(context, Command::DismissSchemaIds { route }, Vec::new()).await
 }
 
 /// Refuses to change what a recovery copies, or how.
-pub fn check_not_recovery(state: &State, route: &RouteName) -> Result<(), ApiError> {
+pub fn check_not_recovery(state: &State, route: &RouteName) -> Result<(), RequestError> {
     let Some(recovers) = state.routes().get(route).and_then(|route| route.recovers.as_ref()) else { return Ok(()) };
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "route {route} recovers the stranded records of route {}, and ends by itself; for other options, cancel it, \
          update that route, and recover again; to cancel it: {}",
         recovers.route,
@@ -137,14 +140,14 @@ fn to_recover(
     handover: Revision,
     active: &ClusterName,
     template: &str,
-) -> Result<BTreeMap<TopicName, TopicName>, ApiError> {
+) -> Result<BTreeMap<TopicName, TopicName>, RequestError> {
     let row = lookup::route(state, route)?;
     let renamed = |topic: &TopicName| template.replace(TOPIC, topic.as_str());
     let mut sources = BTreeMap::new();
     if let Some((name, recovery)) = state.recovery_of(route) {
         return match recovery.sources.iter().find(|(target, topic)| target.as_str() != renamed(topic)) {
             None => Ok(sources),
-            Some((target, topic)) => Err(ApiError::Conflict(format!(
+            Some((target, topic)) => Err(RequestError::Conflict(format!(
                 "--to {template}: topic {topic} is being recovered into topic {target}; wait for that, or cancel it: {}",
                 command!("replisome route remove {}", name)
             ))),
@@ -155,15 +158,15 @@ fn to_recover(
         if stranded.records() == 0 || row.active_cluster(topic) != active {
             continue;
         }
-        let target =
-            TopicName::new(renamed(topic)).map_err(|error| ApiError::Invalid(format!("--to {template}: {error}")))?;
+        let target = TopicName::new(renamed(topic))
+            .map_err(|error| RequestError::Invalid(format!("--to {template}: {error}")))?;
         let recovered = ClusterTopic::named(active, &target);
         // The recovery excludes its topics from routes that only match them.
         let returns =
             |reader: &Flow| row.uses(&reader.target.cluster) && topology.flow(&reader.route, &target).is_some();
         let returning = topology.readers(&recovered).into_iter().filter(returns);
         if let Some(owner) = topology.writers(&recovered).into_iter().chain(returning).find(|flow| !flow.is_recovery) {
-            return Err(ApiError::Conflict(format!(
+            return Err(RequestError::Conflict(format!(
                 "--to {template}: topic {target} of cluster {active} belongs to route {}; choose another name",
                 owner.route
             )));

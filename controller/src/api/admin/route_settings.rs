@@ -12,7 +12,7 @@ use kafka_core::engines::Wanted;
 use proto::{Malformed, v1};
 
 use super::{engines, record_options};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::parse;
 use crate::coverage::lists;
 use crate::leader::topics::view::shorter_retention;
@@ -24,9 +24,12 @@ const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
 const GROUP_ID_BYTES_MAX: usize = 255;
 
 /// The settings of a new route.
-pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -> Result<RouteSettings, ApiError> {
+pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -> Result<RouteSettings, RequestError> {
     if request.source == request.target {
-        return Err(ApiError::Invalid(format!("route {route}: source and target are both cluster {}", request.source)));
+        return Err(RequestError::Invalid(format!(
+            "route {route}: source and target are both cluster {}",
+            request.source
+        )));
     }
     check_delivery(request.delivery)?;
     let group = group(route, fleet, request.options.as_ref().map_or("", |options| options.group_id()))?;
@@ -49,9 +52,9 @@ pub fn added(route: &RouteName, fleet: &FleetId, request: v1::AddRouteRequest) -
 }
 
 /// The consumer group of a new route with this `--group-id`.
-fn group(route: &RouteName, fleet: &FleetId, id: &str) -> Result<String, ApiError> {
+fn group(route: &RouteName, fleet: &FleetId, id: &str) -> Result<String, RequestError> {
     if id.len() > GROUP_ID_BYTES_MAX || id.trim() != id || id.contains(char::is_control) {
-        return Err(ApiError::Invalid(format!(
+        return Err(RequestError::Invalid(format!(
             "--group-id {id:?}: give at most {GROUP_ID_BYTES_MAX} bytes, without control characters or spaces at its ends"
         )));
     }
@@ -60,12 +63,16 @@ fn group(route: &RouteName, fleet: &FleetId, id: &str) -> Result<String, ApiErro
 
 /// The route whose reverse route the request adds.
 #[expect(deprecated, reason = "older clients set the field, and so does the leader for its own switches")]
-pub fn switched_route(request: &v1::AddRouteRequest) -> Result<Option<RouteName>, ApiError> {
+pub fn switched_route(request: &v1::AddRouteRequest) -> Result<Option<RouteName>, RequestError> {
     parse::filter(&request.way_back_of)
 }
 
 /// Refuses to add a route that exists, if the request gives another setting than the route has. What it does not give matches.
-pub fn check_repeated(route: &RouteName, known: &RouteSettings, request: v1::AddRouteRequest) -> Result<(), ApiError> {
+pub fn check_repeated(
+    route: &RouteName,
+    known: &RouteSettings,
+    request: v1::AddRouteRequest,
+) -> Result<(), RequestError> {
     let way_back_of = switched_route(&request)?;
     let given = |patterns: Vec<String>| (!patterns.is_empty()).then_some(v1::TopicPatterns { patterns });
     let update = v1::UpdateRouteRequest {
@@ -100,7 +107,7 @@ pub fn check_repeated(route: &RouteName, known: &RouteSettings, request: v1::Add
     if differences.is_empty() {
         return Ok(());
     }
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "route {route} exists with other settings: {}; to change them: {}",
         differences.join("; "),
         command!("replisome route update {}", route)
@@ -151,11 +158,11 @@ pub fn updated(
     route: &RouteName,
     from: &RouteSettings,
     request: v1::UpdateRouteRequest,
-) -> Result<RouteSettings, ApiError> {
+) -> Result<RouteSettings, RequestError> {
     for (side, request, known) in [("source", &request.source, &from.source), ("target", &request.target, &from.target)]
     {
         if !request.is_empty() && request != known.as_str() {
-            return Err(ApiError::Conflict(format!(
+            return Err(RequestError::Conflict(format!(
                 "route {route}: its {side} cluster is {known} and cannot be changed, because the committed offsets belong to \
                  its clusters; if only the address has changed: `replisome cluster update {known}`; otherwise add another \
                  route"
@@ -177,7 +184,7 @@ pub fn updated(
     to.rename = request.rename.map_or(to.rename, rename);
     to = with_options(to, request.options.unwrap_or_default())?;
     if to.options.group_id != from.options.group_id {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "route {route}: --group-id cannot be changed to {:?}, because its committed offsets are in group {}; remove the \
              route, and add it again: {}",
             to.options.group_id,
@@ -228,21 +235,21 @@ pub fn dropped_pattern_notes(from: &RouteSettings, to: &RouteSettings) -> Vec<St
 }
 
 /// The consumer groups to keep at the target.
-fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilter>, ApiError> {
+fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilter>, RequestError> {
     let filter = NameFilter { include, exclude };
     parse::matcher(&filter)?;
     match (filter.include.is_empty(), filter.exclude.is_empty()) {
         (false, _) => Ok(Some(filter)),
         (true, true) => Ok(None),
-        (true, false) => Err(ApiError::Invalid("--exclude-groups has no effect without --groups".into())),
+        (true, false) => Err(RequestError::Invalid("--exclude-groups has no effect without --groups".into())),
     }
 }
 
 /// The guarantee is not stored: it selects the engine.
-fn check_delivery(request: i32) -> Result<(), ApiError> {
+fn check_delivery(request: i32) -> Result<(), RequestError> {
     match v1::Delivery::try_from(request) {
         Ok(_) => Ok(()),
-        Err(_) => Err(ApiError::Invalid("delivery: only at-least-once and exactly-once are there".into())),
+        Err(_) => Err(RequestError::Invalid("delivery: only at-least-once and exactly-once are there".into())),
     }
 }
 
@@ -252,24 +259,24 @@ fn rename(template: String) -> Option<String> {
 }
 
 /// Sets the options that a request contains.
-fn with_options(mut to: RouteSettings, request: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
+fn with_options(mut to: RouteSettings, request: v1::RouteOptions) -> Result<RouteSettings, RequestError> {
     let has_on_delete = request.on_delete.is_some();
     let has_schemas = request.schemas.is_some();
     if let Some(text) = &request.replication_factor
         && let Err(why) = text.parse::<ReplicationFactor>()
     {
-        return Err(ApiError::Invalid(format!("--replication-factor {text:?}: {why}")));
+        return Err(RequestError::Invalid(format!("--replication-factor {text:?}: {why}")));
     }
     if request.widen_topics.is_some_and(|number| v1::WidenTopics::try_from(number).is_err()) {
-        return Err(ApiError::Invalid("--widen-topics: must be auto, on or off".into()));
+        return Err(RequestError::Invalid("--widen-topics: must be auto, on or off".into()));
     }
     let mut given = GivenOptions::from(request);
     lists::split_options(&mut given);
     if has_schemas && given.schemas.is_none() {
-        return Err(ApiError::Invalid("--schemas: must be none, check, copy or translate".into()));
+        return Err(RequestError::Invalid("--schemas: must be none, check, copy or translate".into()));
     }
     if has_on_delete && given.on_delete.is_none() {
-        return Err(ApiError::Invalid("--on-delete: must be stop, keep or delete".into()));
+        return Err(RequestError::Invalid("--on-delete: must be stop, keep or delete".into()));
     }
     // Removing the groups also ends the options for groups.
     if to.groups.is_none() {
@@ -286,15 +293,17 @@ fn with_options(mut to: RouteSettings, request: v1::RouteOptions) -> Result<Rout
 }
 
 /// Refuses settings that contradict each other.
-pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
+pub fn checked(settings: RouteSettings) -> Result<RouteSettings, RequestError> {
     record_options::check(&settings.options)?;
     let matcher = parse::matcher(&settings.filter)?;
     if settings.options.shorter_retention.iter().any(|pattern| pattern.trim().is_empty()) {
-        return Err(ApiError::Invalid("--shorter-retention: it is empty; '.*' matches all topics".into()));
+        return Err(RequestError::Invalid("--shorter-retention: it is empty; '.*' matches all topics".into()));
     }
-    shorter_retention(&settings.options).map_err(|why| ApiError::Invalid(format!("--shorter-retention: {why}")))?;
+    shorter_retention(&settings.options).map_err(|why| RequestError::Invalid(format!("--shorter-retention: {why}")))?;
     if let Some(template) = &settings.rename {
-        matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;
+        matcher
+            .check_template(template)
+            .map_err(|why| RequestError::Invalid(format!("--rename {template:?}: {why}")))?;
     }
     let has_groups = settings.groups.is_some();
     let mistakes = [
@@ -336,18 +345,18 @@ pub fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
         ),
     ];
     match mistakes.into_iter().find(|(is_made, _)| *is_made) {
-        Some((_, text)) => Err(ApiError::Invalid(text.to_owned())),
+        Some((_, text)) => Err(RequestError::Invalid(text.to_owned())),
         None => Ok(settings),
     }
 }
 
 /// Refuses settings that only the engine for whole batches supports.
-pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
+pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), RequestError> {
     if settings.engine != Engine::Records {
         return Ok(());
     }
     let Some(flag) = settings.needs_batches() else { return Ok(()) };
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "route {route}: {flag} needs whole batches, but the route copies one record at a time: give --engine batches, which \
          tells if the clusters prevent it, or leave out {flag}"
     )))

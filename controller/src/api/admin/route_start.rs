@@ -10,7 +10,7 @@ use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::error::Error;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::leader::topics::selection::describe;
@@ -21,7 +21,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Gives a route that was just removed the time to leave the table. If it stays, the table refuses its name.
-pub async fn wait_for_removal(api: &Api, route: &RouteName) -> Result<(), ApiError> {
+pub async fn wait_for_removal(api: &Api, route: &RouteName) -> Result<(), RequestError> {
     let handle = api.leading().await?.handle;
     let is_gone = |state: &State| {
         state.routes().get(route).is_none_or(|known| !known.leaving) && !state.retired().contains_key(route)
@@ -31,13 +31,13 @@ pub async fn wait_for_removal(api: &Api, route: &RouteName) -> Result<(), ApiErr
 }
 
 /// Waits until the offsets of an earlier route with this name are deleted. New ones would be deleted with them.
-pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiError> {
+pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), RequestError> {
     let leading = api.leading().await?;
     let deadline = Instant::now() + TIMEOUT;
     while leading.handle.state().retired().contains_key(route) {
         if Instant::now() > deadline {
             let text = format!("the offsets of an earlier route {route} are not deleted yet: see `replisome status`");
-            return Err(ApiError::Conflict(text));
+            return Err(RequestError::Conflict(text));
         }
         sleep(LOOK_EVERY).await;
     }
@@ -45,8 +45,8 @@ pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiEr
 }
 
 /// Lets a new route continue at the offsets of a consumer group.
-pub async fn take_over(api: &Api, group: String, own: String, source: ClusterConfig) -> Result<String, ApiError> {
-    let failed = |text: String| ApiError::Conflict(format!("--take-over-group {group}: {text}"));
+pub async fn take_over(api: &Api, group: String, own: String, source: ClusterConfig) -> Result<String, RequestError> {
+    let failed = |text: String| RequestError::Conflict(format!("--take-over-group {group}: {text}"));
     let from = group.clone();
     let cluster = source.name.clone();
     let request = move |admin: &dyn ClusterAdmin| {
@@ -80,13 +80,16 @@ pub async fn after_copies(
     paused: &RouteName,
     settings: &RouteSettings,
     source: ClusterConfig,
-) -> Result<(), ApiError> {
+) -> Result<(), RequestError> {
     let written: BTreeSet<TopicName> = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
         let other = lookup::route(&state, paused)?;
         if !other.paused || other.settings.target != settings.source {
-            return Err(ApiError::Conflict(format!("route {paused} is not a paused route to cluster {}", source.name)));
+            return Err(RequestError::Conflict(format!(
+                "route {paused} is not a paused route to cluster {}",
+                source.name
+            )));
         }
         other.sources.keys().cloned().collect()
     };
@@ -99,11 +102,11 @@ pub async fn at_ends(
     written: BTreeSet<TopicName>,
     settings: &RouteSettings,
     source: ClusterConfig,
-) -> Result<(), ApiError> {
+) -> Result<(), RequestError> {
     let own = settings.group.clone();
     let request = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
     let failed =
-        |error| ApiError::Conflict(format!("committing its first offsets on cluster {}: {error}", settings.source));
+        |error| RequestError::Conflict(format!("committing its first offsets on cluster {}: {error}", settings.source));
     api.probes.send(source, TIMEOUT, request).await.map_err(failed)
 }
 

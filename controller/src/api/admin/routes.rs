@@ -17,17 +17,17 @@ use super::{
     deprecated, groups, path_change, record_options, rolling_limits, route_group, route_recover, route_settings,
     route_start,
 };
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::{admission, coverage, existing_copies, filters, marker_check, schemas, stranded};
-use crate::api::views;
+use crate::leader::Checker;
 use crate::state::stored::TARGETS;
 use crate::state::{Command, State, Topic};
 use crate::switch::reverse;
 
 /// Adds a route. Clusters that do not respond are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
-pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeReply, RequestError> {
     let api = &api.with_shared_admins();
     let received_at = Instant::now();
     let context = parse::context(request.context.clone())?;
@@ -55,10 +55,11 @@ pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeRe
     route_start::wait_for_removal(api, &route).await?;
     let NewRoute { settings, mut notes, has_responses } = check_new(api, &route, request).await?;
     let command = Command::AddRoute { route: route.clone(), settings: settings.clone() };
+    let checker = api.checker().await?;
     let reads_clusters = has_responses && settings.way_back_of.is_none();
     let (admitted, (coverage, findings)) = tokio::try_join!(
-        admit(api, &route, &command, reads_clusters, received_at),
-        covered(api, &route, reads_clusters.then_some(&settings))
+        admit(&checker, &route, &command, reads_clusters, received_at),
+        covered(&checker, &route, reads_clusters.then_some(&settings))
     )?;
     notes.extend([findings, admitted].concat());
     let (source, exists) = {
@@ -81,41 +82,40 @@ pub async fn add(api: &Api, request: v1::AddRouteRequest) -> Result<v1::ChangeRe
         deprecated::record_warning(api, context, "way_back_of in AddRoute", switched).await;
     }
     if has_responses && settings.way_back_of.is_none() {
-        reply.notes.extend(existing_copies::notes(api, &route, received_at).await);
+        reply.notes.extend(existing_copies::notes(&checker, &route, received_at).await);
     }
     if may_get_markers {
-        reply.notes.extend(marker_check::notes(api, &route, received_at).await);
+        reply.notes.extend(marker_check::notes(&checker, &route, received_at).await);
     }
     Ok(v1::ChangeReply { coverage, ..reply })
 }
 
 /// What the route would cover with new patterns, and notes on them. Nothing without `settings`.
 async fn covered(
-    api: &Api,
+    checker: &Checker,
     route: &RouteName,
     settings: Option<&RouteSettings>,
-) -> Result<(String, Vec<String>), ApiError> {
+) -> Result<(String, Vec<String>), RequestError> {
     let Some(settings) = settings else { return Ok(Default::default()) };
-    let checked = coverage::of_change(api, route, settings).await?;
+    let checked = coverage::of_change(checker, route, settings).await?;
     Ok((checked.coverage.summary(), checked.notes()))
 }
 
 /// Refuses a change that the registries do not allow. Returns notes on them, on the filter, and on request on the
 /// target topics.
 async fn admit(
-    api: &Api,
+    checker: &Checker,
     route: &RouteName,
     command: &Command,
     with_topics: bool,
     received_at: Instant,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<Vec<String>, RequestError> {
     let of_topics =
-        async { if with_topics { admission::notes(api, route, command.clone()).await } else { Ok(Vec::new()) } };
-    let (of_schemas, of_topics, of_filter) = tokio::try_join!(
-        schemas::admit(api, command, received_at),
-        of_topics,
-        filters::admission::notes(api, route, command)
-    )?;
+        async { if with_topics { admission::notes(checker, route, command.clone()).await } else { Vec::new() } };
+    let (of_schemas, (of_topics, of_filter)) =
+        tokio::try_join!(schemas::admit(checker, command, received_at), async {
+            Ok(tokio::join!(of_topics, filters::admission::notes(checker, route, command)))
+        })?;
     Ok([of_schemas, of_topics, of_filter].concat())
 }
 
@@ -126,7 +126,11 @@ pub struct NewRoute {
     has_responses: bool,
 }
 
-pub async fn check_new(api: &Api, route: &RouteName, mut request: v1::AddRouteRequest) -> Result<NewRoute, ApiError> {
+pub async fn check_new(
+    api: &Api,
+    route: &RouteName,
+    mut request: v1::AddRouteRequest,
+) -> Result<NewRoute, RequestError> {
     let wanted = engines::wanted(request.engine, request.delivery)?;
     let is_exact = engines::is_exact(request.delivery);
     let can_hold_ids = schemas::can_hold_ambiguous_ids(&api.leading().await?.handle);
@@ -176,20 +180,20 @@ pub async fn check_new(api: &Api, route: &RouteName, mut request: v1::AddRouteRe
 }
 
 /// Refuses settings that the route's engine or a worker does not support.
-async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
+async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<(), RequestError> {
     route_settings::check_engine(route, settings)?;
     let settings = settings.clone();
     if let Some(flag) = Abilities::default().unsupported_flag(&settings)
         && let Some(older) =
             engines::older_workers(api, move |worker| worker.unsupported_flag(&settings).is_none()).await?
     {
-        return Err(ApiError::Conflict(format!("{flag}: {older}")));
+        return Err(RequestError::Conflict(format!("{flag}: {older}")));
     }
     Ok(())
 }
 
 /// Changes settings of a route.
-pub async fn update(api: &Api, request: v1::UpdateRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn update(api: &Api, request: v1::UpdateRouteRequest) -> Result<v1::ChangeReply, RequestError> {
     let api = &api.with_shared_admins();
     let received_at = Instant::now();
     let context = parse::context(request.context.clone())?;
@@ -197,12 +201,13 @@ pub async fn update(api: &Api, request: v1::UpdateRouteRequest) -> Result<v1::Ch
         return Ok(reply);
     }
     let (command, mut notes) = check_update(api, request).await?;
+    let checker = api.checker().await?;
     let mut coverage = String::new();
     if let Command::UpdateRoute { route, from, to, .. } = &command {
         let has_new_patterns = from.filter != to.filter || from.groups != to.groups;
         let (admitted, (summary, findings)) = tokio::try_join!(
-            admit(api, route, &command, from.filter != to.filter, received_at),
-            covered(api, route, has_new_patterns.then_some(to))
+            admit(&checker, route, &command, from.filter != to.filter, received_at),
+            covered(&checker, route, has_new_patterns.then_some(to))
         )?;
         notes.extend([findings, admitted].concat());
         coverage = summary;
@@ -212,13 +217,13 @@ pub async fn update(api: &Api, request: v1::UpdateRouteRequest) -> Result<v1::Ch
         && to.options.keeps_offsets()
         && (!from.options.keeps_offsets() || from.filter != to.filter)
     {
-        reply.notes.extend(marker_check::notes(api, &route, received_at).await);
+        reply.notes.extend(marker_check::notes(&checker, &route, received_at).await);
     }
     Ok(v1::ChangeReply { coverage, ..reply })
 }
 
 /// The command for an update, and notes on it.
-pub async fn check_update(api: &Api, request: v1::UpdateRouteRequest) -> Result<(Command, Vec<String>), ApiError> {
+pub async fn check_update(api: &Api, request: v1::UpdateRouteRequest) -> Result<(Command, Vec<String>), RequestError> {
     let route: RouteName = parse::name(&request.name)?;
     let has_start = request.start.is_some();
     // Both engines deliver at least once, so that alone changes no engine.
@@ -312,7 +317,7 @@ fn unmatched(
     route: &RouteName,
     from: &RouteSettings,
     to: &RouteSettings,
-) -> Result<BTreeSet<TopicName>, ApiError> {
+) -> Result<BTreeSet<TopicName>, RequestError> {
     if from.filter == to.filter {
         return Ok(BTreeSet::new());
     }
@@ -330,7 +335,7 @@ async fn compare(
     settings: &RouteSettings,
     source: ClusterConfig,
     target: ClusterConfig,
-) -> Result<(Vec<String>, Topics), ApiError> {
+) -> Result<(Vec<String>, Topics), RequestError> {
     let names = (source.name.clone(), target.name.clone());
     match same_cluster::compare(&api.probes, source, target).await {
         Comparison::Two(source, target) => {
@@ -344,7 +349,7 @@ async fn compare(
             let topics = source.topics.iter().map(|(topic, id)| (topic.clone(), (*id, at_target(topic))));
             Ok((Vec::new(), topics.collect()))
         }
-        Comparison::One => Err(ApiError::Conflict(format!(
+        Comparison::One => Err(RequestError::Conflict(format!(
             "route {route}: clusters {} and {} are one Kafka cluster under two names; a route between them would copy \
              its own copies",
             names.0, names.1
@@ -359,10 +364,10 @@ async fn compare(
 }
 
 /// Removes a route.
-pub async fn remove(api: &Api, request: v1::RemoveRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn remove(api: &Api, request: v1::RemoveRouteRequest) -> Result<v1::ChangeReply, RequestError> {
     let route: RouteName = parse::name(&request.name)?;
     route_conflicts::check_removed_route(&api.leading().await?.handle.state(), &route)?;
-    let mut notes = stranded::check_removal(api, &route).await?;
+    let mut notes = stranded::check_removal(&api.leading().await?.handle, &route)?;
     notes.extend(groups::note_on_removal(api, route.clone(), None).await?);
     notes.extend(schemas::note_on_removal(&api.leading().await?.handle.state(), &route));
     let command = Command::RemoveRoute { route, keep_offsets: request.keep_offsets };
@@ -370,30 +375,16 @@ pub async fn remove(api: &Api, request: v1::RemoveRouteRequest) -> Result<v1::Ch
 }
 
 /// Stops a route until it is resumed.
-pub async fn pause(api: &Api, request: v1::PauseRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn pause(api: &Api, request: v1::PauseRouteRequest) -> Result<v1::ChangeReply, RequestError> {
     let command =
         Command::PauseRoute { route: parse::name(&request.name)?, reason: parse::text("reason", request.reason)? };
     api.change(parse::context(request.context)?, command, Vec::new()).await
 }
 
 /// Ends a pause.
-pub async fn resume(api: &Api, request: v1::ResumeRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn resume(api: &Api, request: v1::ResumeRouteRequest) -> Result<v1::ChangeReply, RequestError> {
     let route: RouteName = parse::name(&request.name)?;
     let resumed = route.clone();
     api.look(move |leading| route_conflicts::check_resumed_route(&leading.handle.state(), &resumed)).await??;
     api.change(parse::context(request.context)?, Command::ResumeRoute { route }, Vec::new()).await
-}
-
-/// Lists routes. On request, it adds what only their clusters can tell.
-pub async fn list(api: &Api, request: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, ApiError> {
-    let mut reply = views::routes::list(api, request.clone()).await?;
-    if request.with_engine_reason {
-        for route in &mut reply.routes {
-            engines::explain(api, route).await?;
-            if !request.name.is_empty() {
-                filters::confirm_counts(api, route).await?;
-            }
-        }
-    }
-    Ok(reply)
 }

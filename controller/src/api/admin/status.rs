@@ -16,7 +16,8 @@ use crate::api::base::{Api, Caller, Leadership};
 use crate::api::checks::outages::{CopyingRoutes, Outages};
 use crate::api::checks::quotas::{Quotas, of_rate_limits};
 use crate::api::checks::stalls::{self, Stall};
-use crate::api::checks::{delivery, identical, members, rolling, schemas, standing, switches, task_errors};
+use crate::api::checks::standing::{self, Standing};
+use crate::api::checks::{delivery, identical, members, rolling, schemas, switches};
 use crate::api::views::{clusters, controllers, rebalance, routes, workers};
 use crate::condition::{self, Area, Condition};
 use crate::state::DesiredState;
@@ -65,7 +66,7 @@ pub fn all_conditions(
 ) -> Vec<Condition> {
     let mut conditions = members::of_controllers(controllers, &api.raft_status(), api.node, page.led);
     conditions.extend(surveyed);
-    conditions.extend(task_errors::of_clusters(misconfigured));
+    conditions.extend(members::of_clusters(misconfigured));
     conditions.extend(members::of_old_versions(controllers, &page.workers));
     conditions.extend(api.certificates.conditions(SystemTime::now()));
     conditions
@@ -96,7 +97,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         stalls.extend(row.standstill().map(|reason| Stall::of_partition(row.id, reason)));
     });
     let workers = workers::all(&state, &observed);
-    let mut of_targets = standing::all(leading, &state);
+    let Standing { mut of_targets, mut of_requests } = standing::all(&leading.handle, &state);
     of_targets.extend(offsets.conditions());
     let mut routes = routes::all(&state, &observed, &sums, &errors);
     condition::add_outlook(&mut routes, &of_targets);
@@ -104,7 +105,7 @@ pub fn survey(leading: &Leadership) -> Survey {
     let throttled = quotas.clusters(&state);
     let reachability = leading.responses.borrow().clusters.clone();
     let outages = Outages::new(&reachability, &routes, &copying);
-    let errors = outages.unexplained(errors);
+    of_requests.retain(|condition| !outages.explains_request(condition));
     stalls.retain(|stall| !outages.explains(stall) && !rolling::explains(&state, stall));
     of_targets.retain(|condition| !rolling::replaces(&state, condition));
     let mut conditions = outages.conditions();
@@ -113,18 +114,14 @@ pub fn survey(leading: &Leadership) -> Survey {
     conditions.extend(members::of_flapping(leading.handle.flapping()));
     conditions.extend(members::of_foreign_workers(&state, &leading.handle.foreign_workers()));
     conditions.extend(switches::conditions(&state, &leading.switches));
-    conditions.extend(task_errors::of_routes(&state, &errors));
+    conditions.extend(of_requests);
     conditions
         .extend(stalls::of_stalls(stalls).into_iter().map(|held| schemas::without_repeated_remedy(held, &of_targets)));
     conditions.extend(condition::merge_topics(of_targets));
     conditions.extend(delivery::conditions(&routes));
     conditions.extend(quotas.conditions(&state));
     conditions.extend(of_rate_limits(&routes, &leading.handle.rate_limited()));
-    conditions.extend(task_errors::of_retired(&state, &errors));
     conditions.extend(members::of_balance(state.balance()));
-    conditions.extend(task_errors::of_claims(&state, &outages.unexplained(leading.handle.claim_errors())));
-    conditions.extend(task_errors::of_purges(&state, &outages.unexplained(leading.handle.purge_errors())));
-    conditions.extend(task_errors::of_groups(&outages.unexplained(leading.handle.group_errors())));
     conditions.extend(rolling::lost_topics(&state));
     rolling::add_lags(&state, &slow, &mut conditions);
     let count =

@@ -6,7 +6,7 @@ use common::clock::now_ms;
 use common::member::Role;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, parse};
 use crate::state::Command;
 
@@ -15,15 +15,15 @@ const HASH_BYTES: usize = 32;
 /// The longest time for which a token can be valid.
 const VALID_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 
-pub async fn create(api: &Api, request: v1::CreateTokenRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn create(api: &Api, request: v1::CreateTokenRequest) -> Result<v1::ChangeReply, RequestError> {
     let v1::CreateTokenRequest { context, name, role, valid_ms, hash } = request;
     let role = role.parse().ok().filter(|role| matches!(role, Role::Operator | Role::Viewer));
-    let role = role.ok_or_else(|| ApiError::Invalid("role: a token has the role operator or viewer".into()))?;
+    let role = role.ok_or_else(|| RequestError::Invalid("role: a token has the role operator or viewer".into()))?;
     if hash.len() != HASH_BYTES {
-        return Err(ApiError::Invalid(format!("hash: has {} bytes instead of {HASH_BYTES}", hash.len())));
+        return Err(RequestError::Invalid(format!("hash: has {} bytes instead of {HASH_BYTES}", hash.len())));
     }
     if valid_ms == 0 || Duration::from_millis(valid_ms) > VALID_MAX {
-        return Err(ApiError::Invalid("a token is valid for at most ten years: give a shorter time".into()));
+        return Err(RequestError::Invalid("a token is valid for at most ten years: give a shorter time".into()));
     }
     // Otherwise whoever has a token for an hour could keep its role for ever.
     let own = api.token_left(&api.leading().await?.handle.state());
@@ -38,7 +38,7 @@ pub async fn create(api: &Api, request: v1::CreateTokenRequest) -> Result<v1::Ch
     api.change(parse::context(context)?, command, notes).await
 }
 
-pub async fn revoke(api: &Api, request: v1::RevokeTokenRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn revoke(api: &Api, request: v1::RevokeTokenRequest) -> Result<v1::ChangeReply, RequestError> {
     let command = Command::RemoveToken { name: parse::name(&request.name)? };
     api.change(parse::context(request.context)?, command, Vec::new()).await
 }

@@ -6,14 +6,14 @@ use kafka_core::error::ErrorKind;
 use proto::v1;
 
 use super::{groups, rolling_limits, route_conflicts, route_settings};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::BRIEFLY;
 use crate::api::base::{Api, lookup, parse};
 use crate::leader::topics::notes;
 use crate::state::Command;
 
 /// Adds a topic by name. One that the source does not have yet is awaited.
-pub async fn add(api: &Api, request: v1::AddTopicRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn add(api: &Api, request: v1::AddTopicRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     let route: RouteName = parse::name(&request.route)?;
     super::route_recover::check_not_recovery(&api.leading().await?.handle.state(), &route)?;
@@ -33,7 +33,7 @@ pub async fn add(api: &Api, request: v1::AddTopicRequest) -> Result<v1::ChangeRe
 }
 
 /// The name that a topic has at the target, or gets by the route's settings.
-async fn default_target(api: &Api, route: &RouteName, topic: &TopicName) -> Result<TopicName, ApiError> {
+async fn default_target(api: &Api, route: &RouteName, topic: &TopicName) -> Result<TopicName, RequestError> {
     let leading = api.leading().await?;
     let state = leading.handle.state();
     if let Some(known) = state.topics().get(&(route.clone(), topic.clone())) {
@@ -41,15 +41,17 @@ async fn default_target(api: &Api, route: &RouteName, topic: &TopicName) -> Resu
     }
     let Some(route) = state.routes().get(route) else { return Ok(topic.clone()) };
     let invalid =
-        || ApiError::Invalid(format!("topic {topic}: --rename gives it no valid name at the target: add --target"));
+        || RequestError::Invalid(format!("topic {topic}: --rename gives it no valid name at the target: add --target"));
     parse::matcher(&route.settings.filter)?.renamed(route.settings.rename.as_deref(), topic).ok_or_else(invalid)
 }
 
 /// Parses a topic name, and rejects Kafka's internal topics.
-fn copyable(name: &str) -> Result<TopicName, ApiError> {
+fn copyable(name: &str) -> Result<TopicName, RequestError> {
     let topic: TopicName = parse::name(name)?;
     if topic.is_internal() {
-        return Err(ApiError::Invalid(format!("Kafka keeps its own state in topic {topic}, which is never copied")));
+        return Err(RequestError::Invalid(format!(
+            "Kafka keeps its own state in topic {topic}, which is never copied"
+        )));
     }
     Ok(topic)
 }
@@ -90,7 +92,7 @@ async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<Strin
 }
 
 /// Removes a topic.
-pub async fn remove(api: &Api, request: v1::RemoveTopicRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn remove(api: &Api, request: v1::RemoveTopicRequest) -> Result<v1::ChangeReply, RequestError> {
     let route: RouteName = parse::name(&request.route)?;
     let topic: TopicName = parse::name(&request.topic)?;
     let note = groups::note_on_removal(api, route.clone(), Some(topic.clone())).await?;
@@ -98,7 +100,7 @@ pub async fn remove(api: &Api, request: v1::RemoveTopicRequest) -> Result<v1::Ch
 }
 
 /// Stops a topic or one partition of it until it is resumed.
-pub async fn pause(api: &Api, request: v1::PauseTopicRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn pause(api: &Api, request: v1::PauseTopicRequest) -> Result<v1::ChangeReply, RequestError> {
     let command = Command::PauseTopic {
         route: parse::name(&request.route)?,
         topic: parse::name(&request.topic)?,

@@ -3,12 +3,12 @@
 use common::ids::RouteName;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, lookup, parse};
 use crate::state::{Route, State, TwoWay, TwoWayLog};
 use crate::topology::{Link, Relation, Topology};
 
-pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTopologyReply, ApiError> {
+pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTopologyReply, RequestError> {
     let route: Option<RouteName> = parse::filter(&request.route)?;
     api.look(move |leading| {
         let state = leading.handle.state();

@@ -2,30 +2,30 @@
 
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, parse};
 use crate::state::Command;
 
 /// Takes all partitions from a worker and assigns no new ones.
-pub async fn drain(api: &Api, request: v1::DrainWorkerRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn drain(api: &Api, request: v1::DrainWorkerRequest) -> Result<v1::ChangeReply, RequestError> {
     let worker = parse::name(&request.id)?;
     api.change(parse::context(request.context)?, Command::DrainWorker { worker }, Vec::new()).await
 }
 
 /// Lets a drained worker accept partitions again.
-pub async fn undrain(api: &Api, request: v1::UndrainWorkerRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn undrain(api: &Api, request: v1::UndrainWorkerRequest) -> Result<v1::ChangeReply, RequestError> {
     let worker = parse::name(&request.id)?;
     api.change(parse::context(request.context)?, Command::UndrainWorker { worker }, Vec::new()).await
 }
 
 /// Forgets a worker without a session.
-pub async fn remove(api: &Api, request: v1::RemoveWorkerRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn remove(api: &Api, request: v1::RemoveWorkerRequest) -> Result<v1::ChangeReply, RequestError> {
     let worker = parse::name(&request.id)?;
     api.change(parse::context(request.context)?, Command::RemoveWorker { worker }, Vec::new()).await
 }
 
 /// Gives up the missing workers of one held pool, or of all.
-pub async fn release_hold(api: &Api, request: v1::ReleaseHoldRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn release_hold(api: &Api, request: v1::ReleaseHoldRequest) -> Result<v1::ChangeReply, RequestError> {
     let reason = "an operator released the hold".to_owned();
     let command = Command::EndHold { pool: parse::filter(&request.pool)?, reason };
     api.change(parse::context(request.context)?, command, Vec::new()).await

@@ -1,10 +1,8 @@
 //! The current leadership on this node. The leadership loop sets and clears it. The services read it, and close their
 //! streams when it ends.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use common::ids::RouteName;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -12,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::history::History;
 use super::reachability::Responses;
 use super::switches::SwitchRuns;
-use crate::condition::{Condition, Onsets};
+use crate::condition::Onsets;
 use crate::leader::LeaderHandle;
 use crate::leader::net::Dialer;
 
@@ -30,8 +28,6 @@ pub struct Leadership {
     pub(crate) history: History,
     pub(crate) switches: SwitchRuns,
     pub(crate) responses: watch::Sender<Responses>,
-    /// The failures that checks with requests have found.
-    pub(crate) checked: Arc<Mutex<BTreeMap<RouteName, Vec<Condition>>>>,
     pub(crate) onsets: Arc<Mutex<Onsets>>,
     /// Cancelled when the leadership ends.
     pub over: CancellationToken,
@@ -53,7 +49,6 @@ impl CurrentLeader {
             history: History::default(),
             switches: SwitchRuns::default(),
             responses: watch::Sender::default(),
-            checked: Arc::default(),
             onsets: Arc::default(),
             over: CancellationToken::new(),
         }));

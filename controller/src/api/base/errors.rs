@@ -1,15 +1,14 @@
-//! Errors of requests, and their mapping to gRPC status codes.
+//! Why the request of an operator has failed.
 
 use common::ids::InvalidName;
-use proto::{LEADER_METADATA, Malformed};
-use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::{Code, Status};
+use proto::Malformed;
 
 use crate::command_log::ProposeError;
+use crate::name_matcher::BadPattern;
 use crate::state::Rejection;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum ApiError {
+pub enum RequestError {
     /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
@@ -33,34 +32,7 @@ pub enum ApiError {
     Unknown(String),
 }
 
-impl ApiError {
-    /// The status for the client. Contains the leader's address if another node must respond.
-    pub fn into_status(self, leader: Option<&str>) -> Status {
-        let code = match self {
-            Self::Invalid(_) => Code::InvalidArgument,
-            Self::NotFound(_) => Code::NotFound,
-            Self::Conflict(_) => Code::FailedPrecondition,
-            Self::NotEnabled(_) => Code::Unimplemented,
-            Self::NotLeading(_) => Code::Unavailable,
-            Self::Unknown(_) => Code::DeadlineExceeded,
-        };
-        let mut status = Status::new(code, self.to_string());
-        if let Some(leader) = leader.filter(|_| code == Code::Unavailable) {
-            put_leader(status.metadata_mut(), leader);
-        }
-        status
-    }
-}
-
-/// Adds the leader's address to a response.
-pub fn put_leader(metadata: &mut MetadataMap, leader: &str) {
-    // Ignore addresses that are not valid in a header.
-    if let Ok(leader) = MetadataValue::try_from(leader) {
-        metadata.insert(LEADER_METADATA, leader);
-    }
-}
-
-impl From<Rejection> for ApiError {
+impl From<Rejection> for RequestError {
     fn from(rejection: Rejection) -> Self {
         let text = rejection.to_string();
         match rejection {
@@ -76,7 +48,7 @@ impl From<Rejection> for ApiError {
     }
 }
 
-impl From<ProposeError> for ApiError {
+impl From<ProposeError> for RequestError {
     fn from(error: ProposeError) -> Self {
         match error {
             ProposeError::Rejected(rejection) => rejection.into(),
@@ -86,13 +58,19 @@ impl From<ProposeError> for ApiError {
     }
 }
 
-impl From<InvalidName> for ApiError {
+impl From<InvalidName> for RequestError {
     fn from(error: InvalidName) -> Self {
         Self::Invalid(error.to_string())
     }
 }
 
-impl From<Malformed> for ApiError {
+impl From<BadPattern> for RequestError {
+    fn from(error: BadPattern) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
+impl From<Malformed> for RequestError {
     fn from(error: Malformed) -> Self {
         Self::Invalid(error.to_string())
     }

@@ -3,13 +3,13 @@
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, RouteName};
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::state::{Rejection, Route, State};
 
-pub fn route<'a>(state: &'a State, name: &RouteName) -> Result<&'a Route, ApiError> {
+pub fn route<'a>(state: &'a State, name: &RouteName) -> Result<&'a Route, RequestError> {
     state.routes().get(name).ok_or_else(|| Rejection::UnknownRoute(name.clone()).into())
 }
 
-pub fn cluster(state: &State, name: &ClusterName) -> Result<ClusterConfig, ApiError> {
+pub fn cluster(state: &State, name: &ClusterName) -> Result<ClusterConfig, RequestError> {
     state.clusters().get(name).cloned().ok_or_else(|| Rejection::UnknownCluster(name.clone()).into())
 }

@@ -11,12 +11,10 @@ pub mod parse;
 pub mod probes;
 pub mod reachability;
 pub mod releases;
-pub mod route_preview;
 mod shared_admins;
 pub mod switches;
 pub mod view;
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,15 +23,14 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use proto::v1;
 use tls::{Member, Peer, Who, token};
 use tokio::time::timeout;
-use tonic::{Response, Status};
 
-use crate::leader::RequestContext;
 use crate::leader::clusters::ClusterAccess;
+use crate::leader::{Checker, RequestContext};
 use crate::raft::RaftNode;
 use crate::state::stored::{OLDEST, format_of};
 use crate::state::{Command, Effect, RequestId, State};
 use certificates::Certificates;
-use errors::ApiError;
+use errors::RequestError;
 use probes::Probes;
 
 pub use current_leader::{CurrentLeader, Leadership};
@@ -113,44 +110,29 @@ impl Api {
         Some(Duration::from_millis(u64::try_from(left_ms).unwrap_or(0)))
     }
 
-    /// The owner of a token.
-    ///
-    /// # Errors
-    /// If it is not valid, or not known here although it may be known to the leader.
-    pub fn owner_of_token(&self, token: &str) -> Result<Who, Status> {
-        let hash = token::hash(token);
-        let owner = self.raft.log().read().owner_of_token(&hash, now_ms());
-        let unknown = "this controller does not lead, and does not know the token";
-        match (owner, self.raft_status().leads) {
-            (Some(member), _) => Ok(Who::Token { member, hash }),
-            (None, Some(_)) => Err(Status::unauthenticated(NO_TOKEN)),
-            (None, None) => Err(self.status(ApiError::NotLeading(unknown.into()))),
-        }
-    }
-
     /// The current leadership on this node. Waits briefly for one that is starting.
-    pub(super) async fn leading(&self) -> Result<Leadership, ApiError> {
+    pub(super) async fn leading(&self) -> Result<Leadership, RequestError> {
         let mut current_leader = self.current_leader.changes();
         let max_wait = if self.raft_status().leads.is_some() { LEADER_TIMEOUT } else { Duration::ZERO };
         let started = timeout(max_wait, current_leader.wait_for(Option::is_some)).await;
         let leading = started.ok().and_then(|started| started.ok().and_then(|leading| leading.clone()));
-        leading.ok_or_else(|| ApiError::NotLeading(self.why_not_leading()))
+        leading.ok_or_else(|| RequestError::NotLeading(self.why_not_leading()))
     }
 
     /// The current leadership, confirmed by a quorum for a linearizable read.
-    pub(super) async fn confirmed(&self) -> Result<Leadership, ApiError> {
+    pub(super) async fn confirmed(&self) -> Result<Leadership, RequestError> {
         if let Some(leading) = self.confirmed.clone().filter(|leading| !leading.over.is_cancelled()) {
             return Ok(leading);
         }
         let leading = self.leading().await?;
         match self.raft.linearize().await {
             Ok(()) if !leading.over.is_cancelled() => Ok(leading),
-            _ => Err(ApiError::NotLeading(self.why_not_leading())),
+            _ => Err(RequestError::NotLeading(self.why_not_leading())),
         }
     }
 
     /// The same for one request with several reads. Each confirmation takes a round trip to another controller.
-    pub(super) async fn confirmed_once(&self) -> Result<Self, ApiError> {
+    pub(super) async fn confirmed_once(&self) -> Result<Self, RequestError> {
         Ok(Self { confirmed: Some(self.confirmed().await?), ..self.clone() })
     }
 
@@ -159,11 +141,16 @@ impl Api {
         Self { probes: self.probes.with_shared_admins(), ..self.clone() }
     }
 
+    /// The context for checks, after a quorum has confirmed the leadership.
+    pub(super) async fn checker(&self) -> Result<Checker, RequestError> {
+        Ok(Checker { handle: self.confirmed().await?.handle, probes: self.probes.clone() })
+    }
+
     /// Reads the whole table outside of the runtime's threads.
     pub(super) async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Leadership) -> T + Send + 'static,
-    ) -> Result<T, ApiError> {
+    ) -> Result<T, RequestError> {
         let leading = self.confirmed().await?;
         Ok(leading.handle.table_work().run(move || look(&leading)).await)
     }
@@ -173,7 +160,7 @@ impl Api {
         context: RequestContext,
         command: Command,
         mut notes: Vec<String>,
-    ) -> Result<v1::ChangeReply, ApiError> {
+    ) -> Result<v1::ChangeReply, RequestError> {
         let Leadership { handle, .. } = self.leading().await?;
         let context = self.signed(context);
         self.check_support(&command, context.address.is_some()).await?;
@@ -191,7 +178,11 @@ impl Api {
     }
 
     /// Proposes further commands of a request concurrently, each under a new request id.
-    pub(super) async fn change_all(&self, context: &RequestContext, commands: Vec<Command>) -> Result<(), ApiError> {
+    pub(super) async fn change_all(
+        &self,
+        context: &RequestContext,
+        commands: Vec<Command>,
+    ) -> Result<(), RequestError> {
         /// Leaves room in the queue of proposals for the leader's own.
         const IN_FLIGHT_MAX: usize = 64;
         let changes = stream::iter(commands).map(|command| {
@@ -205,7 +196,7 @@ impl Api {
     }
 
     /// The reply to a repeated request that was applied before.
-    pub(super) async fn repeated(&self, context: &RequestContext) -> Result<Option<v1::ChangeReply>, ApiError> {
+    pub(super) async fn repeated(&self, context: &RequestContext) -> Result<Option<v1::ChangeReply>, RequestError> {
         let change = self.leading().await?.handle.state().change_of(context.request);
         Ok(change.map(|revision| v1::ChangeReply { revision: revision.0, existed: false, ..Default::default() }))
     }
@@ -233,26 +224,6 @@ impl Api {
         }
     }
 
-    pub(super) fn status(&self, error: ApiError) -> Status {
-        error.into_status(self.other_leader().as_deref())
-    }
-
-    /// A response that every node can give, with the address of the leader, if another node leads.
-    pub(super) fn with_hint<T>(&self, reply: T) -> Response<T> {
-        let mut response = Response::new(reply);
-        if let Some(leader) = self.other_leader().as_deref() {
-            errors::put_leader(response.metadata_mut(), leader);
-        }
-        response
-    }
-
-    pub(super) async fn respond<T>(
-        &self,
-        work: impl Future<Output = Result<T, ApiError>>,
-    ) -> Result<Response<T>, Status> {
-        work.await.map(Response::new).map_err(|error| self.status(error))
-    }
-
     /// The responding controllers that do not support a data format.
     pub(super) async fn controllers_before(&self, format: u8) -> Vec<String> {
         // An enabled format was checked before, and a failover must not wait for a lost controller.
@@ -265,12 +236,12 @@ impl Api {
     }
 
     /// Refuses a command that one of the responding controllers does not know. It could not apply any later change.
-    pub(super) async fn check_support(&self, command: &Command, is_audited: bool) -> Result<(), ApiError> {
+    pub(super) async fn check_support(&self, command: &Command, is_audited: bool) -> Result<(), RequestError> {
         let format = format_of(command, is_audited);
         let behind = self.controllers_before(format).await;
         match behind.is_empty() {
             true => Ok(()),
-            false => Err(ApiError::Conflict(format!(
+            false => Err(RequestError::Conflict(format!(
                 "this command needs data format {format}, which these controllers do not support: {}; upgrade them first",
                 behind.join(", ")
             ))),

@@ -19,7 +19,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::shared_admins::SharedAdmins;
 use crate::leader::clusters::ClusterAccess;
-use crate::leader::schemas::Setup;
 
 /// How long an operator waits for a cluster. If a cluster does not respond, the search for the cause ends after 3 s.
 pub const TIMEOUT: Duration = Duration::from_secs(4);
@@ -113,15 +112,15 @@ impl Probes {
         self.run_on_registry_thread(cluster, TIMEOUT, request).await
     }
 
-    /// Sends requests to both schema registries of a route.
+    /// Sends requests to both schema registries of a route with this target.
     pub async fn send_to_registries<T: Send + 'static>(
         &self,
-        setup: &Setup,
+        registries: Registries,
+        target: &ClusterName,
         max_wait: Duration,
         request: impl FnOnce(&Registries) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let registries = setup.registries(&*self.clusters)?;
-        self.run_on_registry_thread(&setup.target.name, max_wait, move |_| request(&registries)).await
+        self.run_on_registry_thread(target, max_wait, move |_| request(&registries)).await
     }
 
     async fn run_on_registry_thread<T: Send + 'static>(

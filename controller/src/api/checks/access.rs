@@ -10,8 +10,7 @@ use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::client::quota::{Quota, Quotas};
 use kafka_core::error::{Error, ErrorKind};
 
-use crate::api::base::Api;
-use crate::api::base::probes::TIMEOUT;
+use crate::api::base::probes::{Probes, TIMEOUT};
 use crate::condition::{Code, Condition};
 use crate::leader::topics::permissions::{Names, is_for_fleet};
 
@@ -29,14 +28,14 @@ pub struct Access {
 impl Access {
     /// Reads from the source and the target at the same time.
     pub async fn of_both(
-        api: &Api,
+        probes: &Probes,
         settings: &RouteSettings,
         (source, target): (ClusterConfig, ClusterConfig),
     ) -> (Self, Self) {
-        tokio::join!(Self::of(api, source, settings.groups.is_some()), Self::of(api, target, false))
+        tokio::join!(Self::of(probes, source, settings.groups.is_some()), Self::of(probes, target, false))
     }
 
-    async fn of(api: &Api, cluster: ClusterConfig, with_groups: bool) -> Self {
+    async fn of(probes: &Probes, cluster: ClusterConfig, with_groups: bool) -> Self {
         let config = cluster.clone();
         let request = move |admin: &dyn ClusterAdmin| {
             let acls = admin.acls();
@@ -44,7 +43,7 @@ impl Access {
             let groups = if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) };
             Ok(Self { cluster: config, acls, users: admin.scram_users(), quotas: admin.quotas(), groups })
         };
-        api.probes.send(cluster.clone(), TIMEOUT, request).await.unwrap_or_else(|error| Self {
+        probes.send(cluster.clone(), TIMEOUT, request).await.unwrap_or_else(|error| Self {
             cluster,
             acls: Err(error.clone()),
             users: Err(error.clone()),

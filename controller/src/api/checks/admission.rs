@@ -7,11 +7,9 @@ use common::ids::RouteName;
 use tokio::time::timeout;
 
 use super::access::{Access, compare};
-use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
-use crate::api::base::route_preview::preview;
 use crate::condition::{Code, Condition, ConditionState, merge_topics};
-use crate::leader::topics::preview::Planned;
+use crate::leader::Checker;
+use crate::leader::topics::preview::{Planned, preview};
 use crate::state::Command;
 
 /// Earlier CLIs wait ten seconds for the response to a change, which has other checks too.
@@ -19,24 +17,26 @@ const DURATION_MAX: Duration = Duration::from_secs(5);
 /// For a cluster that has stopped responding.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub async fn notes(api: &Api, route: &RouteName, command: Command) -> Result<Vec<String>, ApiError> {
+pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Vec<String> {
     let name = route.clone();
-    let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &name, command)).await? else {
+    let Ok(preview) = checker.look(move |handle| preview(&handle.state(), &name, command)).await else {
         // The route is switched, or the table will reject the command.
-        return Ok(Vec::new());
+        return Vec::new();
     };
     let settings = preview.view.settings.clone();
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let planning =
-        api.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target));
-    let (planned, access) =
-        tokio::join!(timeout(DURATION_MAX, planning), timeout(DURATION_MAX, Access::of_both(api, &settings, clusters)));
+        checker.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target));
+    let (planned, access) = tokio::join!(
+        timeout(DURATION_MAX, planning),
+        timeout(DURATION_MAX, Access::of_both(&checker.probes, &settings, clusters))
+    );
     let (Ok(Ok(Planned { mut conditions, topics, .. })), Ok(access)) = (planned, access) else {
         let plan = command!("replisome route plan {}", route);
-        return Ok(vec![format!("the target is not compared with the source yet; to do that: {plan}")]);
+        return vec![format!("the target is not compared with the source yet; to do that: {plan}")];
     };
     conditions.extend(compare(&settings, &topics, &access));
     let is_mended_by_route = |condition: &Condition| settings.options.acls && condition.code == Code::AclsMissing;
     conditions.retain(|condition| condition.state == ConditionState::Failed && !is_mended_by_route(condition));
-    Ok(merge_topics(conditions).iter().map(Condition::note).collect())
+    merge_topics(conditions).iter().map(Condition::note).collect()
 }

@@ -22,13 +22,14 @@ use kafka_core::client::reader::{Budget, Cancellation, IsolationLevel, Lookup, R
 use kafka_core::error::{Error, ErrorKind};
 use tokio::time::{Instant, timeout};
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
+use crate::api::base::lookup;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, Leadership, lookup};
 use crate::compare::deleted::{Age, Counter, Deleted, Expiry, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
 use crate::condition::{Code, Condition, ConditionState, remember};
 use crate::leader::purges::Purged;
+use crate::leader::{Checker, LeaderHandle};
 
 /// Reading ends after this time, so that its results arrive within `TIMEOUT`.
 const STEP_MAX: Duration = Duration::from_millis(3_250);
@@ -91,42 +92,33 @@ struct Findings {
     error: Option<Error>,
 }
 
-/// Empty if there is nothing to say. `moving` is empty for the whole route. The leader keeps a failure for `status`.
-pub async fn check(
-    api: &Api,
+/// Empty if there is nothing to say. `moving` is empty for the whole route.
+pub(super) async fn check(
+    checker: &Checker,
     route: &RouteName,
     moving: &BTreeSet<TopicName>,
     depth: Depth,
-) -> Result<Vec<Condition>, ApiError> {
-    let leading = api.leading().await?;
+) -> Result<Vec<Condition>, RequestError> {
     let clusters = {
-        let state = leading.handle.state();
+        let state = checker.handle.state();
         let row = lookup::route(&state, route)?;
-        if row.switched || row.leaving {
-            leading.checked.lock().remove(route);
+        if !row.is_active() {
             return Ok(Vec::new());
         }
         (lookup::cluster(&state, &row.settings.source)?, lookup::cluster(&state, &row.settings.target)?)
     };
     let name = route.clone();
     let topics = moving.clone();
-    let partitions = api.look(move |leading| copied_partitions(leading, &name, &topics)).await?;
-    let purged = leading.handle.purged(&leading.handle.state(), route);
-    let findings = find(api, partitions, &purged, clusters, depth).await;
+    let partitions = checker.look(move |handle| copied_partitions(handle, &name, &topics)).await;
+    let purged = checker.handle.purged(route);
+    let findings = find(checker, partitions, &purged, clusters, depth).await;
     let findings = findings.unwrap_or_else(|error| Findings { error: Some(error), ..Findings::default() });
-    let conditions = findings.conditions(route);
-    // A failover does not wait for the source, so its silence proves nothing.
-    if !api.probes.has_lost_cluster() {
-        update(leading.checked.lock().entry(route.clone()).or_default(), &conditions, moving);
-    }
-    Ok(conditions)
+    Ok(findings.conditions(route))
 }
 
 /// A known loss stays until all its topics have a result.
-fn update(known: &mut Vec<Condition>, found: &[Condition], moving: &BTreeSet<TopicName>) {
-    known.retain(|old| {
-        old.state == ConditionState::Failed || old.code == Code::FilterDropsAll || !old.covers_any(moving)
-    });
+pub(super) fn update(known: &mut Vec<Condition>, found: &[Condition], moving: &BTreeSet<TopicName>) {
+    known.retain(|old| old.state == ConditionState::Failed || !old.covers_any(moving));
     let mut decided = BTreeSet::from_iter(known.iter().flat_map(|old| old.scope.topics.iter().cloned()));
     decided.retain(|topic| moving.is_empty() || moving.contains(topic));
     for unknown in found.iter().filter(|new| new.state == ConditionState::Unknown) {
@@ -139,8 +131,8 @@ fn update(known: &mut Vec<Condition>, found: &[Condition], moving: &BTreeSet<Top
     remember(known, fresh);
 }
 
-fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<TopicName>) -> Vec<CopiedPartition> {
-    let state = leading.handle.state();
+fn copied_partitions(handle: &LeaderHandle, route: &RouteName, moving: &BTreeSet<TopicName>) -> Vec<CopiedPartition> {
+    let state = handle.state();
     let copies = RouteCopies::of(&state, route);
     let mut partitions = Vec::new();
     let deleted_topics = state.deleted_topics(route);
@@ -148,7 +140,7 @@ fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<
         state.partitions_with_topics_of(route).filter(|(id, ..)| !deleted_topics.contains(&id.topic))
     {
         if !topic.leaving && !topic.switched && (moving.is_empty() || moving.contains(&id.topic)) {
-            let reached = leading.handle.reached(id, row);
+            let reached = handle.reached(id, row);
             partitions
                 .extend(reached.and_then(|reached| copies.partition(id, reached.next_offset, reached.offset_syncs)));
         }
@@ -157,7 +149,7 @@ fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<
 }
 
 async fn find(
-    api: &Api,
+    checker: &Checker,
     partitions: Vec<CopiedPartition>,
     purged: &Purged,
     clusters: (ClusterConfig, ClusterConfig),
@@ -167,13 +159,13 @@ async fn find(
         return Ok(Findings::default());
     }
     let request = move |target: &dyn ClusterAdmin| candidates(target, &partitions);
-    let (mut candidates, mut findings) = api.probes.send(clusters.1.clone(), TIMEOUT, request).await?;
+    let (mut candidates, mut findings) = checker.probes.send(clusters.1.clone(), TIMEOUT, request).await?;
     // The route's own purges are no loss.
     candidates.retain(|it| purged.get(&it.partition.source).is_none_or(|(_, end)| it.offsets.start > *end));
     let mut source_response = Ok(());
     if candidates.iter().any(|it| it.retention.ms < i64::MAX) {
-        source_response = drop_deleted_at_source(api, &clusters.0, &mut candidates).await;
-        mark_expired_starts(api, &clusters.1, &mut candidates).await?;
+        source_response = drop_deleted_at_source(checker, &clusters.0, &mut candidates).await;
+        mark_expired_starts(checker, &clusters.1, &mut candidates).await?;
     }
     if depth == Depth::Suspicious {
         candidates.retain(|candidate| !candidate.points_to_retention());
@@ -185,10 +177,10 @@ async fn find(
     findings.suspicious = suspicious.map(|candidate| candidate.partition.source.topic.clone()).collect();
     let mut of_target = findings.clone();
     // A failover does not expect the source to respond.
-    if !api.probes.has_lost_cluster() && of_target.suspicious.is_empty() {
+    if !checker.probes.has_lost_cluster() && of_target.suspicious.is_empty() {
         of_target.uncounted_with_retention.extend(candidates.iter().map(|it| it.partition.source.topic.clone()));
     }
-    let access = api.probes.access();
+    let access = checker.probes.access();
     let configs = clusters.clone();
     let cancellation = Cancellation::default();
     let _cancel = cancellation.on_drop();
@@ -222,7 +214,7 @@ async fn find(
         Ok(findings)
     };
     let response = match source_response {
-        Ok(()) => api.probes.send_to_both(clusters, TIMEOUT, request).await,
+        Ok(()) => checker.probes.send_to_both(clusters, TIMEOUT, request).await,
         Err(error) => Err(error),
     };
     match response {
@@ -261,13 +253,13 @@ fn candidates(target: &dyn ClusterAdmin, partitions: &[CopiedPartition]) -> Resu
 
 /// Drops the candidates whose source has deleted as much. That saves lookups by time, which tiered storage makes slow.
 async fn drop_deleted_at_source(
-    api: &Api,
+    checker: &Checker,
     source: &ClusterConfig,
     candidates: &mut Vec<Candidate>,
 ) -> Result<(), Error> {
     let partitions = Vec::from_iter(candidates.iter().map(|it| it.partition.source.clone()));
     let request = move |source: &dyn ClusterAdmin| source.partition_offsets(&partitions, OffsetQuery::Earliest);
-    let mut starts = api.probes.send(source.clone(), TIMEOUT, request).await?.into_iter();
+    let mut starts = checker.probes.send(source.clone(), TIMEOUT, request).await?.into_iter();
     candidates.retain(|it| match starts.next() {
         Some(Ok(start)) => locate(&it.partition, start.0, it.offsets.start).is_some(),
         _ => true,
@@ -275,11 +267,15 @@ async fn drop_deleted_at_source(
     Ok(())
 }
 
-async fn mark_expired_starts(api: &Api, target: &ClusterConfig, candidates: &mut [Candidate]) -> Result<(), Error> {
+async fn mark_expired_starts(
+    checker: &Checker,
+    target: &ClusterConfig,
+    candidates: &mut [Candidate],
+) -> Result<(), Error> {
     let queries =
         Vec::from_iter(candidates.iter().map(|it| (it.partition.target.clone(), it.retention.first_retained())));
-    let response = api.probes.send(target.clone(), TIMEOUT, move |target| target.chunked_offsets(&queries));
-    let retained = if api.probes.has_lost_cluster() {
+    let response = checker.probes.send(target.clone(), TIMEOUT, move |target| target.chunked_offsets(&queries));
+    let retained = if checker.probes.has_lost_cluster() {
         // A failover does not wait for slow tiered storage.
         let late = Error::new(ErrorKind::Unreachable, format_args!("no response within {TIMEOUT:?}"));
         timeout(TIMEOUT, response).await.unwrap_or(Err(late))?

@@ -7,8 +7,8 @@ use common::ids::{RouteName, TopicName};
 use kafka_core::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka_core::error::Error;
 
-use crate::api::base::Leadership;
 use crate::condition::{Code, Condition, ConditionState};
+use crate::leader::LeaderHandle;
 use crate::leader::topics::comparison::Comparison;
 use crate::leader::topics::config_keys::inheriting;
 use crate::leader::topics::config_sync::changed;
@@ -49,7 +49,7 @@ pub struct Responses {
 
 impl GapCheck {
     /// The table must have the facts of the topics. `None` if the route has ended, or recovers stranded records.
-    pub fn new(leading: &Leadership, state: &State, route: &RouteName, topics: Vec<TopicName>) -> Option<Self> {
+    pub fn new(handle: &LeaderHandle, state: &State, route: &RouteName, topics: Vec<TopicName>) -> Option<Self> {
         let view =
             RouteView::of(state, route, state.routes().get(route)?.incarnation).filter(|view| !view.is_recovery)?;
         let with_intent = |topic: TopicName| {
@@ -60,7 +60,7 @@ impl GapCheck {
             Some((topic, intent))
         };
         let topics = topics.into_iter().map(with_intent).collect::<Option<_>>()?;
-        let standing = leading.handle.topic_notes().remove(route).unwrap_or_default().conditions;
+        let standing = handle.topic_notes().remove(route).unwrap_or_default().conditions;
         let known_to_lose = standing.into_iter().filter(is_loss).flat_map(|one| one.scope.topics).collect();
         Some(Self { view, topics, known_to_lose })
     }

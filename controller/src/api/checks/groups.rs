@@ -5,6 +5,7 @@
 use common::command;
 use common::ids::RouteName;
 use common::reason::Side;
+use kafka_core::error::Error;
 
 use crate::api::base::group_homes::{Homes, Syncs};
 use crate::condition::{Code, Condition};
@@ -14,7 +15,25 @@ use crate::state::{HomeCause, State};
 const SIDES: [Side; 2] = [Side::Source, Side::Target];
 
 /// For `status`. A switch finds the same in the list of groups.
-pub fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
+pub fn of_syncs(state: &State, syncs: &Syncs) -> Vec<Condition> {
+    let mut found = Vec::from_iter(syncs.values().filter_map(|sync| sync.unmoved.clone()));
+    for (name, sync) in syncs.iter().filter(|(_, sync)| !sync.groups.is_empty() || !sync.unlisted.is_empty()) {
+        let homes = Homes::of(state, syncs, name);
+        if let Some(homes) = homes.filter(|homes| homes.route.settings.groups.is_some() && homes.route.is_active()) {
+            found.extend(conditions(&homes, sync));
+        }
+    }
+    found
+}
+
+pub fn of_error(route: &RouteName, error: &Error) -> Condition {
+    let detail = format!("the offsets of consumer groups do not reach the target: {error}");
+    let remedy =
+        format!("correct the cause; to see which groups are concerned: `replisome group list --route {route}`");
+    Condition::failed(Code::GroupSyncFailed, detail, remedy).on_route(route).of_request(error)
+}
+
+fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
     let mut conditions = Vec::from_iter(SIDES.into_iter().flat_map(|home| diverged(homes, sync, home)));
     conditions.extend(SIDES.into_iter().filter_map(|home| standby_only(homes, sync, home)));
     let target = homes.cluster(Side::Target);

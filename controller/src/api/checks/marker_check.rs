@@ -11,10 +11,9 @@ use kafka_core::client::reader::{Cancellation, IsolationLevel, ReadClusters};
 use kafka_core::error::{Error, ErrorKind};
 use tokio::time::{Instant, timeout_at};
 
-use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::condition::{Code, Condition};
+use crate::leader::Checker;
 use crate::leader::topics::change::Change;
 use crate::leader::topics::marker_report::{EFFECTS, MarkerReport, reports};
 use crate::leader::topics::view::RouteView;
@@ -35,12 +34,12 @@ pub struct Markers {
 
 impl Markers {
     /// `None` unless the route has identical offsets.
-    pub async fn of(api: &Api, view: RouteView) -> Option<Self> {
+    pub async fn of(checker: &Checker, view: RouteView) -> Option<Self> {
         if !view.settings.options.keeps_offsets() {
             return None;
         }
-        let support = api.probes.send(view.target.clone(), TIMEOUT, |admin| admin.check_markers());
-        let (support, topics) = tokio::join!(support, survey(api, view, BTreeSet::new(), SURVEY_TIMEOUT));
+        let support = checker.probes.send(view.target.clone(), TIMEOUT, |admin| admin.check_markers());
+        let (support, topics) = tokio::join!(support, survey(checker, view, BTreeSet::new(), SURVEY_TIMEOUT));
         Some(Self { support, topics })
     }
 
@@ -101,9 +100,9 @@ impl Markers {
 }
 
 /// The notes on a route that was just added or changed. The change stands, so nothing here can fail.
-pub async fn notes(api: &Api, route: &RouteName, received_at: Instant) -> Vec<String> {
-    let Ok(Some(view)) = view(api, route).await else { return Vec::new() };
-    let Ok(markers) = timeout_at(received_at + RESPONSE_TIME_MAX, Markers::of(api, view)).await else {
+pub async fn notes(checker: &Checker, route: &RouteName, received_at: Instant) -> Vec<String> {
+    let Some(view) = view(checker, route).await else { return Vec::new() };
+    let Ok(markers) = timeout_at(received_at + RESPONSE_TIME_MAX, Markers::of(checker, view)).await else {
         let plan = command!("replisome route plan {}", route);
         return vec![format!("timeout while checking which topics get markers: {plan}")];
     };
@@ -111,37 +110,38 @@ pub async fn notes(api: &Api, route: &RouteName, received_at: Instant) -> Vec<St
 }
 
 /// The check for a switch of these topics, or of all if there are none.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
-    let Some(view) = view(api, route).await? else { return Ok(None) };
-    let timeout = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
-    let topics = survey(api, view, moving.clone(), timeout).await;
+pub async fn check(checker: &Checker, route: &RouteName, moving: &BTreeSet<TopicName>) -> Option<Condition> {
+    let view = view(checker, route).await?;
+    let timeout = if checker.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
+    let topics = survey(checker, view, moving.clone(), timeout).await;
     let found = topics.as_deref().unwrap_or_default();
     let marked = with_markers(found);
     if !marked.is_empty() {
         let summary = format!("the target has markers that the source lacks: {EFFECTS}");
-        return Ok(Some(
+        return Some(
             Condition::failed(Code::ExtraMarkers, summary, "check the consumers of these topics").about(marked),
-        ));
+        );
     }
-    Ok(Some(match unread(&topics) {
+    Some(match unread(&topics) {
         Some(why) => Condition::unknown(Code::ExtraMarkers, why),
         None => Condition::ok(Code::ExtraMarkers, "none were found at the target that the source lacks"),
-    }))
+    })
 }
 
 /// `None` unless the route runs with identical offsets.
-async fn view(api: &Api, route: &RouteName) -> Result<Option<RouteView>, ApiError> {
+async fn view(checker: &Checker, route: &RouteName) -> Option<RouteView> {
     let route = route.clone();
-    api.look(move |leading| {
-        let state = leading.handle.state();
-        let row = state.routes().get(&route).filter(|row| row.settings.options.keeps_offsets())?;
-        RouteView::of(&state, &route, row.incarnation)
-    })
-    .await
+    checker
+        .look(move |handle| {
+            let state = handle.state();
+            let row = state.routes().get(&route).filter(|row| row.settings.options.keeps_offsets())?;
+            RouteView::of(&state, &route, row.incarnation)
+        })
+        .await
 }
 
 async fn survey(
-    api: &Api,
+    checker: &Checker,
     view: RouteView,
     topics: BTreeSet<TopicName>,
     timeout: Duration,
@@ -150,7 +150,7 @@ async fn survey(
     let deadline = Instant::now() + timeout * 7 / 8;
     let cancellation = Cancellation::default();
     let _cancel = cancellation.on_drop();
-    let access = api.probes.access();
+    let access = checker.probes.access();
     let clusters = (view.source.clone(), view.target.clone());
     let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
         let clusters = ReadClusters::Both(&view.source, &view.target, IsolationLevel::ReadUncommitted);
@@ -158,7 +158,7 @@ async fn survey(
         let is_selected = |topic: &TopicName| topics.is_empty() || topics.contains(topic);
         reports(&view, source, target, &reader, is_selected, deadline, cancellation)
     };
-    api.probes.send_to_both(clusters, timeout, request).await
+    checker.probes.send_to_both(clusters, timeout, request).await
 }
 
 /// Adds the rows about single topics.

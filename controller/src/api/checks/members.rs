@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::command;
 use common::ids::{FleetId, PoolName, RouteName, RoutePartition, SessionId, WorkerId};
 use common::plural::{counted, counted_with, listed, listed_up_to};
+use kafka_core::error::Error;
 use proto::v1;
 
 use crate::api::base::releases;
@@ -315,4 +316,16 @@ pub fn of_balance(balance: Balance) -> Option<Condition> {
         "balancing is frozen since revision {since}: a new worker gets only partitions without a worker, and pins wait"
     );
     Some(Condition::failed(Code::BalancingFrozen, what, "to end it: `replisome rebalance unfreeze`"))
+}
+
+/// Clusters whose client properties are wrong. The errors name them.
+pub fn of_clusters(errors: Vec<Error>) -> impl Iterator<Item = Condition> {
+    errors.into_iter().map(|error| {
+        Condition::failed(
+            Code::ClusterMisconfigured,
+            error.text,
+            "correct the client property, or the file that it names on every controller and worker; to change a property: \
+             `replisome cluster update`",
+        )
+    })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::sync::Arc;
 
 use common::clock::now_ms;
 use common::command;
@@ -9,25 +10,30 @@ use common::config::ClusterConfig;
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use common::plural::{counted, listed};
 use kafka_core::error::Error;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
+use crate::api::base::lookup;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, lookup};
-use crate::compare::transactions::{self, OpenTransaction, WATCH_TIME};
+use crate::compare::transactions::{self, OpenTransaction, TransactionWatch, WATCH_TIME};
 use crate::condition::{Code, Condition};
-use crate::leader::LeaderHandle;
+use crate::leader::{Checker, LeaderHandle};
 use crate::state::State;
 
 /// `None` if there is no such transaction. `moving` is empty for the whole route.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
+pub async fn check(
+    checker: &Checker,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<Option<Condition>, RequestError> {
     let route = route.clone();
     let moving = moving.clone();
-    let (target, partitions) = api.look(move |leading| target_partitions(&leading.handle, &route, &moving)).await??;
+    let (target, partitions) = checker.look(move |handle| target_partitions(handle, &route, &moving)).await?;
     let cluster = &target.name;
-    let handle = api.leading().await?.handle;
+    let handle = &checker.handle;
     let can_accept = handle.state().keeps_target_state();
-    Ok(match without_progress(api, &target, partitions).await {
+    Ok(match without_progress(checker, &target, partitions).await {
         Ok(mut open) => {
             handle.transactions().lock().measure(cluster, open.iter_mut(), Instant::now());
             let blocked = condition(cluster, open.iter());
@@ -73,7 +79,7 @@ fn target_partitions(
     handle: &LeaderHandle,
     route: &RouteName,
     moving: &BTreeSet<TopicName>,
-) -> Result<(ClusterConfig, Vec<TopicPartition>), ApiError> {
+) -> Result<(ClusterConfig, Vec<TopicPartition>), RequestError> {
     let state = handle.state();
     let target = lookup::cluster(&state, &lookup::route(&state, route)?.settings.target)?;
     let topics = state.switchable_topics(route).filter(|(name, _)| moving.is_empty() || moving.contains(*name));
@@ -97,14 +103,22 @@ fn has_long_transaction(handle: &LeaderHandle, state: &State, route: &RouteName,
 }
 
 async fn without_progress(
-    api: &Api,
+    checker: &Checker,
     cluster: &ClusterConfig,
     partitions: Vec<TopicPartition>,
 ) -> Result<Vec<OpenTransaction>, Error> {
-    let open = api.probes.send(cluster.clone(), TIMEOUT, move |admin| transactions::find(admin, &partitions)).await?;
+    let open =
+        checker.probes.send(cluster.clone(), TIMEOUT, move |admin| transactions::find(admin, &partitions)).await?;
     if open.is_empty() {
         return Ok(open);
     }
     sleep(WATCH_TIME).await;
-    api.probes.send(cluster.clone(), TIMEOUT, move |admin| transactions::unchanged(admin, &open)).await
+    checker.probes.send(cluster.clone(), TIMEOUT, move |admin| transactions::unchanged(admin, &open)).await
+}
+
+impl LeaderHandle {
+    /// Scans for stranded records and checks of switches share it, so a failback need not watch a transaction again.
+    pub(crate) fn transactions(&self) -> Arc<Mutex<TransactionWatch>> {
+        self.shared()
+    }
 }

@@ -20,7 +20,6 @@ use kafka_core::error::Error;
 use proto::v1::Route;
 
 use super::stalls::Stall;
-use super::task_errors::RouteErrors;
 use crate::api::base::reachability::Reachability;
 use crate::api::base::view::{PartitionState, Row};
 use crate::condition::{Code, Condition};
@@ -83,11 +82,11 @@ impl<'a> Outages<'a> {
         Self { outages }
     }
 
-    /// The errors of the leader's requests that no outage explains.
-    pub fn unexplained(&self, mut errors: RouteErrors) -> RouteErrors {
-        let has_outage = |route: &RouteName| self.outages.values().any(|outage| outage.side_of(route).is_some());
-        errors.retain(|route, error| !(error.is_retryable() && has_outage(route)));
-        errors
+    /// Whether a failed request of a task follows from an outage.
+    pub fn explains_request(&self, condition: &Condition) -> bool {
+        let mut routes = self.outages.values().flat_map(|outage| &outage.routes);
+        let has_outage = routes.any(|route| condition.scope.route.as_ref() == Some(&route.name));
+        has_outage && condition.request_error.as_ref().is_some_and(Error::is_retryable)
     }
 
     /// Whether a stall follows from an outage. If other workers reach the cluster, it has a cause of its own.

@@ -101,8 +101,9 @@ fn only_what_follows_from_an_outage_disappears() {
     let routes = [route("a", "west", "east"), route("b", "west", "east"), route("c", "north", "east")];
     let outages = Outages::new(&clusters, &routes, &copying(&[]));
     let errors = [("a", ErrorKind::Unreachable), ("b", ErrorKind::TopicDenied), ("c", ErrorKind::Unreachable)];
-    let left = outages.unexplained(errors.map(|(route, kind)| (route.parse().unwrap(), error(kind))).into());
-    assert_eq!(Vec::from_iter(left.keys().map(RouteName::as_str)), ["b", "c"]);
+    let failure =
+        |route, kind| Condition::failed(Code::InspectionFailed, "", "").on_route(route).of_request(&error(kind));
+    assert_eq!(errors.map(|(route, kind)| outages.explains_request(&failure(route, kind))), [true, false, false]);
 
     let stall = |side| Stall {
         route: "a".parse().unwrap(),

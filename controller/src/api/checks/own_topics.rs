@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use common::ids::{RouteName, TopicName};
 use kafka_core::error::Error;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition};
@@ -19,7 +19,7 @@ pub async fn find(
     route: &RouteName,
     back: Option<&RouteName>,
     is_whole: bool,
-) -> Result<Result<BTreeSet<TopicName>, Error>, ApiError> {
+) -> Result<Result<BTreeSet<TopicName>, Error>, RequestError> {
     let handle = api.leading().await?.handle;
     let Some(own) = OwnTopics::of(&handle.state(), route, back, is_whole) else { return Ok(Ok(BTreeSet::new())) };
     let name = lookup::route(&handle.state(), route)?.settings.target.clone();
@@ -29,7 +29,7 @@ pub async fn find(
 }
 
 /// Names them before the switch. `None` if there are none.
-pub async fn check(api: &Api, route: &RouteName, is_whole: bool) -> Result<Option<Condition>, ApiError> {
+pub async fn check(api: &Api, route: &RouteName, is_whole: bool) -> Result<Option<Condition>, RequestError> {
     let handle = api.leading().await?.handle;
     let back = existing_reverse(&handle.state(), route);
     Ok(match find(api, route, back.as_ref(), is_whole).await? {

@@ -12,7 +12,7 @@ use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::error::Error;
 
 use super::batch_headers::{self, READ_TIMEOUT};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition};
 use crate::leader::LeaderHandle;
@@ -31,7 +31,7 @@ pub enum ScratchTopic {
     Forbidden,
 }
 
-pub async fn check(api: &Api, route: &RouteName, scratch: ScratchTopic) -> Result<Vec<Condition>, ApiError> {
+pub async fn check(api: &Api, route: &RouteName, scratch: ScratchTopic) -> Result<Vec<Condition>, RequestError> {
     let route = route.clone();
     let [source, target] = api.look(move |leading| Query::of_both(&leading.handle, &route)).await??;
     let (source, target) = tokio::join!(source.run(api, scratch), target.run(api, scratch));
@@ -46,7 +46,7 @@ struct Query {
 }
 
 impl Query {
-    fn of_both(handle: &LeaderHandle, route: &RouteName) -> Result<[Self; 2], ApiError> {
+    fn of_both(handle: &LeaderHandle, route: &RouteName) -> Result<[Self; 2], RequestError> {
         let state = handle.state();
         let settings = &lookup::route(&state, route)?.settings;
         let limited = handle.routes_with_hidden_sequences(&state);

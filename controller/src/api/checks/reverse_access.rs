@@ -4,22 +4,22 @@ use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicName};
 use kafka_core::client::admin::TopicDescription;
 
-use super::route_check::RouteView;
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::condition::{Code, Condition};
+use crate::leader::topics::copied::CopiedTopics;
 use crate::leader::topics::selection::describe_with_permissions;
 use crate::state::SwitchPlan;
 
 /// The start of a rolling switch has a check of its own, which refuses.
-pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
     if plan.now || plan.rolling {
         return Ok(Vec::new());
     }
     let name = route.clone();
-    let RouteView { clusters: (source, target), mut topics, .. } =
-        api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
+    let CopiedTopics { clusters: (source, target), mut topics, .. } =
+        api.look(move |leading| CopiedTopics::of(&leading.handle.state(), &name)).await??;
     topics.retain(|topic, _| plan.covers(topic));
     let (of_source, of_target) = tokio::join!(
         denial(api, source, topics.keys().cloned().collect(), "Write", |topic| topic.may_write),

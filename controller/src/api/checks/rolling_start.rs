@@ -9,7 +9,7 @@ use common::plural::{counted, listed};
 use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin};
 use kafka_core::error::Error;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition};
@@ -21,7 +21,7 @@ use crate::switch::rolling::{ClusterTopic, Selection, unsupported};
 use crate::topology::Topology;
 
 /// The topics count only if no condition is an obstacle.
-pub async fn select(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Selection, ApiError> {
+pub async fn select(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Selection, RequestError> {
     let name = route.clone();
     let requested = plan.clone();
     let View { source, target, topics, mut conditions, needs_topic } =
@@ -65,7 +65,7 @@ struct View {
 }
 
 impl View {
-    fn of(handle: &LeaderHandle, name: &RouteName, plan: &SwitchPlan) -> Result<Self, ApiError> {
+    fn of(handle: &LeaderHandle, name: &RouteName, plan: &SwitchPlan) -> Result<Self, RequestError> {
         let mut older = handle.workers_without(|worker| worker.tags_copies);
         let state = handle.state();
         let route = lookup::route(&state, name)?;

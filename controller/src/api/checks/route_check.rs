@@ -3,42 +3,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::command;
-use common::config::{ClusterConfig, RouteSettings};
+use common::config::ClusterConfig;
 use common::ids::{RouteName, TopicId, TopicName};
 use common::plural::counted;
+use futures_util::FutureExt;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::Error;
 use proto::v1;
 
 use super::access::{Access, compare};
-use super::deleted_records::{self, Depth};
 use super::producer_ids::{self, ScratchTopic};
 use super::{
-    coverage, filters, marker_check, open_transactions, own_topics, reverse_access, rolling_start, schema_ids, schemas,
-    settings_check, source_writes, standing, stranded, tombstones, unselected_groups,
+    coverage, filters, groups, marker_check, open_transactions, own_topics, regular, reverse_access, rolling_start,
+    schema_ids, schemas, settings_check, source_writes, stranded, tombstones, unselected_groups,
 };
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, lookup, parse};
-use crate::condition::{Code, Condition, ConditionState, merge_topics, refresh};
+use crate::api::base::{Api, parse};
+use crate::condition::{Code, Condition, ConditionState, Needs, merge_topics, refresh};
+use crate::leader::Checker;
+use crate::leader::topics::copied::CopiedTopics;
 use crate::leader::topics::selection::{Described, describe};
-use crate::leader::topics::view::originals;
-use crate::state::{State, SwitchPlan};
+use crate::state::SwitchPlan;
 use crate::switch::{Neighbours, reverse};
 use crate::topology::Topology;
 
-/// What the table knows of a route.
-pub(super) struct RouteView {
-    pub settings: RouteSettings,
-    pub clusters: (ClusterConfig, ClusterConfig),
-    /// The topics with their target names.
-    pub topics: BTreeMap<TopicName, TopicName>,
-    source_ids: BTreeMap<TopicName, TopicId>,
-    target_ids: BTreeMap<TopicName, TopicId>,
-}
-
 /// `CheckRoute`, for dry runs. It adds what a switch finds out at its start, or after its pause.
-pub async fn check(api: &Api, request: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, ApiError> {
+pub async fn check(api: &Api, request: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, RequestError> {
     let route: RouteName = parse::name(&request.name)?;
     let back = parse::filter(&request.back)?.or_else(|| reverse::default_name(&request.name).parse().ok());
     let plan = SwitchPlan {
@@ -62,21 +53,22 @@ pub async fn check(api: &Api, request: v1::CheckRouteRequest) -> Result<v1::Chec
 }
 
 /// The checks for a step of a switch.
-pub async fn for_step(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<v1::RouteCheck>, ApiError> {
+pub async fn for_step(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<v1::RouteCheck>, RequestError> {
     let fresh = check_all(api, route, plan).await?;
     with_earlier(api, route.clone(), plan, fresh).await
 }
 
-async fn check_all(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+async fn check_all(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
+    let checker = &api.checker().await?;
     let (of_clusters, of_records, of_topics, of_plan, of_groups, of_coverage, of_reverse, ()) = tokio::try_join!(
-        check_clusters(api, route),
-        check_records(api, route, &plan.topics),
-        check_topics(api, route, &plan.topics),
+        check_clusters(checker, route),
+        check_records(checker, route, &plan.topics),
+        check_topics(api, checker, route, &plan.topics),
         check_plan(api, route, plan),
-        unselected_groups::check(api, route, plan),
-        coverage::for_switch(api, route, plan),
+        unselected_groups::check(checker, route, plan),
+        coverage::for_switch(checker, route, plan),
         reverse_access::check(api, route, plan),
-        filters::running::refresh(api, route)
+        filters::running::refresh(checker, route).map(Ok)
     )?;
     Ok([of_clusters, of_coverage, of_topics, of_records, of_plan, of_groups, of_reverse].concat())
 }
@@ -87,20 +79,26 @@ async fn with_earlier(
     route: RouteName,
     plan: &SwitchPlan,
     mut fresh: Vec<Condition>,
-) -> Result<Vec<v1::RouteCheck>, ApiError> {
+) -> Result<Vec<v1::RouteCheck>, RequestError> {
     explain_outage_once(&mut fresh);
-    let mut earlier = api.look(move |leading| standing::for_switch(leading, &leading.handle.state(), &route)).await?;
+    let of_tasks = api.look(move |leading| {
+        let syncs = leading.handle.groups();
+        let state = leading.handle.state();
+        let mut conditions = leading.handle.conditions_for_switch(&state, &route);
+        conditions.extend(groups::for_switch(&state, &syncs, &route));
+        conditions
+    });
+    let mut earlier = of_tasks.await?;
     earlier.retain(|condition| condition.covers_any(&plan.topics));
     let mut conditions = refresh(earlier, fresh);
     if plan.rolling {
-        // Compacted topics do not move yet.
-        conditions.retain(|one| !matches!(one.code, Code::StaleKeys | Code::KeysNotCompared | Code::TombstonesAtRisk));
+        conditions.retain(|condition| !condition.code.rule().is_about_compaction);
     }
     Ok(merge_topics(conditions).iter().filter_map(Condition::check).collect())
 }
 
 /// Whether the route and its neighbours allow this kind of switch.
-pub async fn check_plan(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+pub async fn check_plan(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
     Ok(if plan.rolling {
         rolling_start::select(api, route, plan).await?.conditions
     } else {
@@ -109,39 +107,47 @@ pub async fn check_plan(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Resu
 }
 
 /// Whether they are still the same clusters, and let the same applications in.
-async fn check_clusters(api: &Api, route: &RouteName) -> Result<Vec<Condition>, ApiError> {
+async fn check_clusters(checker: &Checker, route: &RouteName) -> Result<Vec<Condition>, RequestError> {
     let name = route.clone();
-    let RouteView { settings, clusters, topics, source_ids, target_ids } =
-        api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
+    let CopiedTopics { settings, clusters, topics, source_ids, target_ids } =
+        checker.look(move |handle| CopiedTopics::of(&handle.state(), &name)).await?;
     let (source, target, access) = tokio::join!(
-        identity(api, route, Code::SourceReplaced, clusters.0.clone(), source_ids),
-        identity(api, route, Code::TargetReplaced, clusters.1.clone(), target_ids),
-        Access::of_both(api, &settings, clusters)
+        identity(checker, route, Code::SourceReplaced, clusters.0.clone(), source_ids),
+        identity(checker, route, Code::TargetReplaced, clusters.1.clone(), target_ids),
+        Access::of_both(&checker.probes, &settings, clusters)
     );
     let of_access = compare(&settings, &topics, &access);
-    let leading = api.leading().await?;
-    standing::remember(&leading, route, of_access.clone());
+    regular::remember_access(&checker.handle, route, of_access.clone());
     Ok([source, target].into_iter().chain(of_access).collect())
 }
 
 /// Whether consumers get the same records at the target.
-async fn check_records(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+async fn check_records(
+    checker: &Checker,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<Vec<Condition>, RequestError> {
     let (stranded, deleted, transactions, tombstones, schema_ids) = tokio::try_join!(
-        stranded::check(api, route),
-        deleted_records::check(api, route, moving, Depth::Full),
-        open_transactions::check(api, route, moving),
-        tombstones::check(api, route, moving),
-        schema_ids::check(api, route, moving)
+        stranded::check(checker, route),
+        regular::check_deleted_records(checker, route, moving),
+        open_transactions::check(checker, route, moving),
+        tombstones::check(checker, route, moving).map(Ok),
+        schema_ids::check(checker, route, moving).map(Ok)
     )?;
     Ok(stranded.into_iter().chain(deleted).chain(transactions).chain(tombstones).chain(schema_ids).collect())
 }
 
 /// What else is different about the topics of the target.
-async fn check_topics(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+async fn check_topics(
+    api: &Api,
+    checker: &Checker,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<Vec<Condition>, RequestError> {
     let (markers, settings, schemas, own) = tokio::try_join!(
-        marker_check::check(api, route, moving),
-        settings_check::check(api, route, moving),
-        schemas::check(api, route, moving),
+        marker_check::check(checker, route, moving).map(Ok),
+        settings_check::check(checker, route, moving),
+        schemas::check(checker, route, moving).map(Ok),
         own_topics::check(api, route, moving.is_empty())
     )?;
     let mut conditions = Vec::from_iter(markers.into_iter().chain(settings).chain(schemas).chain(own));
@@ -156,62 +162,28 @@ fn explain_outage_once(conditions: &mut Vec<Condition>) {
     let is_ok = |code: Code| conditions.iter().any(|one| one.code == code && one.state == ConditionState::Ok);
     let has_target = is_ok(Code::TargetReplaced);
     let has_both = has_target && is_ok(Code::SourceReplaced);
-    conditions.retain(|condition| match condition.code {
+    conditions.retain(|condition| match condition.code.rule().needs {
         _ if condition.state != ConditionState::Unknown => true,
-        Code::TargetKeepsLess
-        | Code::RecordsBehind
-        | Code::Coverage
-        | Code::NoTopics
-        | Code::TopicsDenied
-        | Code::GroupsDenied
-        | Code::ReverseDenied
-        | Code::SettingsHidden
-        | Code::StaleKeys
-        | Code::TombstonesAtRisk
-        | Code::WrongSchemaIds => has_both,
-        Code::CopiesDeleted
-        | Code::CopiesExpired
-        | Code::ContentsUnreadable
-        | Code::BlockingTransaction
-        | Code::GroupsUnselected
-        | Code::OwnTopics => has_target,
-        _ => true,
+        Needs::Nothing => true,
+        Needs::Target => has_target,
+        Needs::BothClusters => has_both,
     });
 }
 
 /// The other routes that a switch of these topics affects. `topics` is empty for the whole route.
-pub async fn neighbours(api: &Api, route: &RouteName, topics: &BTreeSet<TopicName>) -> Result<Neighbours, ApiError> {
+pub async fn neighbours(
+    api: &Api,
+    route: &RouteName,
+    topics: &BTreeSet<TopicName>,
+) -> Result<Neighbours, RequestError> {
     let route = route.clone();
     let topics = topics.clone();
     api.look(move |leading| Neighbours::of(&Topology::of(&leading.handle.state()), &route, &topics)).await
 }
 
-impl RouteView {
-    pub fn of(state: &State, route: &RouteName) -> Result<Self, ApiError> {
-        let settings = lookup::route(state, route)?.settings.clone();
-        let clusters = (lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?);
-        let originals = originals(state, &settings);
-        let mut topics = BTreeMap::new();
-        let mut source_ids = BTreeMap::new();
-        let mut target_ids = BTreeMap::new();
-        let deleted = state.deleted_topics(route);
-        for (name, topic) in state.switchable_topics(route).filter(|(name, _)| !deleted.contains(*name)) {
-            topics.insert(name.clone(), topic.target.clone());
-            source_ids.extend(topic.facts.map(|facts| (name.clone(), facts.source_topic_id)));
-            let id = topic.facts.map(|facts| facts.target_topic_id).or_else(|| originals.get(name).copied());
-            target_ids.extend(id.map(|id| (topic.target.clone(), id)));
-        }
-        // A reverse route has no topics in the table before both clusters have responded.
-        if !lookup::route(state, route)?.surveyed && settings.rename.is_none() && !settings.filter.include.is_empty() {
-            target_ids.extend(originals.into_iter().filter(|(name, _)| !topics.contains_key(name)));
-        }
-        Ok(Self { settings, clusters, topics, source_ids, target_ids })
-    }
-}
-
 /// Whether a cluster still has the topics with these ids. The id of the cluster proves nothing: a rebuilt one can have the old id.
 async fn identity(
-    api: &Api,
+    checker: &Checker,
     route: &RouteName,
     code: Code,
     cluster: ClusterConfig,
@@ -221,7 +193,7 @@ async fn identity(
     let topics = known.clone();
     // The id is only requested so that a cluster without topics has to respond, too.
     let request = move |admin: &dyn ClusterAdmin| admin.cluster_id().and_then(|_| describe(admin, topics.keys()));
-    let found = api.probes.send(cluster, TIMEOUT, request).await.and_then(|(found, _)| replaced(&known, found));
+    let found = checker.probes.send(cluster, TIMEOUT, request).await.and_then(|(found, _)| replaced(&known, found));
     let findings = match found {
         Ok(findings) => findings,
         Err(error) => {

@@ -8,13 +8,10 @@ use common::ids::{Revision, RouteName, TopicName};
 use common::route_options::Schemas;
 use tokio::time::{Instant, timeout};
 
-use super::task_result;
-use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
 use crate::condition::{Code, Condition};
-use crate::leader::LeaderHandle;
 use crate::leader::schema_ids::{FullRound, Results, RouteResult};
 use crate::leader::schemas::has_schemas;
+use crate::leader::{Checker, LeaderHandle};
 use crate::state::State;
 
 /// For how long a slow round counts before the pause of a switch. The switch repeats its check every few seconds.
@@ -26,18 +23,18 @@ pub fn standing(state: &State, results: &Results) -> Vec<Condition> {
 }
 
 /// `None` if there is nothing to say. `moving` is empty for the whole route.
-pub async fn check(api: &Api, name: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
-    let handle = api.leading().await?.handle;
+pub async fn check(checker: &Checker, name: &RouteName, moving: &BTreeSet<TopicName>) -> Option<Condition> {
+    let handle = &checker.handle;
     let request = Request::of(&handle.state(), name, moving);
     let results = handle.schema_ids();
-    let Some(request) = request else { return Ok(wrong(&handle.state(), name, &results.of(name), moving)) };
-    let is_failover = api.probes.has_lost_cluster();
+    let Some(request) = request else { return wrong(&handle.state(), name, &results.of(name), moving) };
+    let is_failover = checker.probes.has_lost_cluster();
     if !is_failover {
-        task_result::wait(api, name, results.refresh_unless(name, |result| request.is_served_by(result))).await;
+        checker.wait_for_task(name, results.refresh_unless(name, |result| request.is_served_by(result))).await;
     }
     let result = results.of(name);
     let wrong = wrong(&handle.state(), name, &result, moving);
-    Ok(wrong.or_else(|| request.condition(&result, is_failover)))
+    wrong.or_else(|| request.condition(&result, is_failover))
 }
 
 /// As `check`, but no round counts that has begun before `since`.

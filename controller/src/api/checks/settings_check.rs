@@ -13,12 +13,13 @@ use kafka_core::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka_core::error::Error;
 
 use super::gap_check::{GapCheck, LateStarts, Responses};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
+use crate::api::base::lookup;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, Leadership, lookup};
 use crate::condition::{Code, Condition};
 use crate::leader::topics::configs::{listed, not_copied, relaxed};
 use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
+use crate::leader::{Checker, LeaderHandle};
 use crate::state::{Route, State};
 use crate::topology::Topology;
 
@@ -36,27 +37,31 @@ struct Moving {
 }
 
 /// The findings for a switch of these topics, or of all if there are none. They need no response of the source.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
+pub async fn check(
+    checker: &Checker,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<Vec<Condition>, RequestError> {
     let route = route.clone();
     let moving = moving.clone();
-    let read = move |leading: &Leadership| {
-        let state = &*leading.handle.state();
+    let read = move |handle: &LeaderHandle| {
+        let state = &*handle.state();
         let row = lookup::route(state, &route)?;
         let source = lookup::cluster(state, &row.settings.source)?;
         let target = lookup::cluster(state, &row.settings.target)?;
         let topics = topics(state, &route, row, &moving);
-        let gaps = GapCheck::new(leading, state, &route, topics.iter().map(|one| one.topic.clone()).collect());
-        Ok::<_, ApiError>((source, target, topics, gaps))
+        let gaps = GapCheck::new(handle, state, &route, topics.iter().map(|one| one.topic.clone()).collect());
+        Ok::<_, RequestError>((source, target, topics, gaps))
     };
-    let (source, target, topics, gaps) = api.look(read).await??;
+    let (source, target, topics, gaps) = checker.look(read).await?;
     if topics.is_empty() {
         return Ok(Vec::new());
     }
     let starts = gaps.as_ref().map(GapCheck::late_starts).unwrap_or_default();
     let (at_source, at_target, counts) = tokio::join!(
-        request(api, source, topics.iter().map(|one| one.topic.clone()).collect(), starts),
-        request(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect(), LateStarts::default()),
-        api.probes.send(target, TIMEOUT, |admin| admin.topics())
+        request(checker, source, topics.iter().map(|one| one.topic.clone()).collect(), starts),
+        request(checker, target.clone(), topics.iter().map(|one| one.target.clone()).collect(), LateStarts::default()),
+        checker.probes.send(target, TIMEOUT, |admin| admin.topics())
     );
     let mut conditions = gaps.map(|gaps| gaps.conditions(&at_source, &at_target)).unwrap_or_default();
     conditions.extend(partitions(&topics, counts));
@@ -90,10 +95,10 @@ fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<Topi
     topics
 }
 
-async fn request(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>, starts: LateStarts) -> Responses {
+async fn request(checker: &Checker, cluster: ClusterConfig, topics: Vec<TopicName>, starts: LateStarts) -> Responses {
     let count = topics.len();
     let read = move |admin: &dyn ClusterAdmin| Responses::read(admin, &topics, &starts);
-    api.probes.send(cluster, TIMEOUT, read).await.unwrap_or_else(|error| Responses::failed(error, count))
+    checker.probes.send(cluster, TIMEOUT, read).await.unwrap_or_else(|error| Responses::failed(error, count))
 }
 
 fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>) -> Option<Condition> {

@@ -14,7 +14,7 @@ use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::error::Error;
 
 use super::batch_headers::{self, READ_TIMEOUT};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::condition::{Code, Condition};
@@ -23,7 +23,11 @@ use crate::leader::clusters::ClusterAccess;
 use crate::switch::SourceWrites;
 
 /// For a dry run. `None` if nothing was written.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
+pub async fn check(
+    api: &Api,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<Option<Condition>, RequestError> {
     Ok(match find(api, route, moving).await? {
         Ok(topics) if topics.is_empty() => None,
         Ok(topics) => {
@@ -35,7 +39,7 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
 }
 
 /// `moving` is empty for the whole route.
-pub async fn find(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<SourceWrites, ApiError> {
+pub async fn find(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<SourceWrites, RequestError> {
     let route = route.clone();
     let moving = moving.clone();
     let query = api.look(move |leading| Query::of(&leading.handle, &route, &moving)).await??;
@@ -60,7 +64,7 @@ struct Position {
 }
 
 impl Query {
-    fn of(handle: &LeaderHandle, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Self, ApiError> {
+    fn of(handle: &LeaderHandle, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Self, RequestError> {
         let state = handle.state();
         let source = lookup::cluster(&state, &lookup::route(&state, route)?.settings.source)?;
         let deleted = state.deleted_topics(route);

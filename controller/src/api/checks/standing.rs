@@ -1,4 +1,4 @@
-//! What the leader knows about the targets of its routes without a request.
+//! What the leader knows about its routes without a request: from its tasks, from the reports of workers, and from the table.
 
 use std::collections::BTreeMap;
 
@@ -6,97 +6,32 @@ use common::command;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 
-use super::{coverage, deleted_topics, groups, schema_ids, schemas, stranded, task_errors, tombstones};
-use crate::api::base::Leadership;
-use crate::api::base::group_homes::Homes;
-use crate::condition::{self, Code, Condition, ConditionState};
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::observed::incidents::{Kind, Subject};
-use crate::state::{Route, State};
+use crate::state::State;
 use crate::switch::rolling::unsupported;
 
 /// The conditions of all routes. Those of single topics are not merged.
-pub fn all(leading: &Leadership, state: &State) -> Vec<Condition> {
-    let handle = &leading.handle;
+pub struct Standing {
+    pub of_targets: Vec<Condition>,
+    /// Failed requests of tasks. They say nothing about a failover.
+    pub of_requests: Vec<Condition>,
+}
+
+pub fn all(handle: &LeaderHandle, state: &State) -> Standing {
     let mut conditions = of_incidents(state, &handle.incidents(state));
-    conditions.extend(last_results(leading, state));
-    conditions.extend(task_errors::of_tasks(&handle.tasks()));
+    conditions.extend(handle.conditions(state));
     conditions.extend(of_ignored_codecs(state));
-    conditions.extend(tombstones::standing(state, handle));
-    conditions.extend(stranded::standing(state, handle.stranded()));
-    conditions.extend(schemas::standing(state, handle.schemas()));
-    conditions.extend(schemas::left_imports(state, handle.import_errors()));
-    conditions.extend(schema_ids::standing(state, handle.schema_ids()));
-    let syncs = handle.groups();
-    conditions.extend(coverage::standing(state, &syncs));
-    for (name, sync) in syncs.iter().filter(|(_, sync)| !sync.groups.is_empty() || !sync.unlisted.is_empty()) {
-        let homes = Homes::of(state, &syncs, name);
-        if let Some(homes) = homes.filter(|homes| homes.route.settings.groups.is_some() && is_active(homes.route)) {
-            conditions.extend(groups::conditions(&homes, sync));
-        }
-    }
-    conditions
-}
-
-/// The part of `all` that a switch starts from. It reads the rest itself, even in a failover.
-pub fn for_switch(leading: &Leadership, state: &State, route: &RouteName) -> Vec<Condition> {
-    let mut conditions = last_results(leading, state);
-    // The switch has just repeated the requests behind these.
-    conditions.retain(|one| !(one.is_note() && one.state == ConditionState::Unknown));
-    conditions.extend(task_errors::of_purges(state, &leading.handle.purge_errors()));
-    conditions.extend(task_errors::of_tasks_at_switch(&leading.handle.tasks()));
-    let of_schemas = schemas::standing(state, leading.handle.schemas());
-    conditions.extend(of_schemas.into_iter().filter(|one| matches!(one.code, Code::ImportMode | Code::SchemasAssumed)));
-    let of_tombstones = tombstones::standing(state, &leading.handle);
-    conditions.extend(of_tombstones.into_iter().filter(|one| one.code == Code::TombstonesAtRisk));
-    conditions.extend(groups::for_switch(state, &leading.handle.groups(), route));
-    conditions.retain(|one| one.is_on_route(route));
-    conditions
-}
-
-/// Keeps the results of a check for the views that send no request.
-pub fn remember(leading: &Leadership, route: &RouteName, fresh: Vec<Condition>) {
-    let fresh = fresh.into_iter().map(|one| one.on_route(route)).collect();
-    condition::remember(leading.checked.lock().entry(route.clone()).or_default(), fresh);
-}
-
-pub fn is_active(route: &Route) -> bool {
-    !route.switched && !route.leaving
-}
-
-/// What inspections and checks have found.
-fn last_results(leading: &Leadership, state: &State) -> Vec<Condition> {
-    let handle = &leading.handle;
-    let mut conditions = of_last_checks(leading, state);
-    conditions.extend(handle.purge_conditions());
-    conditions.extend(handle.groups().into_values().filter_map(|sync| sync.unmoved));
-    conditions.extend(state.routes().keys().flat_map(|route| deleted_topics::of_route(state, handle, route)));
-    conditions.extend(handle.topic_notes().into_values().flat_map(|notes| notes.conditions));
-    conditions
-}
-
-/// What requests to the clusters have shown, while the route still copies one of its topics.
-fn of_last_checks(leading: &Leadership, state: &State) -> Vec<Condition> {
-    let mut conditions = Vec::new();
-    for (name, checked) in leading.checked.lock().iter() {
-        let is_copied = |topic: &TopicName| {
-            state.topics().get(&(name.clone(), topic.clone())).is_some_and(|row| !row.switched && !row.leaving)
-        };
-        if state.routes().get(name).is_some_and(is_active) {
-            // The table lacks the topics that the source hides.
-            let applies = |one: &&Condition| {
-                one.code == Code::TopicsDenied || one.scope.topics.is_empty() || one.scope.topics.iter().any(is_copied)
-            };
-            conditions.extend(checked.iter().filter(applies).cloned());
-        }
-    }
-    conditions
+    let (of_requests, of_targets) = conditions.into_iter().partition(|one| one.request_error.is_some());
+    Standing { of_targets, of_requests }
 }
 
 /// Routes of 0.3.0 whose target has a codec configured.
 fn of_ignored_codecs(state: &State) -> Vec<Condition> {
     let mut conditions = Vec::new();
     for (name, route) in state.routes() {
-        if is_active(route)
+        if route.is_active()
             && route.recovers.is_none()
             && route.settings.ignores_target_codec()
             && let Some(target) = state.clusters().get(&route.settings.target)

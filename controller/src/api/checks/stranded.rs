@@ -11,20 +11,20 @@ use common::plural::{counted, listed};
 use proto::v1::{self, ListStrandedReply, StrandedTopic};
 use tokio::time::Instant;
 
-use super::{open_transactions, task_result};
-use crate::api::base::errors::ApiError;
-use crate::api::base::{Api, lookup, parse};
+use super::open_transactions;
+use crate::api::base::errors::RequestError;
+use crate::api::base::lookup;
 use crate::condition::{Code, Condition, ConditionState};
 use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
+use crate::leader::{Checker, LeaderHandle};
 use crate::state::{HandedTopic, Handover, Route, State};
 
-pub async fn list(api: &Api, request: v1::ListStrandedRequest) -> Result<ListStrandedReply, ApiError> {
+/// The stranded records of a route, from a count that is at most `age_max` old.
+pub async fn list(checker: &Checker, route: RouteName, age_max: Duration) -> Result<ListStrandedReply, RequestError> {
     let now = Instant::now();
-    let since = now.checked_sub(Duration::from_millis(request.age_max_ms)).unwrap_or(now);
-    let route: RouteName = parse::name(&request.route)?;
-    let mut account = counted_since(api, route.clone(), since).await?;
-    let handle = api.leading().await?.handle;
-    account.notes.extend(note_on_cancelled_switch(&handle.state(), &route));
+    let since = now.checked_sub(age_max).unwrap_or(now);
+    let mut account = counted_since(checker, route.clone(), since).await?;
+    account.notes.extend(note_on_cancelled_switch(&checker.handle.state(), &route));
     Ok(account)
 }
 
@@ -43,19 +43,20 @@ fn note_on_cancelled_switch(state: &State, name: &RouteName) -> Option<String> {
     Some(format!("the stranded records on cluster {} belong to route {other}: {list}", row.settings.source))
 }
 
-async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<ListStrandedReply, ApiError> {
-    let handle = api.leading().await?.handle;
+async fn counted_since(checker: &Checker, route: RouteName, since: Instant) -> Result<ListStrandedReply, RequestError> {
+    let handle = &checker.handle;
     let is_scanned = lookup::route(&handle.state(), &route)?.handovers_changed().is_some();
     if is_scanned {
-        task_result::wait(api, &route, handle.stranded().refresh_unless(&route, |report| report.begun >= since)).await;
+        checker.wait_for_task(&route, handle.stranded().refresh_unless(&route, |report| report.begun >= since)).await;
     }
     // An earlier failure still explains why there is no newer count.
     let report = handle.stranded().last(&route).filter(|report| report.begun >= since || report.findings.is_err());
-    api.look(move |leading| {
-        let state = leading.handle.state();
-        Ok(account(&state, &route, lookup::route(&state, &route)?, report))
-    })
-    .await?
+    checker
+        .look(move |handle| {
+            let state = handle.state();
+            Ok(account(&state, &route, lookup::route(&state, &route)?, report))
+        })
+        .await
 }
 
 /// The stranded records of each route that has an account, as of its last scan.
@@ -228,13 +229,13 @@ pub fn standing(state: &State, reports: &Reports) -> Vec<Condition> {
 }
 
 /// The check before a route is switched. `None` unless it is the reverse route of an earlier switch.
-pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<Condition>, ApiError> {
-    let handle = api.leading().await?.handle;
+pub async fn check(checker: &Checker, reverse: &RouteName) -> Result<Option<Condition>, RequestError> {
+    let handle = &checker.handle;
     let is_reversed =
         |route: &Route| !route.leaving && route.handovers.iter().any(|handover| handover.reverse == *reverse);
     let switched = handle.state().routes().iter().find(|(_, route)| is_reversed(route)).map(|(name, _)| name.clone());
     let Some(route) = switched else { return Ok(None) };
-    let account = counted_since(api, route.clone(), Instant::now()).await?;
+    let account = counted_since(checker, route.clone(), Instant::now()).await?;
     let cluster = &account.cluster;
     // The others were accepted when their topics were switched back.
     let waiting = account.topics.iter().filter(|topic| topic.active_cluster != *cluster);
@@ -260,8 +261,7 @@ pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<Condition>, 
 }
 
 /// Refuses to remove a route whose stranded records would be forgotten. Returns notes on the removal.
-pub async fn check_removal(api: &Api, name: &RouteName) -> Result<Vec<String>, ApiError> {
-    let handle = api.leading().await?.handle;
+pub fn check_removal(handle: &LeaderHandle, name: &RouteName) -> Result<Vec<String>, RequestError> {
     let state = handle.state();
     let Some(route) = state.routes().get(name).filter(|route| !route.leaving) else { return Ok(Vec::new()) };
     if route.recovers.is_some() {
@@ -269,7 +269,7 @@ pub async fn check_removal(api: &Api, name: &RouteName) -> Result<Vec<String>, A
     }
     let account = account(&state, name, route, handle.stranded().last(name));
     if let Some(stranded) = describe_stranded(account.topics.iter()) {
-        return Err(ApiError::Conflict(format!("route {name} has {stranded}; {}", remedy(name, &account))));
+        return Err(RequestError::Conflict(format!("route {name} has {stranded}; {}", remedy(name, &account))));
     }
     let mut note = format!("cluster {} is no longer checked for stranded records", account.cluster);
     if !account.unknown.is_empty() {

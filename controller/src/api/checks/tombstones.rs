@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use common::command;
 use common::ids::{RouteName, TopicName};
 
-use super::task_result;
-use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
 use crate::condition::{Code, Condition};
+use crate::leader::base::each_route::RouteTask;
+use crate::leader::tombstones::task::TombstonesTask;
 use crate::leader::tombstones::{RouteFindings, describe_stale_keys, describe_waiting};
-use crate::leader::{LeaderHandle, TaskName};
+use crate::leader::{Checker, LeaderHandle};
 use crate::state::State;
 
 const CATCH_UP: &str =
@@ -58,22 +57,22 @@ fn of_unstarted_reverse_route(state: &State, leader: &LeaderHandle, name: &Route
 }
 
 /// `None` if there is nothing to say. `moving` is empty for the whole route.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<Condition>, ApiError> {
-    let leading = api.leading().await?;
-    let is_current = task_result::wait(api, route, leading.handle.tombstones().refresh(route)).await.is_some();
-    let mut findings = leading.handle.tombstones().of(route);
+pub async fn check(checker: &Checker, route: &RouteName, moving: &BTreeSet<TopicName>) -> Option<Condition> {
+    let handle = &checker.handle;
+    let is_current = checker.wait_for_task(route, handle.tombstones().refresh(route)).await.is_some();
+    let mut findings = handle.tombstones().of(route);
     findings.retain(|topic, _| moving.is_empty() || moving.contains(topic));
     if let Some(condition) = stale(route, &findings).or_else(|| too_large(route, &findings)) {
-        return Ok(Some(condition));
+        return Some(condition);
     }
     let error = findings.values().find_map(|finding| finding.error.as_ref());
-    let failure = leading.handle.tasks().remove(&(TaskName::Tombstones, route.clone())).and_then(|task| task.failure);
+    let failure = handle.tasks().remove(&(TombstonesTask::NAME, route.clone())).and_then(|task| task.failure);
     let why = failure.as_ref().or(error).map_or_else(|| "the check is still running".to_owned(), ToString::to_string);
     let detail = format!("compacted topics may have missed tombstones: {why}");
     if !is_current || findings.values().any(|finding| finding.is_unchecked || finding.is_pending) {
-        return Ok(Some(Condition::unknown(Code::StaleKeys, detail)));
+        return Some(Condition::unknown(Code::StaleKeys, detail));
     }
-    Ok(error.map(|_| Condition::unknown(Code::TombstonesAtRisk, detail)))
+    error.map(|_| Condition::unknown(Code::TombstonesAtRisk, detail))
 }
 
 fn stale(route: &RouteName, findings: &RouteFindings) -> Option<Condition> {

@@ -10,31 +10,32 @@ use common::ids::{RouteName, TopicName};
 use kafka_core::client::admin::{ClusterAdmin, GroupType};
 use kafka_core::error::Error;
 
-use super::route_check::RouteView;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
+use crate::api::base::lookup;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, lookup, parse};
 use crate::condition::{Code, Condition};
+use crate::leader::Checker;
 use crate::leader::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
+use crate::leader::topics::copied::CopiedTopics;
 use crate::name_matcher::NameMatcher;
 use crate::state::{RollingRole, State, SwitchPlan};
 
-pub async fn check(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+pub async fn check(checker: &Checker, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
     let name = route.clone();
-    let RouteView { settings, clusters: (source, target), mut topics, .. } =
-        api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
+    let CopiedTopics { settings, clusters: (source, target), mut topics, .. } =
+        checker.look(move |handle| CopiedTopics::of(&handle.state(), &name)).await?;
     if settings.way_back_of.is_none() {
         return Ok(Vec::new());
     }
     topics.retain(|topic, _| plan.covers(topic));
-    let handle = api.leading().await?.handle;
+    let handle = &checker.handle;
     let route = syncing_route(&handle.state(), route, topics.keys());
     let filter = lookup::route(&handle.state(), &route)?.settings.groups.clone();
     let Some(filter) = filter else { return Ok(Vec::new()) };
-    let matcher = parse::matcher(&filter)?;
+    let matcher = NameMatcher::new(&filter)?;
     let read = |cluster, topics: BTreeSet<TopicName>| {
         let matcher = matcher.clone();
-        api.probes.send(cluster, TIMEOUT, move |admin| unselected_readers(admin, &matcher, &topics))
+        checker.probes.send(cluster, TIMEOUT, move |admin| unselected_readers(admin, &matcher, &topics))
     };
     let found =
         tokio::join!(read(source, topics.keys().cloned().collect()), read(target, topics.values().cloned().collect()));

@@ -4,7 +4,7 @@ use common::ids::{RouteName, TopicName, WorkerId};
 use proto::v1;
 
 use crate::api::admin::pauses::Pauses;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::page::Page;
 use crate::api::base::view::{Observed, Row};
 use crate::api::base::{Api, lookup, parse};
@@ -12,7 +12,7 @@ use crate::api::checks::identical;
 use crate::state::{PartitionRow, State};
 
 /// Lists the assignment table.
-pub async fn list(api: &Api, request: v1::ListAssignmentsRequest) -> Result<v1::ListAssignmentsReply, ApiError> {
+pub async fn list(api: &Api, request: v1::ListAssignmentsRequest) -> Result<v1::ListAssignmentsReply, RequestError> {
     let route: Option<RouteName> = parse::filter(&request.route)?;
     let topic: Option<TopicName> = parse::filter(&request.topic)?;
     let worker: Option<WorkerId> = parse::filter(&request.worker)?;
@@ -23,7 +23,7 @@ pub async fn list(api: &Api, request: v1::ListAssignmentsRequest) -> Result<v1::
             lookup::route(&state, route)?;
         }
         if let Some(worker) = worker.as_ref().filter(|worker| !state.workers().contains_key(worker)) {
-            return Err(ApiError::NotFound(format!("there is no worker {worker}")));
+            return Err(RequestError::NotFound(format!("there is no worker {worker}")));
         }
         let is_of_worker = |partition_row: &PartitionRow| {
             let owner = || state.sessions().get(&partition_row.assignment.owner()?.0).map(|session| &session.worker);

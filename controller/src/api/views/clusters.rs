@@ -9,13 +9,13 @@ use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::{Error, ErrorKind};
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, lookup, parse};
 use crate::state::State;
 
 /// Lists clusters, each probed just now.
-pub async fn list(api: &Api, request: v1::ListClustersRequest) -> Result<v1::ListClustersReply, ApiError> {
+pub async fn list(api: &Api, request: v1::ListClustersRequest) -> Result<v1::ListClustersReply, RequestError> {
     let only: Option<ClusterName> = parse::filter(&request.name)?;
     let leading = api.confirmed().await?;
     let (clusters, mut users) = {

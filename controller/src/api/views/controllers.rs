@@ -3,14 +3,14 @@
 use proto::v1;
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::raft::ControllerView;
 
 /// Lists the controllers. A removed controller knows only the members at the time of its removal, so it refers to a
 /// current member.
-pub async fn list(api: &Api, _: v1::ListControllersRequest) -> Result<v1::ListControllersReply, ApiError> {
+pub async fn list(api: &Api, _: v1::ListControllersRequest) -> Result<v1::ListControllersReply, RequestError> {
     if api.raft_status().referral.is_some() {
-        return Err(ApiError::NotLeading(api.why_not_leading()));
+        return Err(RequestError::NotLeading(api.why_not_leading()));
     }
     Ok(v1::ListControllersReply { controllers: all(api).await })
 }

@@ -4,12 +4,12 @@ use common::ids::SessionId;
 use proto::v1;
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::planner::{PlanInput, Shift, preview};
 use crate::state::{Balance, Cause, State};
 
 /// Shows what a rebalance would move.
-pub async fn plan(api: &Api, request: v1::PlanRebalanceRequest) -> Result<v1::PlanRebalanceReply, ApiError> {
+pub async fn plan(api: &Api, request: v1::PlanRebalanceRequest) -> Result<v1::PlanRebalanceReply, RequestError> {
     let moves_max = moves_max(request.moves_max)?;
     api.look(move |leading| {
         let state = leading.handle.state();
@@ -31,9 +31,9 @@ pub fn state(state: &State) -> v1::RebalanceState {
     v1::RebalanceState { state: word.to_owned(), since, moves, moves_max }
 }
 
-pub fn moves_max(request: Option<u32>) -> Result<Option<u32>, ApiError> {
+pub fn moves_max(request: Option<u32>) -> Result<Option<u32>, RequestError> {
     match request {
-        Some(0) => Err(ApiError::Invalid("moves_max: is 0; use at least 1, or omit it".into())),
+        Some(0) => Err(RequestError::Invalid("moves_max: is 0; use at least 1, or omit it".into())),
         request => Ok(request),
     }
 }

@@ -11,16 +11,15 @@ use tokio::time::Instant;
 
 use crate::api::admin::failover_loss;
 use crate::api::admin::pauses::Pauses;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::view::{Observed, PartitionState, Sum};
 use crate::api::base::{Api, lookup, parse};
-use crate::api::checks::task_errors::RouteErrors;
 use crate::api::checks::{identical, standing};
 use crate::condition::add_outlook;
 use crate::state::{Rolling, Route, State, Switch};
 
 /// Sends no request to a cluster.
-pub async fn list(api: &Api, request: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, ApiError> {
+pub async fn list(api: &Api, request: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, RequestError> {
     let only: Option<RouteName> = parse::filter(&request.name)?;
     let listed = api.look(move |leading| {
         let observed = Observed::of(&leading.handle);
@@ -38,16 +37,16 @@ pub async fn list(api: &Api, request: v1::ListRoutesRequest) -> Result<v1::ListR
             }
         }
         let mut routes = all(&state, &observed, &sums, &errors);
-        add_outlook(&mut routes, &standing::all(leading, &state));
+        add_outlook(&mut routes, &standing::all(&leading.handle, &state).of_targets);
         add_outlook(&mut routes, &offsets.conditions());
         routes.retain(|route| only.as_ref().is_none_or(|only| route.name == only.as_str()));
-        Ok::<_, ApiError>(routes)
+        Ok::<_, RequestError>(routes)
     });
     Ok(v1::ListRoutesReply { routes: listed.await?? })
 }
 
 /// Lag and throughput of routes during the last hour.
-pub async fn history(api: &Api, request: v1::GetHistoryRequest) -> Result<v1::GetHistoryReply, ApiError> {
+pub async fn history(api: &Api, request: v1::GetHistoryRequest) -> Result<v1::GetHistoryReply, RequestError> {
     let only: Option<RouteName> = parse::filter(&request.route)?;
     api.look(move |leading| {
         let state = leading.handle.state();
@@ -65,7 +64,7 @@ pub fn all(
     state: &State,
     observed: &Observed,
     sums: &BTreeMap<(RouteName, TopicName), Sum>,
-    errors: &RouteErrors,
+    errors: &BTreeMap<RouteName, Error>,
 ) -> Vec<v1::Route> {
     let mut by_route = BTreeMap::<&RouteName, (u32, Sum)>::new();
     for ((route, _), sum) in sums {

@@ -4,10 +4,10 @@ use common::ids::MemberName;
 use proto::v1;
 
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::state::{State, Token};
 
-pub async fn list(api: &Api, _: v1::ListTokensRequest) -> Result<v1::ListTokensReply, ApiError> {
+pub async fn list(api: &Api, _: v1::ListTokensRequest) -> Result<v1::ListTokensReply, RequestError> {
     let tokens = api.look(|leading| all(&leading.handle.state())).await?;
     Ok(v1::ListTokensReply { tokens })
 }

@@ -7,7 +7,7 @@ use common::states;
 use proto::v1;
 
 use crate::api::admin::pauses::Pauses;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::page::Page;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, Leadership, lookup, parse};
@@ -15,7 +15,7 @@ use crate::leader::observed::incidents::Kind;
 use crate::state::{State, Topic, TopicState};
 
 /// Lists topics.
-pub async fn list(api: &Api, request: v1::ListTopicsRequest) -> Result<v1::ListTopicsReply, ApiError> {
+pub async fn list(api: &Api, request: v1::ListTopicsRequest) -> Result<v1::ListTopicsReply, RequestError> {
     let route: Option<RouteName> = parse::filter(&request.route)?;
     let topic: Option<TopicName> = parse::filter(&request.topic)?;
     api.look(move |leading| found(leading, route.as_ref(), topic.as_ref(), Page::new(request.skip, request.limit)))
@@ -27,7 +27,7 @@ fn found(
     route: Option<&RouteName>,
     topic: Option<&TopicName>,
     mut page: Page,
-) -> Result<v1::ListTopicsReply, ApiError> {
+) -> Result<v1::ListTopicsReply, RequestError> {
     let observed = Observed::of(&leading.handle);
     let state = leading.handle.state();
     if let Some(route) = route {
@@ -57,7 +57,7 @@ fn found(
     match topic {
         Some(topic) if page.total == 0 => {
             let place = route.map_or_else(|| "any route".to_owned(), |route| format!("route {route}"));
-            Err(ApiError::NotFound(format!("there is no topic {topic} on {place}")))
+            Err(RequestError::NotFound(format!("there is no topic {topic} on {place}")))
         }
         _ => Ok(v1::ListTopicsReply { topics, total: page.total }),
     }

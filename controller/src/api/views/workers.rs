@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use common::ids::{SessionId, WorkerId};
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::view::Observed;
 use crate::api::base::{Api, parse};
 use crate::state::{Presence, State, Worker};
 
-pub async fn list(api: &Api, request: v1::ListWorkersRequest) -> Result<v1::ListWorkersReply, ApiError> {
+pub async fn list(api: &Api, request: v1::ListWorkersRequest) -> Result<v1::ListWorkersReply, RequestError> {
     let only: Option<WorkerId> = parse::filter(&request.id)?;
     let mut workers = api.look(|leading| all(&leading.handle.state(), &Observed::of(&leading.handle))).await?;
     if let Some(only) = only {
         workers.retain(|worker| worker.id == only.as_str());
         if workers.is_empty() {
-            return Err(ApiError::NotFound(format!("there is no worker {only}")));
+            return Err(RequestError::NotFound(format!("there is no worker {only}")));
         }
     }
     Ok(v1::ListWorkersReply { workers })

@@ -14,7 +14,6 @@ use tracing::warn;
 
 use super::config::LeaderConfig;
 use super::table_work::TableWork;
-use super::task_health::TaskHealth;
 use super::tasks::End;
 use crate::command_log::{CommandLog, ProposeError};
 use crate::leader::observed::meters;
@@ -27,7 +26,6 @@ pub(crate) struct Context {
     pub log: Arc<dyn CommandLog>,
     pub config: LeaderConfig,
     pub registry: Arc<Registry>,
-    pub health: Arc<TaskHealth>,
     /// The session of the leader's own claims.
     pub session: SessionId,
     blocking: Arc<dyn Blocking>,
@@ -44,7 +42,7 @@ const ACTOR: &str = "leader";
 
 impl Context {
     pub fn new(log: Arc<dyn CommandLog>, blocking: Arc<dyn Blocking>, config: LeaderConfig) -> Self {
-        Self { log, config, registry: Arc::default(), health: Arc::default(), session: SessionId::generate(), blocking }
+        Self { log, config, registry: Arc::default(), session: SessionId::generate(), blocking }
     }
 
     /// Threads for a task that works on the whole table.

@@ -11,7 +11,7 @@
 //! - An error of a cluster is no failure of the task. Its round reports that, and chooses when to retry.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::pending;
+use std::future::{pending, ready};
 use std::sync::Arc;
 
 use common::backoff::Backoff;
@@ -23,11 +23,13 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::catch_panic::catch_panic;
-use super::context::Context;
 use super::latest::{Channel, Latest, Round};
-use super::task_health::{Health, TaskName};
+use super::task_health::Health;
 use super::tasks::{End, Tasks};
-use crate::state::State;
+use crate::command_log::BoxFuture;
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
+use crate::state::{Route, State};
 
 /// Without jitter: routes that restart together share their requests.
 const RESTART_BACKOFF: Backoff = Backoff::from_millis(1_000, 60_000);
@@ -35,12 +37,30 @@ const RESTART_BACKOFF: Backoff = Backoff::from_millis(1_000, 60_000);
 /// A route and its incarnation.
 pub(crate) type Incarnation = (RouteName, Revision);
 
+/// The future that drives one task for all routes. Its result ends the leadership.
+pub(crate) type Driving = BoxFuture<'static, Option<End>>;
+
 /// The state of one task for one route.
 pub(crate) trait RouteTask: Send + 'static {
-    const NAME: TaskName;
+    /// The label `task` of the metrics.
+    const NAME: &'static str;
+    /// What a switch reports as unknown while the task has failed. With the code of what the task finds, an operator can
+    /// accept that risk as usual. `None` if a switch does not depend on the task.
+    const CODE_IF_FAILED: Option<Code> = Some(Code::TaskFailed);
+    /// A mirror has no `status` and no switch, so it does without the tasks that serve only those.
+    const RUNS_IN_MIRROR: bool = true;
+    /// What a round returns and the driver stores. The simplest is `Vec<Condition>`.
     type Output: Clone + Send + Sync + 'static;
 
     fn round(&mut self, round: &Round<Self::Output>) -> impl Future<Output = RoundResult<Self::Output>> + Send;
+
+    /// The conditions in the last results of all routes. Each read calls it, so it must not wait.
+    fn conditions(results: &Latest<Self::Output>, handle: &LeaderHandle, state: &State) -> Vec<Condition>;
+
+    /// What the driver stores after a complete round. A task whose rounds are partial keeps some of the last result.
+    fn merge(_last: Option<Self::Output>, new: Self::Output) -> Self::Output {
+        new
+    }
 
     /// Waits for a change, usually of the table, that needs a round. The timer and requests cancel the wait.
     fn changed(&mut self) -> impl Future<Output = ()> + Send {
@@ -83,13 +103,26 @@ impl From<End> for Stop {
 }
 
 /// Starts a task for each route that `which` returns. It runs until it returns `Stop::Done`, so it can clean up.
-pub(crate) async fn each_route<T: RouteTask>(
-    context: Context,
+pub(crate) fn each_route<T: RouteTask>(
+    handle: &LeaderHandle,
     which: fn(&State) -> BTreeSet<Incarnation>,
-    latest: Latest<T::Output>,
     new_task: impl Fn(Incarnation) -> T + Send + Sync + 'static,
+) -> Driving {
+    if handle.config().is_mirror && !T::RUNS_IN_MIRROR {
+        return Box::pin(ready(None));
+    }
+    // Before the first poll, so that even the first request to a new leader gets the conditions in the table.
+    handle.store.register::<T>();
+    Box::pin(follow_routes(handle.clone(), which, Arc::new(new_task)))
+}
+
+async fn follow_routes<T: RouteTask>(
+    handle: LeaderHandle,
+    which: fn(&State) -> BTreeSet<Incarnation>,
+    new_task: Arc<dyn Fn(Incarnation) -> T + Send + Sync>,
 ) -> Option<End> {
-    let new_task = Arc::new(new_task);
+    let context = &handle.context;
+    let latest = handle.results::<T>();
     let mut known = BTreeMap::new();
     let mut tasks = Tasks::default();
     let mut revisions = context.log.revisions();
@@ -104,7 +137,7 @@ pub(crate) async fn each_route<T: RouteTask>(
                     route: route.clone(),
                     new_task: new_task.clone(),
                     channel: latest.open(&route.0),
-                    health: context.health.open(T::NAME, &route.0),
+                    health: handle.store.health.open(T::NAME, &route.0),
                     removed: removed.clone(),
                 };
                 tasks.spawn(driver.run());
@@ -126,6 +159,11 @@ pub(crate) fn all(state: &State) -> BTreeSet<Incarnation> {
 /// All routes with the revisions that added them, for tasks that continue after a change of settings.
 pub(crate) fn all_as_added(state: &State) -> BTreeSet<Incarnation> {
     state.routes().iter().map(|(name, route)| (name.clone(), route.offsets_since)).collect()
+}
+
+/// The route of a task that was started for `all_as_added`. `Stop::Done` if it is gone.
+pub(crate) fn as_added<'a>(state: &'a State, (name, added): &Incarnation) -> Result<&'a Route, Stop> {
+    state.routes().get(name).filter(|route| route.offsets_since == *added).ok_or(Stop::Done)
 }
 
 struct Driver<T: RouteTask> {
@@ -182,11 +220,11 @@ impl<T: RouteTask> Driver<T> {
             match outcome {
                 RoundOutcome::Complete(result) => {
                     *self.health.lock() = Health { current_at: Some(started_at), duration, failure: None };
-                    round.finish(Some(result));
+                    round.complete(|last| T::merge(last, result));
                 }
                 RoundOutcome::Idle => {
                     *self.health.lock() = Health { current_at: None, duration, failure: None };
-                    round.finish(None);
+                    round.end_idle();
                 }
                 RoundOutcome::Incomplete => self.health.lock().duration = duration,
             }
@@ -238,8 +276,12 @@ mod tests {
     }
 
     impl RouteTask for Scripted {
-        const NAME: TaskName = TaskName::Lag;
+        const NAME: &'static str = "scripted";
         type Output = u32;
+
+        fn conditions(_: &Latest<u32>, _: &LeaderHandle, _: &State) -> Vec<Condition> {
+            Vec::new()
+        }
 
         async fn round(&mut self, _: &Round<u32>) -> RoundResult<u32> {
             sleep(SECOND).await;

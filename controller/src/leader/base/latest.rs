@@ -9,6 +9,8 @@ use common::ids::RouteName;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::condition::Condition;
+
 /// Clones share the results.
 #[derive(Clone, Debug)]
 pub struct Latest<T>(Arc<Mutex<Channels<T>>>);
@@ -47,6 +49,12 @@ impl<T: Clone> Latest<T> {
         self.channel(route)?.published.borrow().result.clone()
     }
 
+    /// The last result of each route that has one.
+    pub fn all(&self) -> BTreeMap<RouteName, T> {
+        let last = |channel: &Weak<Channel<T>>| channel.upgrade()?.published.borrow().result.clone();
+        self.0.lock().iter().filter_map(|(route, channel)| Some((route.clone(), last(channel)?))).collect()
+    }
+
     /// Waits for the result of a round that starts after this call. `None` if the task is idle, has failed or has
     /// ended. The caller must limit the wait.
     pub async fn refresh(&self, route: &RouteName) -> Option<T> {
@@ -82,6 +90,31 @@ impl<T: Clone + Default> Latest<T> {
     /// The last result, or an empty one.
     pub fn of(&self, route: &RouteName) -> T {
         self.last(route).unwrap_or_default()
+    }
+
+    /// Changes the last result between rounds, as after a check of a switch. Does nothing if the route has no such task.
+    pub(crate) fn amend(&self, route: &RouteName, change: impl FnOnce(&mut T)) {
+        if let Some(channel) = self.channel(route) {
+            channel.published.send_modify(|published| change(published.result.get_or_insert_default()));
+        }
+    }
+}
+
+impl Latest<Vec<Condition>> {
+    /// The conditions that `selects` accepts, each on its route.
+    pub(crate) fn select(&self, selects: impl Fn(&RouteName, &Condition) -> bool) -> Vec<Condition> {
+        let mut selected = Vec::new();
+        for (route, conditions) in self.all() {
+            selected.extend(conditions.into_iter().filter(|one| selects(&route, one)).map(|one| one.on_route(&route)));
+        }
+        selected
+    }
+}
+
+impl<T: Clone + Default> Round<T> {
+    /// The stored result, or an empty one.
+    pub fn last(&self) -> T {
+        self.channel.published.borrow().result.clone().unwrap_or_default()
     }
 }
 
@@ -119,14 +152,16 @@ impl<T> Round<T> {
         Self { channel, last_request }
     }
 
-    pub(super) fn finish(&self, result: Option<T>) {
+    pub(super) fn complete(&self, result: impl FnOnce(Option<T>) -> T) {
         self.channel.published.send_modify(|published| {
             published.served = self.last_request;
-            if result.is_some() {
-                published.completed = self.last_request;
-                published.result = result;
-            }
+            published.completed = self.last_request;
+            published.result = Some(result(published.result.take()));
         });
+    }
+
+    pub(super) fn end_idle(&self) {
+        self.channel.published.send_modify(|published| published.served = self.last_request);
     }
 
     /// Waits for a request that came too late for this round.

@@ -7,26 +7,44 @@ use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-/// The last failure of each route whose last attempt failed.
-#[derive(Debug, Default)]
-pub(crate) struct RouteErrors(Mutex<BTreeMap<RouteName, Error>>);
+/// Why the last attempt of a task has failed for one route.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LastError(Option<Error>);
 
-impl RouteErrors {
+/// The same for all routes, if other tasks depend on it.
+#[derive(Debug, Default)]
+pub(crate) struct RouteErrors(Mutex<BTreeMap<RouteName, LastError>>);
+
+impl LastError {
     /// Records a failure. Only a different kind of error is logged, because the texts can differ each time.
-    pub fn note(&self, route: &RouteName, doing: &str, error: Error) {
-        let kind = error.kind;
-        let text = error.to_string();
-        let before = self.0.lock().insert(route.clone(), error);
-        if before.is_none_or(|before| before.kind != kind) {
-            warn!(%route, error = text, "{doing} failed; will retry");
+    pub fn note(&mut self, route: &RouteName, doing: &str, error: Error) {
+        if self.0.as_ref().is_none_or(|before| before.kind != error.kind) {
+            warn!(%route, error = error.to_string(), "{doing} failed; will retry");
         }
+        self.0 = Some(error);
     }
 
     /// The last attempt succeeded.
-    pub fn clear(&self, route: &RouteName) {
-        if self.0.lock().remove(route).is_some() {
+    pub fn clear(&mut self, route: &RouteName) {
+        if self.0.is_some() {
             info!(%route, "recovered");
         }
+        self.0 = None;
+    }
+
+    pub fn get(&self) -> Option<&Error> {
+        self.0.as_ref()
+    }
+}
+
+impl RouteErrors {
+    pub fn note(&self, route: &RouteName, doing: &str, error: Error) {
+        self.0.lock().entry(route.clone()).or_default().note(route, doing, error);
+    }
+
+    pub fn clear(&self, route: &RouteName) {
+        let mut last = self.0.lock().remove(route).unwrap_or_default();
+        last.clear(route);
     }
 
     /// There will be no further attempt.
@@ -39,6 +57,6 @@ impl RouteErrors {
     }
 
     pub fn all(&self) -> BTreeMap<RouteName, Error> {
-        self.0.lock().clone()
+        self.0.lock().iter().filter_map(|(route, last)| Some((route.clone(), last.get()?.clone()))).collect()
     }
 }

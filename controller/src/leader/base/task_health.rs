@@ -12,25 +12,8 @@ use tokio::time::Instant;
 #[derive(Default)]
 pub(crate) struct TaskHealth(Mutex<BTreeMap<TaskId, Weak<Mutex<Health>>>>);
 
-pub type TaskId = (TaskName, RouteName);
-
-common::named_enums! {
-    /// The label `task` of the metrics.
-    TaskName {
-        Topics = "topics",
-        Groups = "groups",
-        Lag = "lag",
-        Purges = "purges",
-        Tombstones = "tombstones",
-        Stranded = "stranded",
-        Schemas = "schemas",
-        Imports = "imports",
-        SchemaIds = "schema-ids",
-        Claims = "claims",
-        Retire = "retire",
-        Checks = "checks",
-    }
-}
+/// The name of a task, and its route.
+pub type TaskId = (&'static str, RouteName);
 
 #[derive(Clone, Debug, Default)]
 pub struct Health {
@@ -47,7 +30,7 @@ impl TaskHealth {
         self.0.lock().iter().filter_map(|(id, health)| Some((id.clone(), health.upgrade()?.lock().clone()))).collect()
     }
 
-    pub fn open(&self, task: TaskName, route: &RouteName) -> Arc<Mutex<Health>> {
+    pub fn open(&self, task: &'static str, route: &RouteName) -> Arc<Mutex<Health>> {
         let health = Arc::default();
         let mut all = self.0.lock();
         all.retain(|_, health| health.strong_count() > 0);

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::*;
 use crate::command_log::LocalLog;
+use crate::condition::Code;
 use crate::leader::LeaderConfig;
 use crate::leader::fleet_test::{Fleet, GROUP, Worker, clusters, id, lead, lead_over, route, settings, stored, topic};
 use crate::state::{AssignmentState, EventKind, LeaderClaim};
@@ -162,13 +163,13 @@ async fn a_source_that_does_not_respond_is_reported_and_keeps_no_removed_topic_f
     scene.remove().await;
     scene.fleet.until(|state| state.sessions().is_empty()).await;
     sleep(GIVE_UP_AFTER / 2).await;
-    assert_eq!(scene.fleet.handle.claim_errors()[&route()].kind, ErrorKind::Unreachable);
+    assert_eq!(scene.fleet.request_errors(Code::ClaimsFailed), [ErrorKind::Unreachable]);
     assert_eq!(scene.fleet.handle.state().topics().len(), 1);
     scene.fleet.until(|state| state.topics().is_empty()).await;
     let texts = scene.fleet.event_texts(EventKind::Fence);
     assert!(texts.last().is_some_and(|text| text.contains("could not be claimed")), "{texts:?}");
     sleep(Duration::from_secs(1)).await;
-    assert_eq!(scene.fleet.handle.claim_errors().len(), 0);
+    assert_eq!(scene.fleet.request_errors(Code::ClaimsFailed), []);
 }
 
 #[tokio::test(start_paused = true)]

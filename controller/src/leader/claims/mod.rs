@@ -25,28 +25,29 @@ mod check;
 mod view;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
-use common::ids::{Epoch, Revision, RoutePartition};
+use common::ids::{Epoch, Revision, RouteName, RoutePartition};
 use common::offsets::Position;
+use common::plural::counted_with;
 use kafka_core::error::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
-    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+    self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
 use crate::leader::base::entries::entries;
 use crate::leader::base::latest::{Latest, Round};
-use crate::leader::base::route_errors::RouteErrors;
-use crate::leader::base::task_health::TaskName;
+use crate::leader::base::route_errors::LastError;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
-use crate::state::{ClaimBegin, ClaimEnd, ClaimOutcome, Command, Effect, Outcome};
+use crate::state::{ClaimBegin, ClaimEnd, ClaimOutcome, Command, Effect, Outcome, State};
 use check::{Check, Claim, ClaimStatus};
 use view::{Open, View};
 
@@ -61,24 +62,24 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 const GIVE_UP_AFTER: Duration = Duration::from_secs(60);
 
 /// Handles the claims of each route.
-pub(crate) async fn run(context: Context, pools: Pools<1>, errors: Arc<RouteErrors>) -> Option<End> {
-    each_route(context.clone(), each_route::all, Latest::default(), move |route| RouteClaims {
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<1>) -> Driving {
+    let context = handle.context.clone();
+    each_route(handle, each_route::all, move |route| RouteClaims {
         context: context.clone(),
         pools: pools.clone(),
-        errors: errors.clone(),
+        error: LastError::default(),
         route,
         seen: BTreeMap::new(),
         check_due: Instant::now(),
         revisions: context.log.revisions(),
     })
-    .await
 }
 
 /// The claims of one route, and what this leader observed of them.
 struct RouteClaims {
     context: Context,
     pools: Pools<1>,
-    errors: Arc<RouteErrors>,
+    error: LastError,
     route: Incarnation,
     seen: BTreeMap<(RoutePartition, Epoch), Seen>,
     check_due: Instant,
@@ -97,26 +98,28 @@ struct Seen {
 }
 
 impl RouteTask for RouteClaims {
-    const NAME: TaskName = TaskName::Claims;
-    type Output = ();
+    const NAME: &'static str = "claims";
+    type Output = LastError;
 
-    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+    async fn round(&mut self, round: &Round<LastError>) -> RoundResult<LastError> {
         self.revisions.mark_unchanged();
-        let view = View::of(&self.context.log.read(), &self.route);
-        let Some(view) = view else {
-            self.errors.forget(&self.route.0);
-            return Err(Stop::Done);
-        };
+        let view = View::of(&self.context.log.read(), &self.route).ok_or(Stop::Done)?;
         self.remember(&view);
         let is_idle = view.is_empty();
         let delay = if view.is_at_rest() { RECHECK_INTERVAL } else { CHECK_INTERVAL };
-        if self.work(view).await? {
+        let has_new_claims = self.work(view).await?;
+        round.publish(self.error.clone());
+        if has_new_claims {
             return Ok((RoundOutcome::Incomplete, Next::now()));
         }
         if is_idle {
             return Ok((RoundOutcome::Idle, Next::OnChange));
         }
-        Ok((RoundOutcome::Complete(()), Next::At(Instant::now() + delay)))
+        Ok((RoundOutcome::Complete(self.error.clone()), Next::At(Instant::now() + delay)))
+    }
+
+    fn conditions(results: &Latest<LastError>, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        results.all().iter().filter_map(|(route, last)| of_error(state, route, last.get()?)).collect()
     }
 
     async fn changed(&mut self) {
@@ -142,7 +145,7 @@ impl RouteClaims {
         if view.is_empty() {
             // The client is no longer needed.
             self.pools.release();
-            self.errors.clear(&self.route.0);
+            self.error.clear(&self.route.0);
         }
         let now = Instant::now();
         if !view.open.is_empty() && (!view.is_at_rest() || now >= self.check_due) {
@@ -216,8 +219,8 @@ impl RouteClaims {
             }
         }
         match last_error {
-            Some(error) => self.errors.note(&self.route.0, "claiming partitions", error),
-            None => self.errors.clear(&self.route.0),
+            Some(error) => self.error.note(&self.route.0, "claiming partitions", error),
+            None => self.error.clear(&self.route.0),
         }
         ends
     }
@@ -229,6 +232,20 @@ impl Seen {
         let is_further = |known: &Position| known.next_offset >= position.next_offset;
         self.furthest = self.furthest.filter(is_further).or(Some(position));
     }
+}
+
+fn of_error(state: &State, route: &RouteName, error: &Error) -> Option<Condition> {
+    let source = &state.routes().get(route)?.settings.source;
+    let owed = state.partitions().iter().filter(|(id, row)| id.route == *route && row.owes_claim());
+    let count = owed.filter(|(_, row)| row.leader_claim.is_some()).count();
+    let detail = format!(
+        "{} worker and cannot be claimed, so a worker without connection may still copy there: {error}",
+        counted_with(count, "partition", ["lost its", "lost their"])
+    );
+    let remedy = format!(
+        "check that the controllers can reach cluster {source} and have the permission to commit offsets there"
+    );
+    Some(Condition::failed(Code::ClaimsFailed, detail, remedy).on_route(route).of_request(error))
 }
 
 /// Whether at least `time` has passed since then.

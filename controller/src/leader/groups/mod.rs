@@ -28,6 +28,7 @@ mod memory;
 mod moves;
 mod orders;
 mod positions;
+mod queries;
 mod read;
 mod recreated;
 mod route_limits;
@@ -37,27 +38,26 @@ mod sync;
 mod view;
 mod write;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::future::pending;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName};
-use futures_util::future::join_all;
 use kafka_core::client::reader::Cancellation;
 use kafka_core::error::{Error, ErrorKind};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
+use crate::api::checks::groups as group_conditions;
+use crate::condition::Condition;
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
-    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+    self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
 use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::route_errors::RouteErrors;
-use crate::leader::base::task_health::TaskName;
-use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools, REUSE_MAX};
 use crate::state::{Command, State};
 use age::Ages;
@@ -79,13 +79,11 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// `INTERVAL`.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The latest sync result of each route.
+/// What the syncs of all routes share.
 #[derive(Debug, Default)]
-pub(crate) struct Results {
-    pub errors: RouteErrors,
-    routes: Mutex<BTreeMap<RouteName, SyncResult>>,
-    shared: Arc<SharedTopics>,
-    syncs: Latest<()>,
+struct Shared {
+    errors: RouteErrors,
+    topics: Arc<SharedTopics>,
     orders: Orders,
     /// By the name of the route and the revision that added it.
     memories: Mutex<BTreeMap<(RouteName, Revision), SharedMemory>>,
@@ -93,39 +91,7 @@ pub(crate) struct Results {
 
 type SharedMemory = Arc<Mutex<Memory>>;
 
-impl Results {
-    pub fn all(&self) -> BTreeMap<RouteName, SyncResult> {
-        self.routes.lock().clone()
-    }
-
-    /// The result of a successful sync that starts after this call.
-    pub async fn refresh(&self, route: &RouteName) -> Option<SyncResult> {
-        self.syncs.refresh(route).await?;
-        self.routes.lock().get(route).cloned()
-    }
-
-    /// Lets the next sync of each route, which starts now, prepare a move. `None` while one of the groups has another order.
-    pub async fn order(
-        &self,
-        request: &Move,
-        groups: &BTreeSet<String>,
-        routes: &BTreeSet<RouteName>,
-        timeout: Duration,
-    ) -> Option<Arc<Order>> {
-        let order = self.orders.place(request, groups, routes)?;
-        let start_syncs = async {
-            join_all(routes.iter().map(|route| self.syncs.refresh(route))).await;
-            pending::<()>().await;
-        };
-        tokio::select! {
-            biased;
-            () = order.executed() => {}
-            () = start_syncs => {}
-            () = sleep(timeout) => {}
-        }
-        Some(order)
-    }
-
+impl Shared {
     fn memory(&self, state: &State, name: &RouteName) -> SharedMemory {
         let Some(route) = state.routes().get(name) else { return SharedMemory::default() };
         self.memories.lock().entry((name.clone(), route.offsets_since)).or_default().clone()
@@ -139,8 +105,8 @@ impl Results {
         });
     }
 
-    fn set(&self, route: &RouteName, started_at: Instant, result: Result<SyncResult, Error>) {
-        let failure = match &result {
+    fn note_sync(&self, route: &RouteName, result: &Result<SyncResult, Error>) {
+        let failure = match result {
             Ok(result) => result.list_error.as_ref().or_else(|| result.groups.iter().find_map(GroupStatus::failure)),
             Err(error) => Some(error),
         };
@@ -148,32 +114,24 @@ impl Results {
             Some(error) => self.errors.note(route, "keeping consumer groups at the target", error.clone()),
             None => self.errors.clear(route),
         }
-        let mut routes = self.routes.lock();
-        let last_result = routes.entry(route.clone()).or_default();
-        match result {
-            Ok(result) => *last_result = SyncResult { started_at: Some(started_at), ..result },
-            Err(error) => last_result.failure = Some(error),
-        }
-    }
-
-    fn clear(&self, route: &RouteName) {
-        self.routes.lock().remove(route);
-        self.errors.forget(route);
     }
 }
 
 /// Syncs each route that commits group offsets (`--groups`), or shares a target topic with one that does.
 ///
-/// `pools` runs blocking Kafka calls, with one pool for each pair of source and target cluster. As with all tasks of
-/// the leader, returning an `End` ends the leadership.
-pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>) -> Option<End> {
-    each_route(context.clone(), each_route::all, results.syncs.clone(), move |incarnation| {
-        // A task that restarts after the end of its route must still clear the results.
+/// `pools` runs blocking Kafka calls, with one pool for each pair of source and target cluster.
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
+    let context = handle.context.clone();
+    let shared = handle.shared::<Shared>();
+    let results = handle.results::<GroupsTask>();
+    each_route(handle, each_route::all, move |incarnation| {
+        // A task that restarts after the end of its route must still clear its error.
         let commits_groups =
             view::current_route(&context.log.read(), &incarnation).is_none_or(|route| route.settings.groups.is_some());
         GroupsTask {
             context: context.clone(),
             pools: pools.clone(),
+            shared: shared.clone(),
             results: results.clone(),
             incarnation,
             commits_groups,
@@ -182,7 +140,6 @@ pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>
             ages: Ages::default(),
         }
     })
-    .await
 }
 
 type SharedSyncer = Arc<OffRuntime<Mutex<Syncer>>>;
@@ -191,7 +148,8 @@ type SharedSyncer = Arc<OffRuntime<Mutex<Syncer>>>;
 struct GroupsTask {
     context: Context,
     pools: Pools<2>,
-    results: Arc<Results>,
+    shared: Arc<Shared>,
+    results: Latest<Option<SyncResult>>,
     incarnation: Incarnation,
     commits_groups: bool,
     cached_syncer: Option<([ClusterConfig; 2], SharedSyncer)>,
@@ -200,22 +158,23 @@ struct GroupsTask {
 }
 
 impl RouteTask for GroupsTask {
-    const NAME: TaskName = TaskName::Groups;
-    type Output = ();
+    const NAME: &'static str = "groups";
+    /// `None` if the route commits no offsets.
+    type Output = Option<SyncResult>;
 
-    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+    async fn round(&mut self, round: &Round<Self::Output>) -> RoundResult<Self::Output> {
         let route = &self.incarnation.0;
         // `access` creates Kafka clients.
         let access = self.pools.access();
         if view::current_route(&self.context.log.read(), &self.incarnation).is_none() {
             if self.commits_groups {
-                self.results.clear(route);
+                self.shared.errors.forget(route);
             }
-            self.results.forget_ended_routes(&self.context.log.read());
+            self.shared.forget_ended_routes(&self.context.log.read());
             return Err(Stop::Done);
         }
-        let orders = Arc::new(self.results.orders.of(route));
-        let may_have_work = self.commits_groups || !self.results.shared.is_empty();
+        let orders = Arc::new(self.shared.orders.of(route));
+        let may_have_work = self.commits_groups || !self.shared.topics.is_empty();
         // The view is a snapshot of the route's settings and topics.
         if !may_have_work {
             self.cached_view = None;
@@ -233,8 +192,8 @@ impl RouteTask for GroupsTask {
         let syncer = match self.cached_syncer.take() {
             Some((cached_clusters, syncer)) if cached_clusters == clusters => syncer,
             _ => {
-                let memory = self.results.memory(&self.context.log.read(), route);
-                let syncer = Syncer::new(access.clone(), self.results.shared.clone(), memory);
+                let memory = self.shared.memory(&self.context.log.read(), route);
+                let syncer = Syncer::new(access.clone(), self.shared.topics.clone(), memory);
                 Arc::new(OffRuntime::new(access.clone(), Mutex::new(syncer)))
             }
         };
@@ -282,7 +241,7 @@ impl RouteTask for GroupsTask {
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
             self.cached_syncer = Some((clusters, syncer));
         }
-        let outcome = if result.is_ok() { RoundOutcome::Complete(()) } else { RoundOutcome::Incomplete };
+        let is_complete = result.is_ok();
         let verdicts = result.as_ref().map(|synced| synced.verdicts.clone()).map_err(Clone::clone);
         let new_homes = result.as_ref().map(|synced| synced.new_homes.clone()).unwrap_or_default();
         if self.commits_groups {
@@ -290,8 +249,13 @@ impl RouteTask for GroupsTask {
                 current_at: Arc::new(self.ages.update(&synced.result.groups, started_at)),
                 ..synced.result
             });
-            self.results.set(route, started_at, result);
+            self.shared.note_sync(route, &result);
+            round.publish(Some(match result {
+                Ok(result) => SyncResult { started_at: Some(started_at), ..result },
+                Err(error) => SyncResult { failure: Some(error), ..round.last().unwrap_or_default() },
+            }));
         }
+        let outcome = if is_complete { RoundOutcome::Complete(round.last()) } else { RoundOutcome::Incomplete };
         orders.respond(route, &verdicts);
         for (mut groups, to) in new_homes.into_iter().zip(homes) {
             groups.retain(|group| !orders.moves.contains_key(group) && !orders.frozen.contains(group));
@@ -302,9 +266,17 @@ impl RouteTask for GroupsTask {
         Ok((outcome, Next::At(self.pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX)))))
     }
 
+    fn conditions(_: &Latest<Self::Output>, handle: &LeaderHandle, state: &State) -> Vec<Condition> {
+        let mut conditions = group_conditions::of_syncs(state, &handle.groups());
+        conditions.extend(handle.group_errors().iter().map(|(route, error)| group_conditions::of_error(route, error)));
+        conditions
+    }
+
     fn on_failure(&mut self, error: &Error) {
-        if let Some(result) = self.results.routes.lock().get_mut(&self.incarnation.0) {
-            result.failure = Some(error.clone());
-        }
+        self.results.amend(&self.incarnation.0, |last| {
+            if let Some(result) = last {
+                result.failure = Some(error.clone());
+            }
+        });
     }
 }

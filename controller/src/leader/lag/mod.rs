@@ -10,6 +10,7 @@
 //! - The offsets also become checkpoints. After each read the task rests several times as long as the read took.
 
 mod opposite_copies;
+mod queries;
 mod read;
 mod results;
 mod unreported;
@@ -23,21 +24,18 @@ use kafka_core::error::Error;
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::leader::base::context::Context;
+use crate::condition::Condition;
+use crate::leader::LeaderHandle;
 use crate::leader::base::each_route::{
-    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+    self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
-use crate::leader::base::latest::Round;
-use crate::leader::base::route_errors::RouteErrors;
+use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::table_work::TableWork;
-use crate::leader::base::task_health::TaskName;
-use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
-use crate::leader::observed::Observations;
+use crate::state::State;
 use unreported::LagQuery;
 
-pub(super) use results::Lags;
-pub(super) use unreported::has_more;
+pub(crate) use results::Lags;
 
 /// The interval of scans.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -49,35 +47,25 @@ const READ_REST: u32 = 4;
 const SCAN_REST: u32 = 60;
 
 /// Watches each route of the table.
-pub(crate) async fn run(
-    context: Context,
-    pools: Pools<1>,
-    topic_errors: Arc<RouteErrors>,
-    lags: Arc<Lags>,
-    observations: Arc<Observations>,
-) -> Option<End> {
-    let work = context.table_work();
-    each_route(context.clone(), each_route::all, lags.reads.clone(), move |route| LagTask {
-        context: context.clone(),
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<1>) -> Driving {
+    let work = handle.context.table_work();
+    let leader = handle.clone();
+    each_route(handle, each_route::all, move |route| LagTask {
+        handle: leader.clone(),
         work: work.clone(),
         pools: pools.clone(),
-        topic_errors: topic_errors.clone(),
-        lags: lags.clone(),
-        observations: observations.clone(),
+        lags: leader.shared(),
         route,
         unreported_since: None,
         inherited_lag_time: None,
     })
-    .await
 }
 
 struct LagTask {
-    context: Context,
+    handle: LeaderHandle,
     work: TableWork,
     pools: Pools<1>,
-    topic_errors: Arc<RouteErrors>,
     lags: Arc<Lags>,
-    observations: Arc<Observations>,
     route: Incarnation,
     unreported_since: Option<Instant>,
     /// What the previous leader has noted. `None` before the first scan, and zero once this leader knows the lag.
@@ -85,14 +73,14 @@ struct LagTask {
 }
 
 impl RouteTask for LagTask {
-    const NAME: TaskName = TaskName::Lag;
+    const NAME: &'static str = "lag";
     type Output = ();
 
     async fn round(&mut self, round: &Round<()>) -> RoundResult<()> {
         let route = &self.route.0;
-        let context = self.context.clone();
+        let context = self.handle.context.clone();
         let incarnation = self.route.clone();
-        let has_failed = self.topic_errors.has(route);
+        let has_failed = self.handle.has_topic_error(route);
         let scanned_at = Instant::now();
         let Some(query) = self.work.run(move || LagQuery::of(&context, &incarnation, has_failed)).await.map(Arc::new)
         else {
@@ -123,10 +111,11 @@ impl RouteTask for LagTask {
         let outcome = match found.await {
             Ok(found) => {
                 if !found.positions.is_empty() {
-                    self.observations.positions.note_source_seen(route, begun_ms);
+                    self.handle.observations.positions.note_source_seen(route, begun_ms);
                 }
                 for (TopicPartition { topic, partition }, reached) in found.positions {
-                    self.observations
+                    self.handle
+                        .observations
                         .positions
                         .note_read(RoutePartition { route: route.clone(), topic, partition }, reached);
                 }
@@ -141,6 +130,11 @@ impl RouteTask for LagTask {
             }
         };
         Ok((outcome, Next::At(self.pools.next_tick(CHECK_INTERVAL, rest.max(begun.elapsed() * READ_REST)))))
+    }
+
+    /// The views show the lag itself.
+    fn conditions(_: &Latest<()>, _: &LeaderHandle, _: &State) -> Vec<Condition> {
+        Vec::new()
     }
 
     fn on_failure(&mut self, _: &Error) {

@@ -9,13 +9,11 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::opposite_copies::OppositeCopies;
-use crate::leader::base::latest::Latest;
 
 /// The results, by route.
 #[derive(Debug, Default)]
 pub(crate) struct Lags {
     routes: Mutex<BTreeMap<RouteName, RouteLags>>,
-    pub reads: Latest<()>,
     pub opposite_copies: OppositeCopies,
 }
 

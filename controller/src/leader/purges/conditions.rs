@@ -4,12 +4,14 @@ use std::ops::Range;
 
 use common::command;
 use common::config::Engine;
-use common::ids::TopicName;
+use common::ids::{RouteName, TopicName};
+use common::route_options::OnPurge;
 use kafka_core::error::Error;
 
 use super::view::View;
 use crate::condition::{Code, Condition};
 use crate::leader::translation::translate::TranslationRequest;
+use crate::state::State;
 
 pub(super) fn grows(view: &View, topic: &TopicName) -> Condition {
     let detail = format!("the source purges topic {topic} regularly, but its copy has no retention and grows for ever");
@@ -59,4 +61,15 @@ pub(super) fn refused(view: &View, starts: &TranslationRequest, error: &Error) -
         Condition::failed(Code::PurgeBlocked, detail, remedy)
     };
     condition.on_route(&view.route).on_topic(&starts.source.topic)
+}
+
+/// For a route that cannot find out what its source has purged.
+pub(super) fn of_error(state: &State, route: &RouteName, error: &Error) -> Option<Condition> {
+    let settings = &state.routes().get(route)?.settings;
+    let (code, what) = match settings.options.on_purge {
+        OnPurge::Keep => (Code::TargetGrows, "it is not known whether copies of purged topics grow for ever"),
+        OnPurge::Delete => (Code::PurgeBlocked, "purges of the source are not followed"),
+    };
+    let remedy = format!("correct the cause on cluster {} or {}", settings.source, settings.target);
+    Some(Condition::unknown(code, format!("{what}: {error}")).with_remedy(remedy).on_route(route).of_request(error))
 }

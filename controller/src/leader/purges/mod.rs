@@ -30,16 +30,15 @@ use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::condition::Condition;
-use crate::leader::base::context::Context;
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::base::each_route::{
-    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+    self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
 use crate::leader::base::latest::{Latest, Round};
-use crate::leader::base::route_errors::RouteErrors;
-use crate::leader::base::task_health::TaskName;
-use crate::leader::base::tasks::End;
+use crate::leader::base::route_errors::LastError;
 use crate::leader::clusters::{OffRuntime, Pools};
+use crate::state::State;
 use follower::Follower;
 use view::View;
 
@@ -51,81 +50,70 @@ const TOLERATED_FAILURES: u64 = 2;
 /// By source partition: the ids of both topics, and the target offset before which the source has purged the originals.
 pub(crate) type Purged = BTreeMap<TopicPartition, ((TopicId, TopicId), i64)>;
 
-#[derive(Default)]
-pub(crate) struct Results {
+/// The result of the rounds of one route.
+#[derive(Clone, Default)]
+struct Findings {
     /// What this leader has set out to delete.
-    pub purged: Mutex<BTreeMap<Incarnation, Purged>>,
-    /// Those of the last successful round of each route.
-    pub conditions: Mutex<BTreeMap<Incarnation, Vec<Condition>>>,
-    /// Why the rounds since then have failed.
-    pub errors: RouteErrors,
+    purged: Arc<Purged>,
+    /// Those of the last successful round.
+    conditions: Vec<Condition>,
+    /// How many rounds have failed since then, and why.
+    failures: u64,
+    error: LastError,
 }
 
-impl Results {
-    /// `failures` counts the failed rounds in a row.
-    fn note_round(&self, route: &RouteName, error: Option<Error>, failures: &mut u64) {
-        *failures = if error.is_some() { *failures + 1 } else { 0 };
+impl Findings {
+    fn note_round(&mut self, route: &RouteName, error: Option<Error>) {
+        self.failures = if error.is_some() { self.failures + 1 } else { 0 };
         match error {
-            Some(error) if *failures > TOLERATED_FAILURES => self.errors.note(route, "looking for purges", error),
-            _ => self.errors.clear(route),
+            Some(error) if self.failures > TOLERATED_FAILURES => self.error.note(route, "looking for purges", error),
+            _ => self.error.clear(route),
         }
     }
 
-    fn clear(&self, route: &Incarnation) {
-        self.conditions.lock().remove(route);
-        self.errors.forget(&route.0);
+    fn into_conditions(mut self, state: &State, route: &RouteName) -> Vec<Condition> {
+        self.conditions.extend(self.error.get().and_then(|error| conditions::of_error(state, route, error)));
+        self.conditions
     }
 }
 
-pub(crate) async fn run(
-    context: Context,
-    pools: Pools<2>,
-    topic_errors: Arc<RouteErrors>,
-    results: Arc<Results>,
-) -> Option<End> {
-    each_route(context.clone(), each_route::all, Latest::default(), move |route| PurgesTask {
-        context: context.clone(),
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
+    let leader = handle.clone();
+    each_route(handle, each_route::all, move |route| PurgesTask {
+        handle: leader.clone(),
         pools: pools.clone(),
-        topic_errors: topic_errors.clone(),
-        results: results.clone(),
         route,
         follower: Arc::new(OffRuntime::new(pools.access(), Mutex::new(Follower::default()))),
         first_tick: Some(pools.next_tick(INTERVAL, Duration::ZERO)),
-        failures: 0,
     })
-    .await
 }
 
 struct PurgesTask {
-    context: Context,
+    handle: LeaderHandle,
     pools: Pools<2>,
-    topic_errors: Arc<RouteErrors>,
-    results: Arc<Results>,
     route: Incarnation,
     follower: Arc<OffRuntime<Mutex<Follower>>>,
     /// A new leader has more urgent requests until then.
     first_tick: Option<Instant>,
-    failures: u64,
 }
 
 impl RouteTask for PurgesTask {
-    const NAME: TaskName = TaskName::Purges;
-    type Output = ();
+    const NAME: &'static str = "purges";
+    const CODE_IF_FAILED: Option<Code> = Some(Code::TargetGrows);
+    const RUNS_IN_MIRROR: bool = false;
+    type Output = Findings;
 
-    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
-        let Self { context, pools, topic_errors, results, route, follower, first_tick, failures } = self;
+    async fn round(&mut self, round: &Round<Findings>) -> RoundResult<Findings> {
+        let Self { handle, pools, route, follower, first_tick } = self;
+        let context = &handle.context;
         if let Some(tick) = first_tick.take() {
             return Ok((RoundOutcome::Incomplete, Next::At(tick)));
         }
         let route = &*route;
         let name = &route.0;
-        let Some(configs) = view::clusters(&context.log.read(), route) else {
-            results.clear(route);
-            results.purged.lock().remove(route);
-            return Err(Stop::Done);
-        };
+        let configs = view::clusters(&context.log.read(), route).ok_or(Stop::Done)?;
         if !follower.lock().has_work(&context.log.read(), name) {
-            results.clear(route);
+            round.publish(Findings { purged: round.last().purged, ..Findings::default() });
             pools.release();
             return Ok((RoundOutcome::Idle, Next::At(pools.next_tick(INTERVAL, Duration::ZERO))));
         }
@@ -136,7 +124,7 @@ impl RouteTask for PurgesTask {
         let cancellation = Cancellation::default();
         let _cancel_on_drop = cancellation.on_drop();
         // The table is read after the wait for a thread, during which an operator may have paused the route.
-        let round = pools.run(
+        let following = pools.run(
             configs.each_ref(),
             |_| (),
             move |clusters| {
@@ -144,16 +132,29 @@ impl RouteTask for PurgesTask {
                 view.map_or(Ok(Vec::new()), |view| shared.lock().round(&view, clusters, &cancellation))
             },
         );
-        let outcome = round.await;
-        let purged = follower.lock().current_purges(&context.log.read(), name);
-        results.purged.lock().insert(route.clone(), purged);
+        let outcome = following.await;
+        let mut findings = round.last();
+        findings.purged = Arc::new(follower.lock().current_purges(&context.log.read(), name));
         // The inspection of the topics reports a cluster that fails as a whole.
-        let error = if topic_errors.has(name) { None } else { outcome.as_ref().err().cloned() };
-        results.note_round(name, error, failures);
+        let error = if handle.has_topic_error(name) { None } else { outcome.as_ref().err().cloned() };
+        findings.note_round(name, error);
         let next = Next::At(pools.next_tick(INTERVAL, started_at.elapsed()));
-        let Ok(conditions) = outcome else { return Ok((RoundOutcome::Incomplete, next)) };
-        results.conditions.lock().insert(route.clone(), conditions);
-        Ok((RoundOutcome::Complete(()), next))
+        let Ok(conditions) = outcome else {
+            round.publish(findings);
+            return Ok((RoundOutcome::Incomplete, next));
+        };
+        Ok((RoundOutcome::Complete(Findings { conditions, ..findings }), next))
+    }
+
+    fn conditions(results: &Latest<Findings>, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        results.all().into_iter().flat_map(|(route, findings)| findings.into_conditions(state, &route)).collect()
+    }
+}
+
+impl LeaderHandle {
+    /// How far this leader has followed the purges of a route's source.
+    pub(crate) fn purged(&self, route: &RouteName) -> Arc<Purged> {
+        self.results::<PurgesTask>().of(route).purged
     }
 }
 
@@ -162,17 +163,15 @@ mod tests {
     use kafka_core::error::ErrorKind;
 
     use super::*;
-    use crate::api::checks::task_errors::of_purges;
     use crate::state::fixtures::{fleet, route};
 
     #[test]
     fn the_third_failed_round_in_a_row_is_a_problem_until_one_succeeds() {
-        let results = Results::default();
-        let mut failures = 0;
+        let mut findings = Findings::default();
         for (has_failed, problems) in [(true, 0), (true, 0), (true, 1), (false, 0), (true, 0)] {
             let error = has_failed.then(|| Error::new(ErrorKind::Unreachable, "timed out"));
-            results.note_round(&route(0), error, &mut failures);
-            let conditions = of_purges(&fleet(), &results.errors.all());
+            findings.note_round(&route(0), error);
+            let conditions = findings.clone().into_conditions(&fleet(), &route(0));
             assert_eq!(conditions.iter().filter_map(Condition::problem).count(), problems);
         }
     }

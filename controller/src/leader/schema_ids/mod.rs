@@ -17,28 +17,26 @@ mod schema_ids_test;
 mod task;
 mod topic;
 
-use std::sync::Arc;
-
-use crate::leader::base::context::Context;
-use crate::leader::base::each_route::each_route;
-use crate::leader::base::tasks::End;
+use crate::leader::LeaderHandle;
+use crate::leader::base::each_route::{Driving, each_route};
 use crate::leader::clusters::Pools;
-use crate::leader::observed::Observations;
 use crate::leader::schemas::routes_with_schemas;
 use crate::state::State;
 use task::SchemaIdsTask;
 
 pub use task::{FullRound, Results, RouteResult};
 
-pub(super) async fn run(
-    context: Context,
-    pools: Pools<2>,
-    observations: Arc<Observations>,
-    results: Results,
-) -> Option<End> {
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
+    let context = handle.context.clone();
+    let observations = handle.observations.clone();
     let routes = |state: &State| routes_with_schemas(state).collect();
-    each_route(context.clone(), routes, results, move |route| {
+    each_route(handle, routes, move |route| {
         SchemaIdsTask::new(context.clone(), pools.clone(), observations.clone(), route)
     })
-    .await
+}
+
+impl LeaderHandle {
+    pub(crate) fn schema_ids(&self) -> Results {
+        self.results::<SchemaIdsTask>()
+    }
 }

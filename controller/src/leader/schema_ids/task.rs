@@ -17,16 +17,18 @@ use tokio::time::{Instant, sleep_until};
 
 use super::read::{Job, read};
 use super::topic::SampledTopic;
+use crate::api::checks::schema_ids::standing;
 use crate::compare::readable_offsets;
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop};
 use crate::leader::base::latest::{Latest, Round};
-use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools};
 use crate::leader::observed::Observations;
 use crate::leader::schemas::{Setup, View, in_background_until};
-use crate::state::{Command, CopiedIds, IdPair, TopicFacts};
+use crate::state::{Command, CopiedIds, IdPair, State, TopicFacts};
 
 /// How many topics are read and judged together. A regular round usually has one step.
 const TOPICS_PER_STEP: usize = 16;
@@ -113,7 +115,9 @@ type Verdicts = BTreeMap<IdPair, Verdict>;
 type TopicVerdicts = BTreeMap<TopicName, Result<Verdicts, Error>>;
 
 impl RouteTask for SchemaIdsTask {
-    const NAME: TaskName = TaskName::SchemaIds;
+    const NAME: &'static str = "schema-ids";
+    const CODE_IF_FAILED: Option<Code> = Some(Code::WrongSchemaIds);
+    const RUNS_IN_MIRROR: bool = false;
     type Output = RouteResult;
 
     async fn round(&mut self, round: &Round<RouteResult>) -> RoundResult<RouteResult> {
@@ -150,6 +154,10 @@ impl RouteTask for SchemaIdsTask {
             self.full_round = Some(FullRound { revision, started_at, ended_at: Instant::now() });
         }
         Ok((RoundOutcome::Complete(self.result()), Next::At(Instant::now() + pause)))
+    }
+
+    fn conditions(results: &Results, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        standing(state, results)
     }
 }
 

@@ -17,26 +17,26 @@ use kafka_registry::{Pass, Report, Scope, end_left_imports, end_referenced_impor
 use tokio::time::sleep;
 
 use super::view::Setup;
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route};
+use crate::leader::base::each_route::{
+    Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+};
 use crate::leader::base::latest::{Latest, Round};
-use crate::leader::base::task_health::TaskName;
-use crate::leader::base::tasks::End;
 use crate::leader::clusters::ClusterAccess;
 use crate::state::{Command, LeftImport, State};
 
 /// The pause before each attempt.
 const DELAY: Duration = Duration::from_secs(3);
 
-pub type ImportErrors = Latest<Option<Error>>;
-
-pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>, errors: ImportErrors) -> Option<End> {
-    each_route(context.clone(), last_changes, errors, move |last_change| ImportsTask {
+pub(crate) fn start(handle: &LeaderHandle, access: Arc<dyn ClusterAccess>) -> Driving {
+    let context = handle.context.clone();
+    each_route(handle, last_changes, move |last_change| ImportsTask {
         context: context.clone(),
         access: access.clone(),
         last_change,
     })
-    .await
 }
 
 /// Each change starts a new task.
@@ -56,7 +56,8 @@ struct ImportsTask {
 }
 
 impl RouteTask for ImportsTask {
-    const NAME: TaskName = TaskName::Imports;
+    const NAME: &'static str = "imports";
+    const CODE_IF_FAILED: Option<Code> = Some(Code::ImportMode);
     type Output = Option<Error>;
 
     async fn round(&mut self, round: &Round<Self::Output>) -> RoundResult<Self::Output> {
@@ -71,6 +72,20 @@ impl RouteTask for ImportsTask {
         let (route, changed) = self.last_change.clone();
         self.context.propose_or_log(Command::ImportsEnded { route, changed }).await?;
         Ok((RoundOutcome::Complete(None), Next::now()))
+    }
+
+    /// These routes may no longer exist.
+    fn conditions(errors: &Latest<Option<Error>>, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        let mut conditions = Vec::new();
+        for route in BTreeSet::from_iter(state.left_imports().iter().map(|row| &row.route)) {
+            let Some(error) = errors.of(route) else { continue };
+            let detail =
+                format!("route {route} may have left subjects in IMPORT mode, which refuse new schemas: {error}");
+            let remedy = "the leader ends it when that registry responds; if it is gone for good, set the subjects to \
+                          READWRITE, or run `replisome cluster update NAME --no-schema-registry`";
+            conditions.push(Condition::failed(Code::ImportMode, detail, remedy));
+        }
+        conditions
     }
 }
 

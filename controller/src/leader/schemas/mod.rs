@@ -11,7 +11,7 @@
 
 mod guid_keys;
 mod last_pass;
-mod left_imports;
+pub(crate) mod left_imports;
 mod priority;
 mod task;
 mod view;
@@ -20,17 +20,14 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use crate::leader::base::context::Context;
-use crate::leader::base::each_route::each_route;
-use crate::leader::base::tasks::End;
+use crate::leader::LeaderHandle;
+use crate::leader::base::each_route::{Driving, each_route};
 use crate::leader::clusters::Pools;
 use crate::state::State;
 use task::SchemasTask;
 
 pub use guid_keys::read_guid_keys;
 pub use last_pass::{LastPass, LastPassResult};
-pub use left_imports::ImportErrors;
-pub(super) use left_imports::run as end_imports;
 pub(super) use priority::in_background_until;
 pub use task::{KeyedTopics, Results, RouteResult};
 pub use view::{Setup, View, has_schemas, routes_with_schemas};
@@ -38,11 +35,16 @@ pub use view::{Setup, View, has_schemas, routes_with_schemas};
 /// How many routes have a pass at once. Each has several threads.
 const PASSES_MAX: usize = 16;
 
-pub(super) async fn run(context: Context, pools: Pools<1>, results: Results) -> Option<End> {
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<1>) -> Driving {
+    let context = handle.context.clone();
     let permits = Arc::new(Semaphore::new(PASSES_MAX));
     let routes = |state: &State| routes_with_schemas(state).collect();
-    each_route(context.clone(), routes, results, move |route| {
-        SchemasTask::new(context.clone(), pools.clone(), permits.clone(), route)
-    })
-    .await
+    each_route(handle, routes, move |route| SchemasTask::new(context.clone(), pools.clone(), permits.clone(), route))
+}
+
+impl LeaderHandle {
+    /// The last pass over the schemas of each route.
+    pub fn schemas(&self) -> Results {
+        self.results::<SchemasTask>()
+    }
 }

@@ -16,11 +16,14 @@ use tracing::warn;
 use super::guid_keys::read_guid_keys;
 use super::priority::in_background_until;
 use super::view::{Setup, View};
+use crate::api::checks::schemas::status::standing;
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop};
 use crate::leader::base::latest::{Latest, Round};
-use crate::leader::base::task_health::TaskName;
 use crate::leader::clusters::{ClusterAccess, Pools};
+use crate::state::State;
 
 /// Between two passes. The rate limit of each registry spreads their requests.
 const PAUSE: Duration = Duration::from_secs(3);
@@ -80,7 +83,8 @@ pub(super) struct SchemasTask {
 }
 
 impl RouteTask for SchemasTask {
-    const NAME: TaskName = TaskName::Schemas;
+    const NAME: &'static str = "schemas";
+    const CODE_IF_FAILED: Option<Code> = Some(Code::SchemasMissing);
     type Output = RouteResult;
 
     async fn round(&mut self, round: &Round<RouteResult>) -> RoundResult<RouteResult> {
@@ -128,6 +132,10 @@ impl RouteTask for SchemasTask {
             outcome = RoundOutcome::Complete(self.result.clone());
         }
         Ok((outcome, Next::At(Instant::now() + PAUSE)))
+    }
+
+    fn conditions(results: &Results, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        standing(state, results)
     }
 
     async fn changed(&mut self) {

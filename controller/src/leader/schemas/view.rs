@@ -1,6 +1,7 @@
 //! What the table says about the schemas of a route.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName, TopicName};
@@ -10,6 +11,7 @@ use kafka_core::error::Error;
 use kafka_core::schema_names::Contexts;
 use kafka_registry::{Registries, Role, Scope};
 
+use crate::api::base::probes::Probes;
 use crate::leader::clusters::ClusterAccess;
 use crate::state::{Route, State};
 
@@ -125,6 +127,17 @@ fn is_opposite(route: &Route, other: &Route) -> bool {
 }
 
 impl Setup {
+    /// Sends requests to both registries while an operator waits.
+    pub async fn probe<T: Send + 'static>(
+        &self,
+        probes: &Probes,
+        max_wait: Duration,
+        request: impl FnOnce(&Registries) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let registries = self.registries(&*probes.access())?;
+        probes.send_to_registries(registries, &self.target.name, max_wait, request).await
+    }
+
     /// The target topics whose subjects any route keeps in IMPORT mode, in this context of the target.
     pub fn importing(&self, state: &State) -> BTreeSet<TopicName> {
         let context = |options: &RouteOptions| Contexts::parse(&options.schema_context).map(|contexts| contexts.target);

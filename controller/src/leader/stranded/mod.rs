@@ -28,18 +28,19 @@ use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::api::checks::stranded::standing;
 use crate::compare::transactions::TransactionWatch;
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
-    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+    self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
 use crate::leader::base::entries::entries;
 use crate::leader::base::latest::Round;
 use crate::leader::base::table_work::TableWork;
-use crate::leader::base::task_health::TaskName;
-use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
-use crate::state::{Command, HandedTopic, StrandedAction};
+use crate::state::{Command, HandedTopic, State, StrandedAction};
 use observe::{Observed, is_recovered};
 use view::View;
 
@@ -59,14 +60,11 @@ const CURSORS_PER_ENTRY: usize = 500;
 const CURSORS_PER_TOPIC: usize = 3;
 
 /// Watches each route. One without handovers sends no requests.
-pub(crate) async fn run(
-    context: Context,
-    pools: Pools<2>,
-    reports: Reports,
-    transactions: Arc<Mutex<TransactionWatch>>,
-) -> Option<End> {
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
+    let context = handle.context.clone();
+    let transactions = handle.transactions();
     let work = context.table_work();
-    each_route(context.clone(), each_route::all_as_added, reports, move |route| StrandedTask {
+    each_route(handle, each_route::all_as_added, move |route| StrandedTask {
         context: context.clone(),
         pools: pools.clone(),
         work: work.clone(),
@@ -76,7 +74,6 @@ pub(crate) async fn run(
         cursors_written: 0,
         recovering: None,
     })
-    .await
 }
 
 struct StrandedTask {
@@ -94,7 +91,8 @@ struct StrandedTask {
 }
 
 impl RouteTask for StrandedTask {
-    const NAME: TaskName = TaskName::Stranded;
+    const NAME: &'static str = "stranded";
+    const CODE_IF_FAILED: Option<Code> = Some(Code::StrandedRecords);
     type Output = Report;
 
     async fn round(&mut self, _: &Round<Report>) -> RoundResult<Report> {
@@ -128,6 +126,10 @@ impl RouteTask for StrandedTask {
             findings => RoundOutcome::Complete(Report { begun, revision: view.revision, findings }),
         };
         Ok((outcome, Next::At(Instant::now() + pause.max(PAUSE_PER_CURSOR * self.cursors_written))))
+    }
+
+    fn conditions(reports: &Reports, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        standing(state, reports)
     }
 
     async fn changed(&mut self) {
@@ -221,4 +223,11 @@ fn topic_entries(topics: BTreeMap<TopicName, HandedTopic>) -> Vec<BTreeMap<Topic
         entries.last_mut().expect("the first topic begins an entry").insert(name, topic);
     }
     entries
+}
+
+impl LeaderHandle {
+    /// The last scans for stranded records.
+    pub fn stranded(&self) -> Reports {
+        self.results::<StrandedTask>()
+    }
 }

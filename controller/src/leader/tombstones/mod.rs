@@ -17,7 +17,7 @@ mod finding;
 mod read;
 mod route;
 mod scan;
-mod task;
+pub(crate) mod task;
 mod topic;
 mod window;
 
@@ -25,24 +25,31 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{all_as_added, each_route};
-use crate::leader::base::tasks::End;
+use crate::leader::LeaderHandle;
+use crate::leader::base::each_route::{Driving, all_as_added, each_route};
 use crate::leader::clusters::Pools;
+use route::Inputs;
 use task::TombstonesTask;
 
 pub use finding::{Finding, Findings, RouteFindings, describe_stale_keys, describe_waiting};
-pub(super) use route::Inputs;
 
 /// How many routes may compare large partitions at once.
 const LARGE_STEPS_MAX: usize = 2;
 
 /// Watches each route of the table. A change of its settings does not restart the task.
-pub(super) async fn run(context: Context, pools: Pools<2>, inputs: Inputs, findings: Findings) -> Option<End> {
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
+    let context = handle.context.clone();
+    let inputs = Inputs { observations: handle.observations.clone(), lags: handle.shared() };
     let work = context.table_work();
     let large_steps = Arc::new(Semaphore::new(LARGE_STEPS_MAX));
-    each_route(context.clone(), all_as_added, findings, move |route| {
+    each_route(handle, all_as_added, move |route| {
         TombstonesTask::new(context.clone(), pools.clone(), work.clone(), inputs.clone(), large_steps.clone(), route)
     })
-    .await
+}
+
+impl LeaderHandle {
+    /// The topics whose tombstones were not copied in time.
+    pub fn tombstones(&self) -> Findings {
+        self.results::<TombstonesTask>()
+    }
 }

@@ -18,14 +18,16 @@ use super::read::{Limits, Reads};
 use super::route::{Inputs, Route, Topics};
 use super::topic::WatchedTopic;
 use super::window::Progress;
+use crate::api::checks::tombstones::standing;
+use crate::condition::{Code, Condition};
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{Next, RoundOutcome, RoundResult, RouteTask, Stop};
-use crate::leader::base::latest::Round;
+use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::table_work::TableWork;
-use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools};
-use crate::state::{Command, EventKind, NewEvent};
+use crate::state::{Command, EventKind, NewEvent, State};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after a scan of the table, as a multiple of its time.
@@ -35,7 +37,7 @@ const READ_PAUSE: u32 = 20;
 /// How long a round waits for reads. A switch waits a little longer for the round.
 const READ_WAIT: Duration = Duration::from_secs(3);
 
-pub(super) struct TombstonesTask {
+pub(crate) struct TombstonesTask {
     route: Arc<Route>,
     pools: Pools<2>,
     work: TableWork,
@@ -56,7 +58,8 @@ struct Step {
 }
 
 impl RouteTask for TombstonesTask {
-    const NAME: TaskName = TaskName::Tombstones;
+    const NAME: &'static str = "tombstones";
+    const CODE_IF_FAILED: Option<Code> = Some(Code::StaleKeys);
     type Output = RouteFindings;
 
     async fn round(&mut self, round: &Round<RouteFindings>) -> RoundResult<RouteFindings> {
@@ -67,6 +70,10 @@ impl RouteTask for TombstonesTask {
         self.check(&clusters, round).await?;
         let next = self.pools.next_tick(ROUND_INTERVAL, self.work.took * SCAN_PAUSE);
         Ok((RoundOutcome::Complete(self.findings.clone()), Next::At(next)))
+    }
+
+    fn conditions(_: &Latest<RouteFindings>, handle: &LeaderHandle, state: &State) -> Vec<Condition> {
+        standing(state, handle)
     }
 }
 

@@ -27,6 +27,7 @@ pub mod comparison;
 pub(crate) mod config_keys;
 pub(crate) mod config_sync;
 pub(crate) mod configs;
+pub(crate) mod copied;
 mod create;
 pub mod decide;
 #[cfg(test)]
@@ -85,20 +86,21 @@ use kafka_core::error::Error;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::api::checks::deleted_topics;
+use crate::condition::{Condition, refresh};
+use crate::leader::LeaderHandle;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{
-    self, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
+    self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route,
 };
 use crate::leader::base::latest::{Latest, Round};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::table_work::TableWork;
-use crate::leader::base::task_health::TaskName;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools, REUSE_MAX};
 use crate::leader::observed::Observations;
 use crate::state::{Command, State};
 use inspect::{Inspector, Memory};
-use notes::TopicNotes;
 use outcome::Inspection;
 use view::{PendingTopics, RouteView};
 
@@ -118,26 +120,24 @@ const WATCH_EVERY: Duration = Duration::from_millis(250);
 /// The first few of so many inspections compare all topics of the route with the other routes.
 const COMPARISONS: (u32, u32) = (3, 20);
 
-/// What the inspections tell operators.
+/// What the inspections of all routes share.
 #[derive(Default)]
-pub(crate) struct Results {
-    pub errors: Arc<RouteErrors>,
-    pub notes: TopicNotes,
+struct Shared {
+    /// Other tasks leave a cluster that fails as a whole to this one.
+    errors: RouteErrors,
     /// Held from the comparison of new topics until the table has them: see `RouteView::competes_for_targets`.
     /// Partners compete for the direction of a topic.
     admission: tokio::sync::Mutex<()>,
 }
 
 /// Watches each route of the table.
-pub(crate) async fn run(
-    context: Context,
-    pools: Pools<2>,
-    results: Arc<Results>,
-    observations: Arc<Observations>,
-) -> Option<End> {
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
+    let context = handle.context.clone();
+    let observations = handle.observations.clone();
+    let shared = handle.shared::<Shared>();
     let work = context.table_work();
     let memories = Mutex::new(BTreeMap::<(RouteName, Option<Revision>), Arc<Mutex<Memory>>>::new());
-    each_route(context.clone(), each_route::all, Latest::default(), move |route| {
+    each_route(handle, each_route::all, move |route| {
         let mut memories = memories.lock();
         let state = context.log.read();
         let added = |name: &RouteName| state.routes().get(name).map(|known| known.offsets_since);
@@ -150,7 +150,7 @@ pub(crate) async fn run(
             context: context.clone(),
             pools: pools.clone(),
             work: work.clone(),
-            results: results.clone(),
+            shared: shared.clone(),
             observations: observations.clone(),
             route,
             inspector,
@@ -161,7 +161,6 @@ pub(crate) async fn run(
             last_round: None,
         }
     })
-    .await
 }
 
 fn restore_memory(state: &State, route: &RouteName) -> Memory {
@@ -177,7 +176,7 @@ struct TopicsTask {
     /// Passes between this task and a blocking thread. Only one of them runs at a time.
     inspector: Arc<Mutex<Inspector>>,
     memory: Arc<Mutex<Memory>>,
-    results: Arc<Results>,
+    shared: Arc<Shared>,
     observations: Arc<Observations>,
     last_round: Option<LastRound>,
     /// Failed inspections in a row.
@@ -196,17 +195,16 @@ struct LastRound {
 }
 
 impl RouteTask for TopicsTask {
-    const NAME: TaskName = TaskName::Topics;
-    type Output = ();
+    const NAME: &'static str = "topics";
+    type Output = Notes;
 
-    async fn round(&mut self, _: &Round<()>) -> RoundResult<()> {
+    async fn round(&mut self, round: &Round<Notes>) -> RoundResult<Notes> {
         let (route, incarnation) = self.route.clone();
         let interval = self.context.config.topics_interval;
-        let results = self.results.clone();
+        let shared = self.shared.clone();
         let last_view = self.last_round.take().map(|last| last.view);
         let Some(view) = self.view(last_view).await else {
-            results.errors.forget(&route);
-            results.notes.clear(&route);
+            shared.errors.forget(&route);
             return Err(Stop::Done);
         };
         let mut outcome = RoundOutcome::Incomplete;
@@ -219,10 +217,12 @@ impl RouteTask for TopicsTask {
                 self.failures = 0;
                 self.observations.positions.note_source_seen(&route, begun_ms);
                 self.observations.first_offsets.note(&route, std::mem::take(&mut inspection.committed));
-                results.errors.clear(&route);
-                results.notes.set(&route, std::mem::take(&mut inspection.notes));
+                shared.errors.clear(&route);
+                let notes = std::mem::take(&mut inspection.notes);
+                // Before the table changes, so that no request sees a new topic without its conditions.
+                round.publish(notes.clone());
                 let competes = (view.competes_for_targets || view.has_partner) && !inspection.reports.is_empty();
-                let _admission = if competes { Some(results.admission.lock().await) } else { None };
+                let _admission = if competes { Some(shared.admission.lock().await) } else { None };
                 let may_roll = std::mem::take(&mut inspection.may_roll);
                 let inspection = self.compare(inspection).await;
                 let is_watching = self.inspector.lock().opposite.is_watching();
@@ -240,11 +240,11 @@ impl RouteTask for TopicsTask {
                 };
                 report::report(&self.context, &route, incarnation, inspection).await?;
                 self.join_rolling(may_roll).await?;
-                outcome = RoundOutcome::Complete(());
+                outcome = RoundOutcome::Complete(notes);
                 next
             }
             Err(error) => {
-                results.errors.note(&route, "looking at the topics", error);
+                shared.errors.note(&route, "looking at the topics", error);
                 self.inspector.lock().restart_grace_periods();
                 let pause = Backoff { first: interval, max: AFTER_FAILURE_MAX }.delay(self.failures);
                 self.failures = self.failures.saturating_add(1);
@@ -254,6 +254,15 @@ impl RouteTask for TopicsTask {
         self.last_round = Some(LastRound { view, next, is_extended });
         // The pause has its own timer: its requests lock the inspector, so they must not be cancelled.
         Ok((outcome, Next::OnChange))
+    }
+
+    fn conditions(results: &Latest<Notes>, handle: &LeaderHandle, state: &State) -> Vec<Condition> {
+        let mut conditions = Vec::new();
+        conditions.extend(state.routes().keys().flat_map(|route| deleted_topics::of_route(state, handle, route)));
+        conditions.extend(results.all().into_values().flat_map(|notes| notes.conditions));
+        conditions
+            .extend(handle.topic_errors().iter().filter_map(|(route, error)| notes::of_error(state, route, error)));
+        conditions
     }
 
     async fn changed(&mut self) {
@@ -381,5 +390,29 @@ impl TopicsTask {
         let is_there =
             state.routes().get(route).is_some_and(|found| found.incarnation == *incarnation && !found.leaving);
         !is_there || !RouteView::pending_topics(&state, route).is_subset(inspected)
+    }
+}
+
+impl LeaderHandle {
+    /// The notes of the last inspection of each route.
+    pub fn topic_notes(&self) -> BTreeMap<RouteName, Notes> {
+        self.results::<TopicsTask>().all()
+    }
+
+    /// The current error of each route in the inspection of its topics.
+    pub fn topic_errors(&self) -> BTreeMap<RouteName, Error> {
+        self.shared::<Shared>().errors.all()
+    }
+
+    pub(crate) fn has_topic_error(&self, route: &RouteName) -> bool {
+        self.shared::<Shared>().errors.has(route)
+    }
+
+    /// Refreshes the conditions of a route whose inspections fail. The next successful one replaces them.
+    pub(crate) fn note_uninspected(&self, route: &RouteName, fresh: Vec<Condition>) {
+        if self.has_topic_error(route) {
+            let amend = |notes: &mut Notes| notes.conditions = refresh(std::mem::take(&mut notes.conditions), fresh);
+            self.results::<TopicsTask>().amend(route, amend);
+        }
     }
 }

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use common::config::RouteSettings;
 use common::ids::{RouteName, TopicName};
-use parking_lot::Mutex;
+use kafka_core::error::{Error, ErrorKind};
 
-use crate::condition::{Condition, refresh};
+use crate::condition::{Code, Condition};
+use crate::state::State;
 
 /// The notes on one route, by source topic.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -17,36 +19,8 @@ pub struct Notes {
     pub conditions: Vec<Condition>,
 }
 
-/// The notes on all routes.
-#[derive(Debug, Default)]
-pub(crate) struct TopicNotes(Mutex<BTreeMap<RouteName, Notes>>);
-
 /// How many similar names are shown.
 const SIMILAR_MAX: usize = 3;
-
-impl TopicNotes {
-    /// Replaces the notes on a route.
-    pub fn set(&self, route: &RouteName, notes: Notes) {
-        self.0.lock().insert(route.clone(), notes);
-    }
-
-    /// Replaces the conditions of a route about which the fresh ones say something.
-    pub fn refresh(&self, route: &RouteName, fresh: Vec<Condition>) {
-        let mut routes = self.0.lock();
-        let known = &mut routes.entry(route.clone()).or_default().conditions;
-        *known = refresh(std::mem::take(known), fresh);
-    }
-
-    /// Forgets a route.
-    pub fn clear(&self, route: &RouteName) {
-        self.0.lock().remove(route);
-    }
-
-    /// All notes.
-    pub fn all(&self) -> BTreeMap<RouteName, Notes> {
-        self.0.lock().clone()
-    }
-}
 
 /// Names that an operator may have meant by `name`, the most similar first.
 pub fn similar<'a>(name: &TopicName, names: impl Iterator<Item = &'a TopicName>) -> Vec<TopicName> {
@@ -60,6 +34,28 @@ pub fn similar<'a>(name: &TopicName, names: impl Iterator<Item = &'a TopicName>)
         others.map(|other| (distance(other), other)).filter(|(distance, _)| *distance <= distance_max).collect();
     close.sort();
     close.into_iter().take(SIMILAR_MAX).map(|(_, other)| other.clone()).collect()
+}
+
+/// For a route whose topics cannot be inspected.
+pub fn of_error(state: &State, route: &RouteName, error: &Error) -> Option<Condition> {
+    let RouteSettings { source, target, .. } = &state.routes().get(route)?.settings;
+    let remedy = match error.kind {
+        ErrorKind::Unreachable => {
+            format!(
+                "check that the brokers of clusters {source} and {target} run, and that the controllers can reach them"
+            )
+        }
+        ErrorKind::Authentication | ErrorKind::Protocol | ErrorKind::Config => {
+            format!("correct the client properties of clusters {source} and {target}, or the files that they name")
+        }
+        ErrorKind::TopicDenied | ErrorKind::GroupDenied | ErrorKind::ClusterDenied => {
+            format!("grant the missing permission to the users of clusters {source} and {target}")
+        }
+        _ => format!("correct the cause on clusters {source} and {target}"),
+    };
+    let detail = format!("its topics cannot be inspected: {error}");
+    let remedy = format!("{remedy}; assigned partitions are copied meanwhile");
+    Some(Condition::failed(Code::InspectionFailed, detail, remedy).on_route(route).of_request(error))
 }
 
 #[cfg(test)]

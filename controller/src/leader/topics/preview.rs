@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::clock::now_ms;
 use common::config::RouteConfig;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
@@ -18,8 +19,9 @@ use super::selection::{Selected, describe_with_permissions};
 use super::shared_target::peers_of;
 use super::view::RouteView;
 use super::{fill_cost, tool_state};
+use crate::api::base::errors::RequestError;
 use crate::condition::{Code, Condition};
-use crate::state::State;
+use crate::state::{Command, Envelope, State};
 
 /// What follows if a target topic has more partitions than its source.
 pub(crate) const WIDER_TARGET: &str = "after a switch, producers send keys to other partitions than those with their \
@@ -158,4 +160,15 @@ fn of_missing(action: Option<&Action<'_>>) -> (&'static str, String) {
         Some(Action::Forget) => ("remove", later),
         Some(Action::Delete(_)) => ("delete", later),
     }
+}
+
+/// Applies a change of a route to a copy of the table.
+pub fn preview(before: &State, route: &RouteName, command: Command) -> Result<Preview, RequestError> {
+    let mut after = before.clone();
+    let envelope = Envelope { request: None, actor: "plan".into(), address: None, time_ms: now_ms(), command };
+    after
+        .apply(before.revision().next(), envelope)
+        .map_err(|rejection| RequestError::Conflict(rejection.to_string()))?;
+    Preview::of(before, &after, route)
+        .ok_or_else(|| RequestError::Conflict(format!("route {route} was switched or is being removed")))
 }

@@ -60,6 +60,11 @@ pub struct Route {
 }
 
 impl Route {
+    /// Whether it is neither switched nor being removed.
+    pub fn is_active(&self) -> bool {
+        !self.switched && !self.leaving
+    }
+
     pub fn uses(&self, cluster: &ClusterName) -> bool {
         [&self.settings.source, &self.settings.target].contains(&cluster)
     }

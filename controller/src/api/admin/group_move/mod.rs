@@ -18,7 +18,7 @@ use common::reason::Side;
 use common::states::MoveState;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::group_homes::{Homes, NEEDS_FORMAT, home_of};
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership, lookup, parse};
@@ -42,7 +42,7 @@ struct Mover<'a> {
     groups: BTreeSet<String>,
 }
 
-pub async fn move_groups(api: &Api, request: v1::MoveGroupsRequest) -> Result<v1::MoveGroupsReply, ApiError> {
+pub async fn move_groups(api: &Api, request: v1::MoveGroupsRequest) -> Result<v1::MoveGroupsReply, RequestError> {
     let context = parse::context(request.context.clone())?;
     let mover = Mover::new(api, &request).await?;
     let routes = mover.with_homes(|homes| mover.check(homes))??;
@@ -57,10 +57,10 @@ pub async fn move_groups(api: &Api, request: v1::MoveGroupsRequest) -> Result<v1
 }
 
 impl<'a> Mover<'a> {
-    async fn new(api: &'a Api, request: &v1::MoveGroupsRequest) -> Result<Self, ApiError> {
+    async fn new(api: &'a Api, request: &v1::MoveGroupsRequest) -> Result<Self, RequestError> {
         let count = request.groups.len();
         if !(1..=GROUPS_MAX).contains(&count) {
-            return Err(ApiError::Invalid(format!("groups: has {count} names; give 1 to {GROUPS_MAX}")));
+            return Err(RequestError::Invalid(format!("groups: has {count} names; give 1 to {GROUPS_MAX}")));
         }
         let groups =
             request.groups.iter().map(|group| parse::text("group", group.clone())).collect::<Result<_, _>>()?;
@@ -74,7 +74,7 @@ impl<'a> Mover<'a> {
         Ok(Self { api, leading: api.confirmed().await?, route, request, groups })
     }
 
-    fn with_homes<T>(&self, read: impl FnOnce(&Homes<'_>) -> T) -> Result<T, ApiError> {
+    fn with_homes<T>(&self, read: impl FnOnce(&Homes<'_>) -> T) -> Result<T, RequestError> {
         let syncs = self.leading.handle.groups();
         let state = self.leading.handle.state();
         let homes =
@@ -83,13 +83,13 @@ impl<'a> Mover<'a> {
     }
 
     /// Refuses what is known before a sync. Returns the routes that select one of the groups.
-    fn check(&self, homes: &Homes<'_>) -> Result<BTreeSet<RouteName>, ApiError> {
+    fn check(&self, homes: &Homes<'_>) -> Result<BTreeSet<RouteName>, RequestError> {
         let Move { to, offsets_from, .. } = &self.request;
         for (flag, cluster) in [("--to", Some(to)), ("--offsets-from", offsets_from.as_ref())] {
             if let Some(cluster) = cluster.filter(|cluster| !homes.route.uses(cluster)) {
                 let [source, target] = [Side::Source, Side::Target].map(|side| homes.cluster(side));
                 let route = &self.route;
-                return Err(ApiError::Invalid(format!(
+                return Err(RequestError::Invalid(format!(
                     "{flag} {cluster}: route {route} has no such cluster; use {source} or {target}"
                 )));
             }
@@ -99,17 +99,17 @@ impl<'a> Mover<'a> {
             let selecting = homes.selecting(group);
             if selecting.is_empty() {
                 let route = homes.active_route();
-                return Err(ApiError::NotFound(format!(
+                return Err(RequestError::NotFound(format!(
                     "route {route} does not select group {group}; check the name, or change --groups or \
                      --exclude-groups: {}",
                     command!("replisome route update {} --groups REGEX", route)
                 )));
             }
             if !homes.are_stored() && selecting.iter().all(|(_, route)| home_of(route, group) != to) {
-                return Err(ApiError::Conflict(NEEDS_FORMAT.to_owned()));
+                return Err(RequestError::Conflict(NEEDS_FORMAT.to_owned()));
             }
             if let Some(why) = homes.refusal_to(group, to) {
-                return Err(ApiError::Conflict(format!("group {group} cannot move to cluster {to}: {why}")));
+                return Err(RequestError::Conflict(format!("group {group} cannot move to cluster {to}: {why}")));
             }
             routes.extend(selecting.into_iter().map(|(name, _)| name.clone()));
         }
@@ -121,10 +121,10 @@ impl<'a> Mover<'a> {
         context: &RequestContext,
         routes: &BTreeSet<RouteName>,
         wait: Duration,
-    ) -> Result<Vec<Outcome>, ApiError> {
+    ) -> Result<Vec<Outcome>, RequestError> {
         let order = tokio::select! {
             biased;
-            () = self.leading.over.cancelled() => return Err(ApiError::NotLeading(self.api.why_not_leading())),
+            () = self.leading.over.cancelled() => return Err(RequestError::NotLeading(self.api.why_not_leading())),
             order = self.leading.handle.order_move(&self.request, &self.groups, routes, wait) => order,
         };
         let Some(order) = order else {
@@ -143,7 +143,7 @@ impl<'a> Mover<'a> {
     }
 
     /// A cluster does not list a group that it denies, so no sync finds that.
-    async fn explain_unknown(&self, outcomes: &mut [Outcome]) -> Result<(), ApiError> {
+    async fn explain_unknown(&self, outcomes: &mut [Outcome]) -> Result<(), RequestError> {
         let unknown = Vec::from_iter(outcomes.iter_mut().filter(|one| one.state == MoveState::Unknown));
         if unknown.is_empty() {
             return Ok(());
@@ -168,7 +168,7 @@ impl<'a> Mover<'a> {
     }
 
     /// Changes none if a group is refused or unknown.
-    async fn change_homes(&self, context: &RequestContext, outcomes: &mut [Outcome]) -> Result<(), ApiError> {
+    async fn change_homes(&self, context: &RequestContext, outcomes: &mut [Outcome]) -> Result<(), RequestError> {
         let has_failed = outcomes.iter().any(|one| matches!(one.state, MoveState::Refused | MoveState::Unknown));
         if has_failed || self.request.is_dry_run {
             return Ok(());
@@ -210,7 +210,7 @@ impl<'a> Mover<'a> {
     }
 
     /// Only a request for the offsets of the new home can do without the other cluster.
-    async fn is_other_cluster_lost(&self, routes: &BTreeSet<RouteName>) -> Result<bool, ApiError> {
+    async fn is_other_cluster_lost(&self, routes: &BTreeSet<RouteName>) -> Result<bool, RequestError> {
         let errors = self.leading.handle.group_errors();
         let has_failed = routes.iter().any(|route| errors.contains_key(route));
         if !has_failed || !self.request.takes_offsets_from(&self.request.to) {
@@ -222,7 +222,7 @@ impl<'a> Mover<'a> {
         Ok(response.is_err_and(|error| error.is_outage()))
     }
 
-    async fn without_other_cluster(&self) -> Result<Vec<Outcome>, ApiError> {
+    async fn without_other_cluster(&self) -> Result<Vec<Outcome>, RequestError> {
         let to = &self.request.to;
         let cluster = lookup::cluster(&self.leading.handle.state(), to)?;
         let names = Vec::from_iter(self.groups.iter().cloned());
@@ -243,7 +243,7 @@ impl<'a> Mover<'a> {
     }
 }
 
-fn parse_risk(name: &str) -> Result<Risk, ApiError> {
+fn parse_risk(name: &str) -> Result<Risk, RequestError> {
     let risk = Risk::parse(name).filter(|risk| matches!(risk, Risk::UnreadRecords | Risk::RepeatedRecords));
-    risk.ok_or_else(|| ApiError::Invalid(format!("accept: has {name:?}; use unread-records or repeated-records")))
+    risk.ok_or_else(|| RequestError::Invalid(format!("accept: has {name:?}; use unread-records or repeated-records")))
 }

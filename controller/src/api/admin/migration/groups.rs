@@ -10,7 +10,7 @@ use proto::v1;
 use super::View;
 use crate::api::admin::groups;
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::BRIEFLY;
 
 /// Together, they keep a response at a few megabytes.
@@ -20,7 +20,7 @@ const CLIENTS_PER_GROUP_MAX: usize = 100;
 /// A new client needs about 20 round trips with TLS and SASL.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn add(api: &Api, view: &mut View) -> Result<(), ApiError> {
+pub(super) async fn add(api: &Api, view: &mut View) -> Result<(), RequestError> {
     let migration = &mut view.migration;
     if view.group_routes.is_empty() {
         migration.groups_unknown = "no running route selects them with --groups".to_owned();

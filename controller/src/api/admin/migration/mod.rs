@@ -11,7 +11,7 @@ use common::ids::RouteName;
 use common::states::MigrationStage;
 use proto::v1;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::view::Observed;
 use crate::api::base::{Api, lookup, parse};
 use crate::leader::LeaderHandle;
@@ -20,7 +20,7 @@ use crate::switch::next_step::{RouteFacts, next_step};
 use crate::switch::rolling;
 use crate::topology::{Relation, Topology};
 
-pub async fn get(api: &Api, request: v1::GetMigrationRequest) -> Result<v1::GetMigrationReply, ApiError> {
+pub async fn get(api: &Api, request: v1::GetMigrationRequest) -> Result<v1::GetMigrationReply, RequestError> {
     let name: RouteName = parse::name(&request.route)?;
     let Some(mut view) = api.look(move |leading| View::of(&leading.handle, &name)).await?? else {
         return Ok(v1::GetMigrationReply::default());
@@ -42,7 +42,7 @@ struct View {
 }
 
 impl View {
-    fn of(handle: &LeaderHandle, requested: &RouteName) -> Result<Option<Self>, ApiError> {
+    fn of(handle: &LeaderHandle, requested: &RouteName) -> Result<Option<Self>, RequestError> {
         let errors = handle.topic_errors();
         let observed = Observed::of(handle);
         let state = handle.state();

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::{Selection, log_ranges};
 use crate::api::admin::{rolling_limits, route_start};
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::leader::LeaderHandle;
 use crate::leader::purges::strays::{self, Suspect};
 use crate::leader::topics::selection::describe;
@@ -30,7 +30,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the target topics that are not empty.
-pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -> Result<Vec<TopicName>, ApiError> {
+pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -> Result<Vec<TopicName>, RequestError> {
     let handle = api.leading().await?.handle;
     for topic in selection.topics.keys() {
         rolling_limits::check_from_start(&handle.state(), route, topic)?;
@@ -95,8 +95,8 @@ pub(super) async fn rewind(api: &Api, route: &RouteName, selection: Selection) -
     };
     match api.probes.send_to_both(clusters, TIMEOUT, request).await {
         Ok(Ok(not_empty)) => Ok(not_empty),
-        Ok(Err(why)) => Err(ApiError::Conflict(format!("--from-start: {why}"))),
-        Err(error) => Err(ApiError::Conflict(format!("--from-start: {error}"))),
+        Ok(Err(why)) => Err(RequestError::Conflict(format!("--from-start: {why}"))),
+        Err(error) => Err(RequestError::Conflict(format!("--from-start: {error}"))),
     }
 }
 

@@ -18,10 +18,10 @@ use kafka_core::error::Error;
 use proto::v1;
 
 use super::route_conflicts;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::view::Observed;
 use crate::api::base::{Api, Leadership, lookup, parse};
-use crate::condition::{Code, Condition, remember};
+use crate::api::checks::regular;
 use crate::state::{Command, Rejection, Topic};
 
 /// Where copying continues.
@@ -50,7 +50,7 @@ struct Selection {
     held: BTreeMap<TopicPartition, Reason>,
 }
 
-pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::ChangeReply, RequestError> {
     let route: RouteName = parse::name(&request.route)?;
     let decision = Decision::of(&request)?;
     let selector = Selector::of(&request, decision)?;
@@ -97,8 +97,7 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
                     leading.handle.forget_foreign_records(&route, topic);
                 }
             }
-            let cleared = Condition::cleared(Code::CopiesDeleted).on_topics(&topics);
-            remember(leading.checked.lock().entry(route.clone()).or_default(), vec![cleared]);
+            regular::forget_deleted_records(&leading.handle, &route, &topics);
             let has_format = leading.handle.state().keeps_target_state();
             if has_format {
                 let forget = Vec::from_iter(
@@ -118,8 +117,8 @@ pub async fn resume(api: &Api, request: v1::ResumeTopicRequest) -> Result<v1::Ch
 }
 
 impl Decision {
-    fn of(request: &v1::ResumeTopicRequest) -> Result<Self, ApiError> {
-        let invalid = |text: &str| Err(ApiError::Invalid(text.to_owned()));
+    fn of(request: &v1::ResumeTopicRequest) -> Result<Self, RequestError> {
+        let invalid = |text: &str| Err(RequestError::Invalid(text.to_owned()));
         let is_whole = request.partition.is_none();
         match (request.from_start, request.skip_deleted, request.to_offset) {
             (false, false, None) if request.accept_foreign_offsets => Ok(Self::Continue),
@@ -135,11 +134,11 @@ impl Decision {
 }
 
 impl Selector {
-    fn of(request: &v1::ResumeTopicRequest, decision: Decision) -> Result<Self, ApiError> {
+    fn of(request: &v1::ResumeTopicRequest, decision: Decision) -> Result<Self, RequestError> {
         if request.cause.is_empty() {
             return Ok(Self::Topic(parse::name(&request.topic)?, request.partition.map(Partition)));
         }
-        let invalid = |remedy: &str| Err(ApiError::Invalid(format!("--cause {:?}: {remedy}", request.cause)));
+        let invalid = |remedy: &str| Err(RequestError::Invalid(format!("--cause {:?}: {remedy}", request.cause)));
         if !request.topic.is_empty() || request.partition.is_some() {
             return invalid("leave out the topic and --partition");
         }
@@ -158,7 +157,7 @@ impl Selector {
         }
     }
 
-    fn select(&self, leading: &Leadership, route: &RouteName) -> Result<Selection, ApiError> {
+    fn select(&self, leading: &Leadership, route: &RouteName) -> Result<Selection, RequestError> {
         let observed = Observed::of(&leading.handle);
         let state = leading.handle.state();
         let settings = lookup::route(&state, route)?.settings.clone();

@@ -11,10 +11,13 @@ use kafka_core::client::admin::ClusterAdmin;
 
 use super::{Selection, log_ranges};
 use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 
-pub(super) async fn skip_deleted(api: &Api, mut selection: Selection) -> Result<BTreeSet<TopicPartition>, ApiError> {
+pub(super) async fn skip_deleted(
+    api: &Api,
+    mut selection: Selection,
+) -> Result<BTreeSet<TopicPartition>, RequestError> {
     selection.held.retain(|_, reason| reason.stop_cause() == Some(StopCause::OutOfRange));
     commit(api, "--skip-deleted", selection, |log| log.start).await
 }
@@ -23,7 +26,7 @@ pub(super) async fn set_offset(
     api: &Api,
     mut selection: Selection,
     offset: i64,
-) -> Result<BTreeSet<TopicPartition>, ApiError> {
+) -> Result<BTreeSet<TopicPartition>, RequestError> {
     selection.held.retain(|_, reason| matches!(reason, Reason::OutOfRange { .. } | Reason::Truncated { .. }));
     commit(api, &format!("--to-offset {offset}"), selection, move |_| offset).await
 }
@@ -33,9 +36,9 @@ async fn commit(
     flag: &str,
     Selection { settings, source, topics, held, .. }: Selection,
     choose: impl Fn(&Range<i64>) -> i64 + Send + 'static,
-) -> Result<BTreeSet<TopicPartition>, ApiError> {
+) -> Result<BTreeSet<TopicPartition>, RequestError> {
     if held.is_empty() {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "{flag}: no selected partition of topic {} waits for that decision; see `replisome assignment list`",
             listed(topics.keys())
         )));
@@ -53,7 +56,7 @@ async fn commit(
         Ok(Ok(held.into_keys().collect()))
     };
     match api.probes.send(source, TIMEOUT, request).await {
-        Ok(result) => result.map_err(|remedy| ApiError::Invalid(format!("{flag}: {remedy}"))),
-        Err(error) => Err(ApiError::Conflict(format!("{flag}: {error}"))),
+        Ok(result) => result.map_err(|remedy| RequestError::Invalid(format!("{flag}: {remedy}"))),
+        Err(error) => Err(RequestError::Conflict(format!("{flag}: {error}"))),
     }
 }

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 
 use super::handover::Handover;
 use crate::api::admin::route_start;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::switches::OpenSearches;
 use crate::api::base::{Api, lookup};
@@ -66,7 +66,7 @@ pub async fn find(
     switch: &Switch,
     scope: Scope,
     searches: &mut OpenSearches,
-) -> Result<Found, ApiError> {
+) -> Result<Found, RequestError> {
     let mut query = Query::of(handle, route, switch)?;
     query.restrict_to(scope);
     let target = query.target.clone();
@@ -82,13 +82,13 @@ pub async fn find(
             Ok(found)
         }
         Err(error) if error.is_retryable() => Ok(Found { waiting_for: Some(failed(&error)), ..Found::default() }),
-        Err(error) => Err(ApiError::Conflict(failed(&error))),
+        Err(error) => Err(RequestError::Conflict(failed(&error))),
     }
 }
 
 /// Commits the start offsets of the table for the reverse route. Repeating it commits the same offsets. Returns why
 /// it must be repeated: a standby cluster creates its group coordinator only now.
-pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<Option<String>, ApiError> {
+pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<Option<String>, RequestError> {
     if bug::is(Bug::SwitchAtCurrentEnd) {
         let topics = handover.topics.values().cloned().collect();
         return route_start::at_ends(api, topics, &handover.settings, handover.source.clone()).await.map(|()| None);
@@ -105,7 +105,7 @@ pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<O
         api.probes.send(handover.source.clone(), TIMEOUT, move |admin| admin.set_group_offsets(&group, &offsets));
     let Err(error) = response.await else { return Ok(None) };
     let text = format!("committing the start offsets on cluster {}: {error}", handover.source.name);
-    if error.is_retryable() { Ok(Some(text)) } else { Err(ApiError::Conflict(text)) }
+    if error.is_retryable() { Ok(Some(text)) } else { Err(RequestError::Conflict(text)) }
 }
 
 /// Names the topics in which the reverse route starts at the end, because copies cannot be recognised there.
@@ -149,7 +149,7 @@ struct QueriedTopic {
 }
 
 impl Query {
-    fn of(handle: &LeaderHandle, route: &RouteName, switch: &Switch) -> Result<Self, ApiError> {
+    fn of(handle: &LeaderHandle, route: &RouteName, switch: &Switch) -> Result<Self, RequestError> {
         let state = handle.state();
         let row = lookup::route(&state, route)?;
         let mut topics = BTreeMap::new();

@@ -10,7 +10,7 @@ use common::route_options::{Offsets, RouteOptions, Schemas};
 use proto::{Malformed, v1};
 
 use crate::api::admin::{deprecated, record_options, route_settings, route_start, routes};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::{own_topics, schemas};
 use crate::leader::LeaderHandle;
@@ -65,7 +65,7 @@ impl Handover {
 }
 
 /// The deprecated `SwitchRoute`: its caller has checked that everything is copied.
-pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     // The start offsets must not be committed again when the reverse route runs.
     if let Some(reply) = api.repeated(&context).await? {
@@ -77,7 +77,7 @@ pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1:
     let back: RouteName = parse::name(&proposed.name)?;
     check_not_rolling(&api.confirmed().await?.handle.state(), &route, &topics)?;
     let own = own_topics::find(api, &route, Some(&back), topics.is_empty()).await?;
-    let own = own.map_err(|error| ApiError::Conflict(error.to_string()))?;
+    let own = own.map_err(|error| RequestError::Conflict(error.to_string()))?;
     let handover = prepare(api, &route, &topics, proposed, own).await?;
     check_released(&api.leading().await?.handle.state(), &route, &handover)?;
     route_start::at_ends(api, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
@@ -93,7 +93,7 @@ pub async fn prepare(
     named: &BTreeSet<TopicName>,
     mut proposed: v1::AddRouteRequest,
     own_topics: BTreeSet<TopicName>,
-) -> Result<Handover, ApiError> {
+) -> Result<Handover, RequestError> {
     let back: RouteName = parse::name(&proposed.name)?;
     let is_whole = named.is_empty();
     let leading = api.confirmed().await?;
@@ -139,7 +139,7 @@ pub async fn prepare(
     let matcher = parse::matcher(&settings.filter)?;
     let state = leading.handle.state();
     if lookup::route(&state, route)?.settings.target != settings.source {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "route {back} does not copy in the opposite direction of route {route}"
         )));
     }
@@ -181,11 +181,11 @@ fn workers_that_assume_schemas(handle: &LeaderHandle, pool: &PoolName) -> Vec<Wo
 }
 
 /// `topics` is empty for the whole route.
-fn check_not_rolling(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Result<(), ApiError> {
+fn check_not_rolling(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Result<(), RequestError> {
     let mut covered =
         state.topics_of(route).map(|(name, _)| name).filter(|name| topics.is_empty() || topics.contains(*name));
     match covered.find(|name| state.rolling_role(route, name).is_some()) {
-        Some(topic) => Err(ApiError::Conflict(format!(
+        Some(topic) => Err(RequestError::Conflict(format!(
             "topic {topic} of route {route} is in a rolling switch, which SwitchRoute cannot end: use StartSwitch, or \
              upgrade the CLI"
         ))),
@@ -193,14 +193,14 @@ fn check_not_rolling(state: &State, route: &RouteName, topics: &BTreeSet<TopicNa
     }
 }
 
-fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), ApiError> {
+fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), RequestError> {
     let has_owner =
         |topic: &&TopicName| state.partitions_of(route, topic).any(|(_, row)| row.assignment.owner().is_some());
     handover.topics.keys().find(has_owner).map_or(Ok(()), |topic| Err(still_copied(route, topic)))
 }
 
-fn still_copied(route: &RouteName, topic: &TopicName) -> ApiError {
-    ApiError::Conflict(format!("route {route} still copies topic {topic}: pause it first"))
+fn still_copied(route: &RouteName, topic: &TopicName) -> RequestError {
+    RequestError::Conflict(format!("route {route} still copies topic {topic}: pause it first"))
 }
 
 /// The settings of a reverse route that exists. It keeps them, except for what a whole switch needs.
@@ -231,7 +231,7 @@ fn add_needs(
     known: &mut RouteSettings,
     is_paused: bool,
     proposed: &v1::AddRouteRequest,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<Vec<String>, RequestError> {
     // The engine of a paused route must not prevent a failover.
     if is_paused && known.engine == Engine::Records && !proposed.groups.is_empty() {
         return Ok(vec![format!("route {back} copies no groups: update it with --engine batches and --groups")]);
@@ -252,7 +252,7 @@ fn add_groups(
     back: &RouteName,
     known: &mut RouteSettings,
     proposed: &v1::AddRouteRequest,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<Vec<String>, RequestError> {
     let mut notes = Vec::new();
     let mut add = |flag: &str, patterns: &mut Vec<String>, needed: &[String]| {
         let before = patterns.len();
@@ -319,10 +319,10 @@ fn paused_topics(
     state: &State,
     route: &RouteName,
     named: &BTreeSet<TopicName>,
-) -> Result<BTreeMap<TopicName, TopicName>, ApiError> {
+) -> Result<BTreeMap<TopicName, TopicName>, RequestError> {
     let row = lookup::route(state, route)?;
     if row.switched || named.is_empty() && !row.paused {
-        return Err(ApiError::Conflict(format!("route {route} is not paused, or was switched before")));
+        return Err(RequestError::Conflict(format!("route {route} is not paused, or was switched before")));
     }
     let open = state.switchable_topics(route).filter(|(name, _)| named.is_empty() || named.contains(*name));
     let mut topics = BTreeMap::new();
@@ -334,7 +334,7 @@ fn paused_topics(
     }
     match named.iter().find(|name| !topics.contains_key(*name)) {
         Some(name) => {
-            Err(ApiError::Conflict(format!("route {route} does not copy topic {name}, or has switched it before")))
+            Err(RequestError::Conflict(format!("route {route} does not copy topic {name}, or has switched it before")))
         }
         None => Ok(topics),
     }
@@ -345,7 +345,7 @@ mod tests {
     use super::*;
     use crate::leader::fleet_test::settings;
 
-    fn add_billing(reverse_route: &mut RouteSettings, is_paused: bool) -> Result<Vec<String>, ApiError> {
+    fn add_billing(reverse_route: &mut RouteSettings, is_paused: bool) -> Result<Vec<String>, RequestError> {
         let name: RouteName = "back".parse().unwrap();
         let proposed = v1::AddRouteRequest { groups: vec!["billing".to_owned()], ..Default::default() };
         add_needs(&name, reverse_route, is_paused, &proposed)
@@ -372,7 +372,7 @@ mod tests {
         assert_eq!(reverse_route.groups, None);
 
         let error = add_billing(&mut reverse_route, false).unwrap_err();
-        assert!(matches!(error, ApiError::Conflict(_)), "{error}");
+        assert!(matches!(error, RequestError::Conflict(_)), "{error}");
     }
 
     #[test]

@@ -24,7 +24,7 @@ use common::states::SwitchState;
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::{Api, lookup, parse};
 use crate::api::checks::producer_ids::{self, ScratchTopic};
 use crate::api::checks::{coverage, route_check};
@@ -38,7 +38,7 @@ use step::StepRequest;
 pub use detached::advance_detached;
 pub use handover::unchecked;
 
-pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::StartSwitchReply, ApiError> {
+pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::StartSwitchReply, RequestError> {
     let route: RouteName = parse::name(&request.name)?;
     let mut plan = parse_plan(&request)?;
     let context = parse::context(request.context)?;
@@ -51,7 +51,7 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
     }
     // A client takes this error as the signal to switch by itself. A rolling switch is refused below.
     if !leading.handle.state().keeps_failover_state() && !plan.rolling {
-        return Err(ApiError::NotEnabled(Rejection::FormatNotEnabled(FAILOVER).to_string()));
+        return Err(RequestError::NotEnabled(Rejection::FormatNotEnabled(FAILOVER).to_string()));
     }
     super::route_recover::check_not_recovery(&leading.handle.state(), &route)?;
     let forward = step::route_rows(api, &route).await?;
@@ -66,8 +66,8 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
         Ok(Validity::Open) => {}
         Ok(Validity::Done) if plan.rolling => return Ok(reply(SwitchState::Rolling)),
         Ok(Validity::Done) => return Ok(reply(SwitchState::Done)),
-        Err(Mismatch::NotFound(text)) => return Err(ApiError::NotFound(text)),
-        Err(Mismatch::Conflict(text)) => return Err(ApiError::Conflict(text)),
+        Err(Mismatch::NotFound(text)) => return Err(RequestError::NotFound(text)),
+        Err(Mismatch::Conflict(text)) => return Err(RequestError::Conflict(text)),
     }
     let topics = plan.topics.clone();
     let notes = check_before_wait(api, &route, &plan).await?;
@@ -84,7 +84,7 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
 
 /// Refuses what no wait can mend. For example, a source that another route feeds never gets quiet.
 /// Returns notes on what the checks have left behind.
-async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<String>, ApiError> {
+async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<String>, RequestError> {
     let judge = |conditions: &[Condition]| {
         let left = conditions.iter().filter(|condition| condition.code == Code::ScratchTopicLeft);
         let notes = Vec::from_iter(left.map(Condition::note));
@@ -94,9 +94,9 @@ async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> R
             one.state == ConditionState::Failed && matches!(one.code, Code::TopicsUnmatched | Code::PatternComma)
         };
         let causes = String::from_iter(conditions.iter().filter(is_cause).map(|one| one.note() + "; "));
-        Err(ApiError::Conflict(format!("{causes}{why}; {effect}")))
+        Err(RequestError::Conflict(format!("{causes}{why}; {effect}")))
     };
-    judge(&coverage::before_switch(api, route, plan).await?)?;
+    judge(&coverage::before_switch(&api.checker().await?, route, plan).await?)?;
     let mut notes = judge(&route_check::check_plan(api, route, plan).await?)?;
     if plan.rolling {
         notes.extend(judge(&producer_ids::check(api, route, ScratchTopic::Allowed).await?)?);
@@ -104,7 +104,7 @@ async fn check_before_wait(api: &Api, route: &RouteName, plan: &SwitchPlan) -> R
     Ok(notes)
 }
 
-pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1::AdvanceSwitchReply, RequestError> {
     let request = StepRequest {
         context: parse::context(request.context)?,
         route: parse::name(&request.name)?,
@@ -116,7 +116,7 @@ pub async fn advance(api: &Api, request: v1::AdvanceSwitchRequest) -> Result<v1:
     step::run(api, request).await
 }
 
-pub async fn cancel(api: &Api, request: v1::CancelSwitchRequest) -> Result<v1::ChangeReply, ApiError> {
+pub async fn cancel(api: &Api, request: v1::CancelSwitchRequest) -> Result<v1::ChangeReply, RequestError> {
     let context = parse::context(request.context)?;
     let route: RouteName = parse::name(&request.name)?;
     let topics: BTreeSet<TopicName> = parse::names(&request.topics)?;
@@ -124,7 +124,7 @@ pub async fn cancel(api: &Api, request: v1::CancelSwitchRequest) -> Result<v1::C
     let runs: Vec<_> = {
         let state = leading.handle.state();
         if !state.keeps_failover_state() {
-            return Err(ApiError::Conflict(format!(
+            return Err(RequestError::Conflict(format!(
                 "without data format {FAILOVER}, the fleet does not know its switches; to end an interrupted one, resume what it \
                  has paused: `replisome route resume {route}`, or `replisome topic resume --route {route} TOPIC`"
             )));
@@ -139,20 +139,21 @@ pub async fn cancel(api: &Api, request: v1::CancelSwitchRequest) -> Result<v1::C
     let reply =
         api.change(context, Command::CancelSwitch { route: route.clone(), topics: topics.clone() }, Vec::new()).await?;
     if reply.existed && step::is_switched(&leading.handle.state(), &route, &topics) {
-        return Err(ApiError::Conflict(format!(
+        return Err(RequestError::Conflict(format!(
             "the switch of route {route} is done and cannot be cancelled; to return, switch its reverse route"
         )));
     }
     Ok(reply)
 }
 
-fn parse_plan(request: &v1::StartSwitchRequest) -> Result<SwitchPlan, ApiError> {
+fn parse_plan(request: &v1::StartSwitchRequest) -> Result<SwitchPlan, RequestError> {
     if request.rolling && request.now {
-        return Err(ApiError::Invalid("rolling: it needs both clusters, so leave out either it or now".to_owned()));
+        return Err(RequestError::Invalid("rolling: it needs both clusters, so leave out either it or now".to_owned()));
     }
     let back = if request.back.is_empty() { reverse::default_name(&request.name) } else { request.back.clone() };
     let risk = |name: &String| {
-        let unknown = || ApiError::Invalid(format!("accept: {name:?} is unknown; use one of: {}", listed(Risk::ALL)));
+        let unknown =
+            || RequestError::Invalid(format!("accept: {name:?} is unknown; use one of: {}", listed(Risk::ALL)));
         Risk::parse(name).ok_or_else(unknown)
     };
     Ok(SwitchPlan {

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::cutover::{self, Scope};
 use super::handover;
 use super::step::{Execution, StepRequest};
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, lookup};
 use crate::api::checks::{own_topics, rolling_start};
@@ -45,9 +45,9 @@ impl Execution<'_> {
         mut self,
         listing: &Listing,
         observed: Observation,
-    ) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    ) -> Result<v1::AdvanceSwitchReply, RequestError> {
         let progress = match self.try_start_rolling(listing).await {
-            Err(ApiError::Conflict(why) | ApiError::Invalid(why)) => Progress::Failed(Obstacle::Refusal(why)),
+            Err(RequestError::Conflict(why) | RequestError::Invalid(why)) => Progress::Failed(Obstacle::Refusal(why)),
             other => other?,
         };
         let plan = &self.switch.plan;
@@ -72,7 +72,7 @@ impl Execution<'_> {
     }
 
     /// Stores the missing cutovers. If there is none, starts the reverse route at them.
-    async fn try_start_rolling(&mut self, listing: &Listing) -> Result<Progress, ApiError> {
+    async fn try_start_rolling(&mut self, listing: &Listing) -> Result<Progress, RequestError> {
         let handle = &self.leading.handle;
         let route = &self.request.route;
         let plan = &self.switch.plan;
@@ -100,7 +100,11 @@ impl Execution<'_> {
         self.start_reverse_route(listing, &topics).await
     }
 
-    async fn start_reverse_route(&self, listing: &Listing, topics: &BTreeSet<TopicName>) -> Result<Progress, ApiError> {
+    async fn start_reverse_route(
+        &self,
+        listing: &Listing,
+        topics: &BTreeSet<TopicName>,
+    ) -> Result<Progress, RequestError> {
         let route = &self.request.route;
         let plan = &self.switch.plan;
         if plan.is_whole() {
@@ -138,7 +142,7 @@ async fn read_commits(
     handle: &LeaderHandle,
     route: &RouteName,
     topics: &BTreeSet<TopicName>,
-) -> Result<Result<Scope, Error>, ApiError> {
+) -> Result<Result<Scope, Error>, RequestError> {
     let settings = lookup::route(&handle.state(), route)?.settings.clone();
     let source = lookup::cluster(&handle.state(), &settings.source)?;
     let mut commits = BTreeMap::from_iter(topics.iter().map(|topic| (topic.clone(), BTreeMap::new())));
@@ -159,7 +163,7 @@ pub async fn ended(
     api: &Api,
     handle: &LeaderHandle,
     request: &StepRequest,
-) -> Result<v1::AdvanceSwitchReply, ApiError> {
+) -> Result<v1::AdvanceSwitchReply, RequestError> {
     let Some(directions) = directions(&handle.state(), request)? else {
         return Ok(v1::AdvanceSwitchReply { state: SwitchState::Cancelled.to_string(), ..Default::default() });
     };
@@ -213,7 +217,7 @@ fn why_stopped(state: &State, (route, names): &Direction) -> Option<String> {
 fn directions(
     state: &State,
     StepRequest { route, topics, .. }: &StepRequest,
-) -> Result<Option<[Direction; 2]>, ApiError> {
+) -> Result<Option<[Direction; 2]>, RequestError> {
     let Some(rolling) = &lookup::route(state, route)?.rolling else { return Ok(None) };
     let is_started = if topics.is_empty() { rolling.is_whole } else { topics.is_subset(&rolling.topics) };
     let requested = if topics.is_empty() { &rolling.topics } else { topics };

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::cutover::{self, Scope};
 use super::{handover, rolling};
 use crate::api::admin::groups;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::switches::{OpenSearches, SwitchWork};
 use crate::api::base::{Api, Leadership, lookup};
 use crate::api::checks::{own_topics, route_check, schemas, source_writes};
@@ -38,13 +38,13 @@ pub struct StepRequest {
     pub is_from_leader: bool,
 }
 
-pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchReply, RequestError> {
     let mut api = api.confirmed_once().await?;
     let leading = api.confirmed().await?;
     let handle = &leading.handle;
     let in_table = || {
         let switch = lookup::route(&handle.state(), &request.route)?.switch_of(&request.topics).cloned();
-        Ok::<_, ApiError>(switch.filter(|switch| switch.plan.rolling || !request.starts_rolling))
+        Ok::<_, RequestError>(switch.filter(|switch| switch.plan.rolling || !request.starts_rolling))
     };
     let Some(Switch { id, .. }) = in_table()? else { return ended(&api, handle, &request).await };
     let run = leading.switches.of(&handle.state(), id);
@@ -79,7 +79,7 @@ pub struct Execution<'a> {
 }
 
 impl Execution<'_> {
-    async fn step(mut self) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    async fn step(mut self) -> Result<v1::AdvanceSwitchReply, RequestError> {
         let route = &self.request.route;
         let stage = match &self.switch.pause {
             None => Stage::Draining,
@@ -126,7 +126,7 @@ impl Execution<'_> {
 
     /// Reads the target before the switch drains again. Producers may have started there, and no worker sees them during
     /// the pause. The reverse route would skip their records if further copies followed them.
-    async fn decide(&mut self, stage: Stage, observed: &mut Observation) -> Result<Step, ApiError> {
+    async fn decide(&mut self, stage: Stage, observed: &mut Observation) -> Result<Step, RequestError> {
         let now = Instant::now().into_std();
         let step = self.work.machine.next(stage, &self.switch.plan, observed, now);
         if step != Step::Drain || observed.is_only_rolling(&self.switch.plan) {
@@ -152,7 +152,11 @@ impl Execution<'_> {
     }
 
     /// Stores the missing cutovers. If there is none, starts the reverse route at them.
-    async fn complete(self, listing: &Listing, mut observed: Observation) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    async fn complete(
+        self,
+        listing: &Listing,
+        mut observed: Observation,
+    ) -> Result<v1::AdvanceSwitchReply, RequestError> {
         let handle = &self.leading.handle;
         let route = &self.request.route;
         let plan = &self.switch.plan;
@@ -196,7 +200,8 @@ impl Execution<'_> {
                 return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed));
             }
         };
-        let handed_over = match schemas::hand_over(self.api, handle, route, plan, &mut self.work.schemas).await {
+        let checker = self.api.checker().await?;
+        let handed_over = match schemas::hand_over(&checker, route, plan, &mut self.work.schemas).await {
             Ok(notes) => notes,
             Err(obstacle) => return Ok(self.work.machine.report(SwitchState::Paused, Some(obstacle), plan, observed)),
         };
@@ -225,14 +230,14 @@ impl Execution<'_> {
     }
 
     /// Their copies become the target's own topics. Otherwise the reverse route would create them again.
-    pub async fn forget_deleted_topics(&self) -> Result<(), ApiError> {
+    pub async fn forget_deleted_topics(&self) -> Result<(), RequestError> {
         let route = &self.request.route;
         let deleted = self.leading.handle.state().deleted_topics(route);
         let commands = deleted.into_iter().map(|topic| Command::ForgetTopic { route: route.clone(), topic });
         self.api.change_all(&self.request.context, commands.collect()).await
     }
 
-    pub async fn note_cutovers(&self, entries: Vec<Vec<Cutover>>) -> Result<(), ApiError> {
+    pub async fn note_cutovers(&self, entries: Vec<Vec<Cutover>>) -> Result<(), RequestError> {
         let mut proposals = Vec::new();
         for cutovers in entries {
             proposals.push(self.change(SwitchChange::NoteCutovers(cutovers)));
@@ -240,7 +245,7 @@ impl Execution<'_> {
         try_join_all(proposals).await.map(drop)
     }
 
-    pub async fn change(&self, change: SwitchChange) -> Result<(), ApiError> {
+    pub async fn change(&self, change: SwitchChange) -> Result<(), RequestError> {
         let command = Command::ChangeSwitch { route: self.request.route.clone(), id: self.switch.id, change };
         self.leading.handle.propose(&self.switch.started_by, command).await?;
         Ok(())
@@ -286,7 +291,11 @@ impl Outcome {
 }
 
 /// The response for a switch that has left the table.
-async fn ended(api: &Api, handle: &LeaderHandle, request: &StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+async fn ended(
+    api: &Api,
+    handle: &LeaderHandle,
+    request: &StepRequest,
+) -> Result<v1::AdvanceSwitchReply, RequestError> {
     if request.starts_rolling {
         return rolling::ended(api, handle, request).await;
     }
@@ -314,7 +323,7 @@ pub fn is_switched(state: &State, route: &RouteName, topics: &BTreeSet<TopicName
         || !topics.is_empty() && topics.iter().all(is_topic_switched)
 }
 
-pub async fn route_rows(api: &Api, name: &RouteName) -> Result<RouteRows, ApiError> {
+pub async fn route_rows(api: &Api, name: &RouteName) -> Result<RouteRows, RequestError> {
     let (mut routes, topics) = tokio::try_join!(
         routes::list(api, v1::ListRoutesRequest { name: name.to_string(), ..Default::default() }),
         topics::list(api, v1::ListTopicsRequest { route: name.to_string(), ..Default::default() }),
@@ -330,7 +339,7 @@ async fn refresh(handle: &LeaderHandle, route: &RouteName, result: Refresh) {
     }
 }
 
-async fn read_listing(api: &Api, name: &RouteName) -> Result<Listing, ApiError> {
+async fn read_listing(api: &Api, name: &RouteName) -> Result<Listing, RequestError> {
     // The partitions first: if no worker has them, the lag of their topics is what the leader has read from the source.
     let partitions =
         assignments::list(api, v1::ListAssignmentsRequest { route: name.to_string(), ..Default::default() }).await?;

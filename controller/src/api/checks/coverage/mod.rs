@@ -8,17 +8,15 @@ use std::time::Duration;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::RouteName;
-use proto::v1;
-use tls::Role;
 
-use super::standing;
-use crate::api::base::errors::ApiError;
+use crate::api::base::errors::RequestError;
 use crate::api::base::group_homes::Syncs;
+use crate::api::base::lookup;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
-use crate::api::base::{Api, lookup, parse};
 use crate::condition::{Code, Condition, ConditionState};
 use crate::coverage::{Coverage, Neighbours, Selection, findings, lists, no_topics};
-use crate::leader::groups::GroupState;
+use crate::leader::groups::{GroupState, SyncResult};
+use crate::leader::{Checker, LeaderHandle};
 use crate::pattern_syntax::literal;
 use crate::state::{State, SwitchPlan};
 use read::Groups;
@@ -39,64 +37,70 @@ impl Checked {
     }
 }
 
-pub async fn get(api: &Api, request: v1::GetCoverageRequest) -> Result<v1::GetCoverageReply, ApiError> {
-    let api = &api.confirmed_once().await?.with_shared_admins();
-    let route: RouteName = parse::name(&request.route)?;
-    let mut settings = stored_settings(api, &route).await?;
+/// For a route of the table. Without groups, it sends no request about them.
+pub async fn of_route(checker: &Checker, route: &RouteName, without_groups: bool) -> Result<Checked, RequestError> {
+    let mut settings = stored_settings(&checker.handle, route)?;
     let mut depth = Groups::Offsets;
-    if request.without_groups {
+    if without_groups {
         settings.groups = None;
         depth = Groups::Names;
     }
-    let is_failing = api.leading().await?.handle.topic_errors().contains_key(&route);
+    let is_failing = checker.handle.topic_errors().contains_key(route);
     let max_wait = if is_failing { BRIEFLY } else { SHORT_TIMEOUT };
-    let view = View::read(api, &route, settings).await?;
-    let mut checked = view.check(api, depth, max_wait).await;
+    let view = View::read(checker, route, settings).await?;
+    let mut checked = view.check(checker, depth, max_wait).await;
     checked.conditions.extend(view.stored_lists);
-    checked.coverage.hides_uncovered = api.caller.as_ref().is_some_and(|caller| caller.member.role != Role::Operator);
-    let mut reply = checked.coverage.reply(checked.notes());
-    if request.without_groups {
-        reply.groups = None;
-    }
-    Ok(reply)
+    Ok(checked)
 }
 
 /// For a route that would have these settings.
-pub async fn of_change(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<Checked, ApiError> {
-    let view = View::read(api, route, settings.clone()).await?;
-    let mut checked = view.check(api, Groups::Offsets, SHORT_TIMEOUT).await;
+pub async fn of_change(
+    checker: &Checker,
+    route: &RouteName,
+    settings: &RouteSettings,
+) -> Result<Checked, RequestError> {
+    let view = View::read(checker, route, settings.clone()).await?;
+    let mut checked = view.check(checker, Groups::Offsets, SHORT_TIMEOUT).await;
     checked.conditions.extend(view.stored_lists);
     Ok(checked)
 }
 
 /// A failover sends no request, and shows the last findings.
-pub async fn for_switch(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
-    let view = View::read(api, route, stored_settings(api, route).await?).await?;
+pub async fn for_switch(
+    checker: &Checker,
+    route: &RouteName,
+    plan: &SwitchPlan,
+) -> Result<Vec<Condition>, RequestError> {
+    let view = View::read(checker, route, stored_settings(&checker.handle, route)?).await?;
     if plan.now {
         return Ok(view.for_switch(plan, Vec::new()));
     }
-    let Checked { coverage, mut conditions } = view.check(api, Groups::Offsets, TIMEOUT).await;
+    let Checked { coverage, mut conditions } = view.check(checker, Groups::Offsets, TIMEOUT).await;
     conditions.insert(0, coverage.condition());
     Ok(view.for_switch(plan, conditions))
 }
 
 /// The findings that refuse a switch before it waits. A usual route needs no request for that.
-pub async fn before_switch(api: &Api, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, ApiError> {
+pub async fn before_switch(
+    checker: &Checker,
+    route: &RouteName,
+    plan: &SwitchPlan,
+) -> Result<Vec<Condition>, RequestError> {
     if plan.now {
         return Ok(Vec::new());
     }
-    let view = View::read(api, route, stored_settings(api, route).await?).await?;
+    let view = View::read(checker, route, stored_settings(&checker.handle, route)?).await?;
     let own = &view.own;
     if own.has_topics() && own.named_topics().is_empty() && own.named_groups().is_empty() {
         return Ok(Vec::new());
     }
-    let checked = view.check(api, Groups::Names, SHORT_TIMEOUT).await;
+    let checked = view.check(checker, Groups::Names, SHORT_TIMEOUT).await;
     Ok(view.for_switch(plan, checked.conditions))
 }
 
 /// The findings that need only the table.
-pub fn standing(state: &State, syncs: &Syncs) -> Vec<Condition> {
-    let active = state.routes().iter().filter(|(_, route)| standing::is_active(route) && route.recovers.is_none());
+fn standing(state: &State, syncs: &Syncs) -> Vec<Condition> {
+    let active = state.routes().iter().filter(|(_, route)| route.is_active() && route.recovers.is_none());
     active.flat_map(|(name, route)| stored_lists(syncs, name, &route.settings)).collect()
 }
 
@@ -105,18 +109,17 @@ fn stored_lists(syncs: &Syncs, route: &RouteName, settings: &RouteSettings) -> V
     lists::stored(route, settings.clone(), |pattern| literal(pattern).is_some_and(is_synced))
 }
 
-async fn stored_settings(api: &Api, route: &RouteName) -> Result<RouteSettings, ApiError> {
-    let handle = api.confirmed().await?.handle;
+fn stored_settings(handle: &LeaderHandle, route: &RouteName) -> Result<RouteSettings, RequestError> {
     Ok(lookup::route(&handle.state(), route)?.settings.clone())
 }
 
-fn selection(state: &State, syncs: &Syncs, route: &RouteName, settings: &RouteSettings) -> Selection {
-    let groups = syncs.get(route).into_iter().flat_map(|sync| sync.groups.iter());
+fn selection(state: &State, sync: Option<&SyncResult>, route: &RouteName, settings: &RouteSettings) -> Selection {
+    let groups = sync.into_iter().flat_map(|sync| sync.groups.iter());
     let synced = groups.filter(|group| !matches!(group.state, GroupState::Failing(_)));
     Selection::of(state, route, settings).with_synced_groups(synced.map(|group| group.name.clone()))
 }
 
-fn clusters(state: &State, settings: &RouteSettings) -> Result<(ClusterConfig, ClusterConfig), ApiError> {
+fn clusters(state: &State, settings: &RouteSettings) -> Result<(ClusterConfig, ClusterConfig), RequestError> {
     Ok((lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?))
 }
 
@@ -129,24 +132,25 @@ struct View {
 }
 
 impl View {
-    async fn read(api: &Api, route: &RouteName, settings: RouteSettings) -> Result<Self, ApiError> {
+    async fn read(checker: &Checker, route: &RouteName, settings: RouteSettings) -> Result<Self, RequestError> {
         let route = route.clone();
-        api.look(move |leading| {
-            let syncs = leading.handle.groups();
-            let state = leading.handle.state();
-            let own = selection(&state, &syncs, &route, &settings);
+        let view = checker.look(move |handle| {
+            let syncs = handle.groups();
+            let state = handle.state();
+            let own = selection(&state, syncs.get(&route), &route, &settings);
             Ok(Self {
                 neighbours: Neighbours::of(&state, &own),
                 own,
                 clusters: clusters(&state, &settings)?,
                 stored_lists: stored_lists(&syncs, &route, &settings),
             })
-        })
-        .await?
+        });
+        view.await
     }
 
-    async fn check(&self, api: &Api, depth: Groups, max_wait: Duration) -> Checked {
-        let listing = read::listing(api, self.clusters.clone(), slice::from_ref(&self.own), depth, max_wait).await;
+    async fn check(&self, checker: &Checker, depth: Groups, max_wait: Duration) -> Checked {
+        let listing =
+            read::listing(&checker.probes, self.clusters.clone(), slice::from_ref(&self.own), depth, max_wait).await;
         Checked {
             coverage: Coverage::of(&self.own, &self.neighbours, &listing),
             conditions: findings(&self.own, &listing),

@@ -9,7 +9,7 @@ use kafka_core::client::admin::{ClusterAdmin, GroupType, KEYS_MAX};
 use kafka_core::error::{Error, ErrorKind};
 use tokio::time::timeout;
 
-use crate::api::base::Api;
+use crate::api::base::probes::Probes;
 use crate::coverage::{Listing, Selection, SourceGroups, SourceTopics};
 use crate::leader::groups::{ROUTE_GROUP_PREFIX, is_of_replisome};
 use crate::leader::topics::selection::describe;
@@ -25,7 +25,7 @@ pub enum Groups {
 
 /// One listing for routes with the same source and target.
 pub async fn listing(
-    api: &Api,
+    probes: &Probes,
     (source, target): (ClusterConfig, ClusterConfig),
     routes: &[Selection],
     depth: Groups,
@@ -34,11 +34,11 @@ pub async fn listing(
     let named_topics = BTreeSet::from_iter(routes.iter().flat_map(Selection::named_topics));
     let named_groups = Vec::from_iter(BTreeSet::from_iter(routes.iter().flat_map(Selection::named_groups)));
     let of_topics = async {
-        let topics = api.probes.send(source.clone(), max_wait, move |admin| read_topics(admin, &named_topics)).await;
+        let topics = probes.send(source.clone(), max_wait, move |admin| read_topics(admin, &named_topics)).await;
         let mut target_topics = BTreeSet::new();
         if topics.as_ref().is_ok_and(|topics| routes.iter().any(|route| route.needs_target(&topics.listed))) {
             // Other checks report a target that fails.
-            target_topics = api.probes.send(target, max_wait, list_topics).await.unwrap_or_default();
+            target_topics = probes.send(target, max_wait, list_topics).await.unwrap_or_default();
         }
         (topics, target_topics)
     };
@@ -48,7 +48,7 @@ pub async fn listing(
         }
         // `import mm2` keeps the positions of MirrorMaker in such groups.
         let import_prefix = format!("mm2.{}-", source.name);
-        let reading = api.probes.send(source.clone(), max_wait, move |admin| read_groups(admin, &import_prefix, depth));
+        let reading = probes.send(source.clone(), max_wait, move |admin| read_groups(admin, &import_prefix, depth));
         // The groups of other applications must not delay a switch, however many there are.
         let expired = |_| Err(Error::new(ErrorKind::Unreachable, format_args!("no response within {max_wait:?}")));
         timeout(max_wait, reading).await.unwrap_or_else(expired)
@@ -57,7 +57,7 @@ pub async fn listing(
         if named_groups.is_empty() {
             return Ok(BTreeSet::new());
         }
-        api.probes.send(source.clone(), max_wait, move |admin| denied_groups(admin, &named_groups)).await
+        probes.send(source.clone(), max_wait, move |admin| denied_groups(admin, &named_groups)).await
     };
     let ((topics, target_topics), groups, denied_groups) = tokio::join!(of_topics, groups, denied_groups);
     Listing { topics, groups, denied_groups, target_topics }

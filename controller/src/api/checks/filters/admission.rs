@@ -15,13 +15,12 @@ use tokio::time::timeout;
 
 use super::REMEDY;
 use super::sampler::{Sampler, Samples};
-use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
-use crate::api::base::route_preview::preview;
 use crate::compare::filtered::{FilterCounts, Sample};
 use crate::condition::{Code, Condition, merge_topics};
+use crate::leader::Checker;
 use crate::leader::topics::change::Change;
+use crate::leader::topics::preview::preview;
 use crate::state::Command;
 
 /// Earlier CLIs wait ten seconds for the response to a change, which then waits for the workers.
@@ -35,7 +34,7 @@ pub struct Trial {
 }
 
 /// The notes of a change that applies a filter to further records.
-pub async fn notes(api: &Api, route: &RouteName, command: &Command) -> Result<Vec<String>, ApiError> {
+pub async fn notes(checker: &Checker, route: &RouteName, command: &Command) -> Vec<String> {
     let filter = match command {
         Command::AddRoute { settings, .. } => settings.options.record_filter(),
         Command::UpdateRoute { from, to, .. }
@@ -43,37 +42,37 @@ pub async fn notes(api: &Api, route: &RouteName, command: &Command) -> Result<Ve
         {
             to.options.record_filter()
         }
-        _ => return Ok(Vec::new()),
+        _ => return Vec::new(),
     };
     if filter.is_empty() {
-        return Ok(Vec::new());
+        return Vec::new();
     }
     let name = route.clone();
     let command = command.clone();
-    let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &name, command)).await? else {
+    let Ok(preview) = checker.look(move |handle| preview(&handle.state(), &name, command)).await else {
         // The route is switched, or the table will reject the command.
-        return Ok(Vec::new());
+        return Vec::new();
     };
-    let sampler = Sampler::new(&preview.config, api.probes.access());
+    let sampler = Sampler::new(&preview.config, checker.probes.access());
     let source = preview.view.source.clone();
     let trial = async move {
-        let topics = api.probes.send(source, TIMEOUT, move |admin| preview.topics(admin)).await?;
-        Ok::<_, Error>(try_filter(api, sampler, topics.into_keys().collect()).await)
+        let topics = checker.probes.send(source, TIMEOUT, move |admin| preview.topics(admin)).await?;
+        Ok::<_, Error>(try_filter(checker, sampler, topics.into_keys().collect()).await)
     };
     let Ok(Ok(trial)) = timeout(DURATION_MAX, trial).await else {
         let plan = command!("replisome route plan {}", route);
         let mut notes = vec![format!("the filter is not compared with the source yet; to do that: {plan}")];
         notes.extend(alternatives(&filter.keep_header).as_ref().map(Condition::note));
-        return Ok(notes);
+        return notes;
     };
-    Ok(merge_topics(trial.conditions).iter().map(Condition::note).collect())
+    merge_topics(trial.conditions).iter().map(Condition::note).collect()
 }
 
 /// Empty without a filter.
-pub async fn try_filter(api: &Api, sampler: Option<Sampler>, topics: BTreeSet<TopicName>) -> Trial {
+pub async fn try_filter(checker: &Checker, sampler: Option<Sampler>, topics: BTreeSet<TopicName>) -> Trial {
     let Some(sampler) = sampler else { return Trial::default() };
     let (samples, of_keys) =
-        tokio::join!(sample(api, sampler.clone(), topics.clone()), encoded_keys(api, &sampler.route, topics));
+        tokio::join!(sample(checker, sampler.clone(), topics.clone()), encoded_keys(checker, &sampler.route, topics));
     let mut trial = Trial::default();
     match samples {
         Ok(samples) => {
@@ -92,8 +91,8 @@ pub async fn try_filter(api: &Api, sampler: Option<Sampler>, topics: BTreeSet<To
     trial
 }
 
-async fn sample(api: &Api, sampler: Sampler, topics: BTreeSet<TopicName>) -> Result<Samples, Error> {
-    let response = api.probes.send_to_both(sampler.clusters(), TIMEOUT, move |source, _| {
+async fn sample(checker: &Checker, sampler: Sampler, topics: BTreeSet<TopicName>) -> Result<Samples, Error> {
+    let response = checker.probes.send_to_both(sampler.clusters(), TIMEOUT, move |source, _| {
         let mut ranges = Vec::new();
         for (topic, count) in source.topics()?.into_iter().filter(|(topic, _)| topics.contains(topic)) {
             ranges.extend((0..count).map(|index| (TopicPartition::new(topic.clone(), Partition(index)), 0..i64::MAX)));
@@ -130,14 +129,14 @@ fn judge(topic: &TopicName, sample: &Sample, route: FilterCounts) -> Option<Cond
     Some(condition.on_topic(topic))
 }
 
-async fn encoded_keys(api: &Api, route: &RouteConfig, topics: BTreeSet<TopicName>) -> Option<Condition> {
+async fn encoded_keys(checker: &Checker, route: &RouteConfig, topics: BTreeSet<TopicName>) -> Option<Condition> {
     if route.options.keep_key.is_empty() && route.options.drop_key.is_empty() {
         return None;
     }
     registry::shown_url(&route.source.properties)?;
     let source = route.source.clone();
     let options = route.options.clone();
-    let response = api.probes.send_to_registry(&route.source.name, move |access| {
+    let response = checker.probes.send_to_registry(&route.source.name, move |access| {
         topics_with_key_subjects(access.registry(&source)?, &options, topics)
     });
     let code = Code::FilterEncodedKeys;

@@ -9,9 +9,9 @@ use proto::v1;
 use tokio::time::timeout;
 
 use super::sampler::{OFFSETS_MAX, Sampler};
-use crate::api::base::errors::ApiError;
-use crate::api::base::{Api, Leadership, parse};
+use crate::api::base::errors::RequestError;
 use crate::compare::filtered::FilterCounts;
+use crate::leader::{Checker, LeaderHandle};
 
 /// A lost source delays `route describe` by this.
 const DURATION_MAX: Duration = Duration::from_secs(2);
@@ -26,20 +26,20 @@ struct Passed {
 }
 
 /// Leaves the route as it is, unless one sample can cover its offsets and finds a record at each.
-pub async fn confirm_counts(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
+pub async fn confirm_counts(checker: &Checker, route: &mut v1::Route) -> Result<(), RequestError> {
     if route.dropped_records.is_none_or(|dropped| dropped == 0) {
         return Ok(());
     }
-    let name: RouteName = parse::name(&route.name)?;
-    let leading = api.leading().await?;
-    let config = leading.handle.state().route_config(&name);
-    let Some(sampler) = config.and_then(|config| Sampler::new(&config, api.probes.access())) else { return Ok(()) };
-    let Passed { counts, ranges, offsets } = api.look(move |leading| passed_by(leading, &name)).await?;
+    let name: RouteName = route.name.parse()?;
+    let handle = &checker.handle;
+    let config = handle.state().route_config(&name);
+    let Some(sampler) = config.and_then(|config| Sampler::new(&config, checker.probes.access())) else { return Ok(()) };
+    let Passed { counts, ranges, offsets } = checker.look(move |handle| passed_by(handle, &name)).await;
     if offsets > OFFSETS_MAX as u64 {
         return Ok(());
     }
     let source = sampler.route.source.clone();
-    let reading = api.probes.send(source, DURATION_MAX, move |admin| sampler.read(Side::Source, admin, ranges));
+    let reading = checker.probes.send(source, DURATION_MAX, move |admin| sampler.read(Side::Source, admin, ranges));
     if let Ok(Ok(samples)) = timeout(DURATION_MAX, reading).await
         && samples.values().map(|sample| sample.counts.total()).sum::<u64>() == offsets
     {
@@ -50,11 +50,11 @@ pub async fn confirm_counts(api: &Api, route: &mut v1::Route) -> Result<(), ApiE
     Ok(())
 }
 
-fn passed_by(leading: &Leadership, route: &RouteName) -> Passed {
-    let state = leading.handle.state();
+fn passed_by(handle: &LeaderHandle, route: &RouteName) -> Passed {
+    let state = handle.state();
     let mut passed = Passed::default();
     for (id, row, _) in state.partitions_with_topics_of(route) {
-        let Some(syncs) = leading.handle.reached(id, row).and_then(|reached| reached.offset_syncs) else { continue };
+        let Some(syncs) = handle.reached(id, row).and_then(|reached| reached.offset_syncs) else { continue };
         let counts = FilterCounts::of_syncs(&syncs);
         passed.counts += counts;
         if counts.dropped > 0 {

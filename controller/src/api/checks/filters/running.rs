@@ -9,8 +9,8 @@
 //! from one that has replaced a working filter. All evidence is stored, so a new leader comes to the same result.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
@@ -19,18 +19,21 @@ use common::reason::Side;
 use common::record_rules::RecordFilter;
 use kafka_core::client::admin::ClusterAdmin;
 use kafka_core::error::Error;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::REMEDY;
 use super::sampler::{Sampler, Samples};
-use crate::api::base::errors::ApiError;
-use crate::api::base::probes::TIMEOUT;
-use crate::api::base::{Api, Leadership};
-use crate::api::checks::standing;
+use crate::api::base::probes::{Probes, TIMEOUT};
 use crate::compare::filtered::{FilterCounts, Sample};
-use crate::condition::{Code, Condition, ConditionState};
-use crate::leader::catch_panic;
-use crate::state::State;
+use crate::condition::{Code, Condition, ConditionState, remember};
+use crate::leader::base::each_route::{
+    Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, all_as_added, as_added, each_route,
+};
+use crate::leader::base::latest::{Latest, Round};
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::topics::copied::still_applies;
+use crate::leader::{Checker, LeaderHandle};
+use crate::state::{Route, State};
 
 const CODE: Code = Code::FilterDropsAll;
 /// How often the offset syncs are inspected. Dropped records are not copied afterwards, so the finding must come soon.
@@ -61,50 +64,81 @@ struct Watch {
     due_at: Option<Instant>,
 }
 
-/// Keeps the conditions of all routes current. A route without a filter costs nothing.
-pub async fn run(api: &Api, leading: &Leadership) -> Infallible {
-    let mut watches = BTreeMap::<RouteName, Watch>::new();
-    loop {
-        sleep(POLL_INTERVAL).await;
-        let filters = filters_of(&leading.handle.state());
-        for route in watches.keys().filter(|route| !filters.contains_key(*route)) {
-            standing::remember(leading, route, vec![Condition::cleared(CODE)]);
+/// A route without a filter causes no requests.
+pub(crate) fn start(handle: &LeaderHandle, access: Arc<dyn ClusterAccess>) -> Driving {
+    let checker = Checker { handle: handle.clone(), probes: Probes::new(access) };
+    each_route(handle, all_as_added, move |route| FilterTask {
+        checker: checker.clone(),
+        route,
+        watch: Watch::default(),
+    })
+}
+
+/// Updates the conditions of a route before a switch. A failover uses the last result.
+pub async fn refresh(checker: &Checker, route: &RouteName) {
+    if checker.probes.has_lost_cluster() {
+        return;
+    }
+    let results = checker.handle.results::<FilterTask>();
+    let fresh = Watch::default().update(checker, route, &results.of(route)).await;
+    results.amend(route, |last| remember(last, fresh));
+}
+
+struct FilterTask {
+    checker: Checker,
+    route: Incarnation,
+    watch: Watch,
+}
+
+impl RouteTask for FilterTask {
+    const NAME: &'static str = "filter";
+    const CODE_IF_FAILED: Option<Code> = None;
+    const RUNS_IN_MIRROR: bool = false;
+    type Output = Vec<Condition>;
+
+    async fn round(&mut self, round: &Round<Self::Output>) -> RoundResult<Self::Output> {
+        let filter = filter_of(as_added(&self.checker.handle.state(), &self.route)?);
+        if self.watch.filter != filter {
+            self.watch = Watch { filter, ..Watch::default() };
         }
-        watches.retain(|route, watch| filters.get(route) == Some(&watch.filter));
-        for (route, filter) in filters {
-            let watch = watches.entry(route.clone()).or_insert_with(|| Watch { filter, ..Watch::default() });
-            // The inner result fails only if the leadership has ended.
-            if let Err(error) = catch_panic(watch.update(api, leading, &route)).await {
-                tracing::warn!(%route, %error, "the filter was not checked");
-            }
-        }
+        let outcome = if self.watch.filter.is_empty() {
+            round.publish(Vec::new());
+            RoundOutcome::Idle
+        } else {
+            RoundOutcome::Complete(self.watch.update(&self.checker, &self.route.0, &round.last()).await)
+        };
+        Ok((outcome, Next::At(Instant::now() + POLL_INTERVAL)))
+    }
+
+    fn conditions(results: &Latest<Self::Output>, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        results.select(|route, condition| still_applies(state, route, condition))
+    }
+
+    fn merge(last: Option<Self::Output>, new: Self::Output) -> Self::Output {
+        let mut merged = last.unwrap_or_default();
+        remember(&mut merged, new);
+        merged
     }
 }
 
-/// Updates the standing conditions of a route before a switch. A failover uses the last result.
-pub async fn refresh(api: &Api, route: &RouteName) -> Result<(), ApiError> {
-    if api.probes.has_lost_cluster() {
-        return Ok(());
+/// Empty if there is nothing to check.
+fn filter_of(route: &Route) -> RecordFilter {
+    if route.is_active() && route.recovers.is_none() {
+        route.settings.options.record_filter()
+    } else {
+        RecordFilter::default()
     }
-    let leading = api.leading().await?;
-    Watch::default().update(api, &leading, route).await
-}
-
-fn filters_of(state: &State) -> BTreeMap<RouteName, RecordFilter> {
-    let routes = state.routes().iter().filter(|(_, route)| standing::is_active(route) && route.recovers.is_none());
-    let filters = routes.map(|(name, route)| (name.clone(), route.settings.options.record_filter()));
-    filters.filter(|(_, filter)| !filter.is_empty()).collect()
 }
 
 impl Watch {
-    async fn update(&mut self, api: &Api, leading: &Leadership, route: &RouteName) -> Result<(), ApiError> {
-        let config = leading.handle.state().route_config(route);
-        let Some(sampler) = config.and_then(|config| Sampler::new(&config, api.probes.access())) else {
-            standing::remember(leading, route, vec![Condition::cleared(CODE)]);
-            return Ok(());
+    /// Returns the conditions that replace the `last` ones. Empty if there is nothing new.
+    async fn update(&mut self, checker: &Checker, route: &RouteName, last: &[Condition]) -> Vec<Condition> {
+        let config = checker.handle.state().route_config(route);
+        let Some(sampler) = config.and_then(|config| Sampler::new(&config, checker.probes.access())) else {
+            return vec![Condition::cleared(CODE)];
         };
         let name = route.clone();
-        let mut suspects = api.look(move |leading| copied_topics(leading, &name)).await?;
+        let mut suspects = checker.look(move |handle| copied_topics(handle, &name)).await;
         let total: FilterCounts = suspects.values().map(Suspect::counts).sum();
         suspects.retain(|_, suspect| suspect.counts().is_evidence(total));
         self.matching.retain(|topic| suspects.contains_key(topic));
@@ -112,14 +146,14 @@ impl Watch {
         let current = BTreeMap::from_iter(suspects.iter().map(|(topic, it)| (topic.clone(), it.counts().kept > 0)));
         let started_at = Instant::now();
         if current == self.checked && self.due_at.is_some_and(|due_at| started_at < due_at) {
-            return Ok(());
+            return Vec::new();
         }
         self.checked = current;
         let skips_records = sampler.route.left_out.is_some();
-        let samples = sample(api, sampler, &suspects).await;
+        let samples = sample(checker, sampler, &suspects).await;
         self.due_at = Some(Instant::now() + (started_at.elapsed() * PAUSE_PER_CHECK).clamp(PAUSE_MIN, PAUSE_MAX));
 
-        let failed = failed_topics(leading, route);
+        let failed = failed_topics(last);
         let mut conditions = vec![Condition::cleared(CODE)];
         for (topic, sample) in samples {
             if sample.counts.kept > 0 {
@@ -130,8 +164,7 @@ impl Watch {
                 conditions.extend(judge(&topic, &sample, total, failed.contains(&topic), is_likely));
             }
         }
-        standing::remember(leading, route, conditions);
-        Ok(())
+        conditions
     }
 }
 
@@ -153,19 +186,17 @@ fn judge(
     is_likely.then(|| Condition::unknown(CODE, detail).on_topic(topic))
 }
 
-fn failed_topics(leading: &Leadership, route: &RouteName) -> BTreeSet<TopicName> {
-    let checked = leading.checked.lock();
-    let known = checked.get(route).into_iter().flatten();
-    let failed = known.filter(|one| one.code == CODE && one.state == ConditionState::Failed);
+fn failed_topics(conditions: &[Condition]) -> BTreeSet<TopicName> {
+    let failed = conditions.iter().filter(|one| one.state == ConditionState::Failed);
     failed.flat_map(|one| one.scope.topics.iter().cloned()).collect()
 }
 
-fn copied_topics(leading: &Leadership, route: &RouteName) -> Suspects {
-    let state = leading.handle.state();
+fn copied_topics(handle: &LeaderHandle, route: &RouteName) -> Suspects {
+    let state = handle.state();
     let mut suspects = Suspects::new();
     for (id, row, topic) in state.partitions_with_topics_of(route) {
         let is_copied = !topic.leaving && !topic.switched && !topic.is_source_missing();
-        if is_copied && let Some(syncs) = leading.handle.reached(id, row).and_then(|reached| reached.offset_syncs) {
+        if is_copied && let Some(syncs) = handle.reached(id, row).and_then(|reached| reached.offset_syncs) {
             let new = || Suspect { target: topic.target.clone(), partitions: Vec::new() };
             suspects.entry(id.topic.clone()).or_insert_with(new).partitions.push((id.partition, syncs));
         }
@@ -173,12 +204,12 @@ fn copied_topics(leading: &Leadership, route: &RouteName) -> Suspects {
     suspects
 }
 
-async fn sample(api: &Api, sampler: Sampler, suspects: &Suspects) -> Samples {
+async fn sample(checker: &Checker, sampler: Sampler, suspects: &Suspects) -> Samples {
     if suspects.is_empty() {
         return Samples::new();
     }
     let owned = suspects.clone();
-    let response = api
+    let response = checker
         .probes
         .send_to_both(sampler.clusters(), TIMEOUT, move |source, target| read(&sampler, source, target, &owned));
     match response.await {

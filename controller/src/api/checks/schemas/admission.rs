@@ -16,19 +16,19 @@ use kafka_core::properties::registry;
 use kafka_core::schema_names::Contexts;
 use kafka_registry::{
     FindingKind, KeyedTopic, Pass, Registries, Report, Scope, check_import, foresee_import, registration_obstacle,
-    try_import,
 };
 use tokio::time::Instant;
 
 use super::keys;
 use super::reverse_mode::ReverseMode;
 use super::summary::{doubtful, summaries};
-use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, TIMEOUT};
-use crate::api::base::route_preview::preview;
-use crate::api::base::{Api, lookup};
+use crate::api::base::errors::RequestError;
+use crate::api::base::lookup;
+use crate::api::base::probes::{BRIEFLY, Probes, TIMEOUT};
 use crate::condition::{Code, Condition, ConditionState};
+use crate::leader::Checker;
 use crate::leader::schemas::{Setup, read_guid_keys};
+use crate::leader::topics::preview::preview;
 use crate::leader::topics::view::RouteView;
 use crate::state::{Command, State};
 
@@ -38,7 +38,7 @@ const DURATION_MAX: Duration = Duration::from_millis(6_500);
 const PASS_MARGIN: Duration = Duration::from_millis(1_500);
 
 /// Refuses a new or changed route whose schemas cannot be handled as it says. Returns notes.
-pub async fn admit(api: &Api, command: &Command, received_at: Instant) -> Result<Vec<String>, ApiError> {
+pub async fn admit(checker: &Checker, command: &Command, received_at: Instant) -> Result<Vec<String>, RequestError> {
     let (route, settings) = match command {
         Command::AddRoute { route, settings } => (route.clone(), settings),
         Command::UpdateRoute { route, from, to, .. } if changes_subjects(from, to) => (route.clone(), to),
@@ -48,7 +48,7 @@ pub async fn admit(api: &Api, command: &Command, received_at: Instant) -> Result
     if mode == Schemas::None {
         return Ok(Vec::new());
     }
-    let handle = api.leading().await?.handle;
+    let handle = &checker.handle;
     let source = lookup::cluster(&handle.state(), &settings.source)?;
     let target = lookup::cluster(&handle.state(), &settings.target)?;
     let setup = Setup { source: source.clone(), target, options: settings.options.clone() };
@@ -61,16 +61,16 @@ pub async fn admit(api: &Api, command: &Command, received_at: Instant) -> Result
     };
     let command = command.clone();
     let name = route.clone();
-    let Ok(preview) = api.look(move |leading| preview(&leading.handle.state(), &name, command)).await? else {
+    let Ok(preview) = checker.look(move |handle| preview(&handle.state(), &name, command)).await else {
         // The route is switched, or the table will reject the command.
         return Ok(Vec::new());
     };
-    let topics = api.probes.send(source, BRIEFLY, move |admin| preview.topics(admin)).await;
+    let topics = checker.probes.send(source, BRIEFLY, move |admin| preview.topics(admin)).await;
     let all_topics = BTreeSet::new();
     let pairs = topics.as_ref().map(pairs_of).unwrap_or_default();
     let import_check: ImportCheck = if is_switch { |_, _| Ok(()) } else { try_import };
-    let (compared, conditions) = compare(api, &route, &setup, pairs, import_check, received_at).await;
-    let refused = |why: String| Err(ApiError::Conflict(format!("--schemas: {why}")));
+    let (compared, conditions) = compare(checker, &route, &setup, pairs, import_check, received_at).await;
+    let refused = |why: String| Err(RequestError::Conflict(format!("--schemas: {why}")));
     if let Some(error) = compared.error.as_ref().filter(|error| error.kind == ErrorKind::Unsupported) {
         return refused(error.to_string());
     }
@@ -126,7 +126,7 @@ fn changes_keys(from: &RouteSettings, to: &RouteSettings) -> bool {
 }
 
 /// `None` for a route without `--schemas`.
-pub fn setup_of(view: &RouteView) -> Result<Option<Setup>, ApiError> {
+pub fn setup_of(view: &RouteView) -> Result<Option<Setup>, RequestError> {
     if view.settings.options.schemas == Schemas::None {
         return Ok(None);
     }
@@ -136,13 +136,13 @@ pub fn setup_of(view: &RouteView) -> Result<Option<Setup>, ApiError> {
     Ok(Some(setup))
 }
 
-fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), ApiError> {
-    let refusal = |why: String| ApiError::Conflict(format!("--schemas: {why}"));
+fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), RequestError> {
+    let refusal = |why: String| RequestError::Conflict(format!("--schemas: {why}"));
     for ClusterConfig { name, properties } in [source, target] {
         registry::shown_url(properties).ok_or_else(|| refusal(no_registry(name).text))?;
         registry::check(properties).map_err(|why| refusal(format!("cluster {name}: {why}")))?;
     }
-    let contexts = Contexts::parse(&options.schema_context).map_err(ApiError::Invalid)?;
+    let contexts = Contexts::parse(&options.schema_context).map_err(RequestError::Invalid)?;
     let is_one = contexts.source == contexts.target && registry::is_shared(&source.properties, &target.properties);
     if is_one && options.schemas == Schemas::Copy {
         return Err(refusal(format!(
@@ -156,25 +156,22 @@ fn check_setup(Setup { source, target, options }: &Setup) -> Result<(), ApiError
 
 /// The conditions of a plan. Writes nothing.
 pub async fn plan(
-    api: &Api,
+    checker: &Checker,
     route: &RouteName,
     setup: Option<Setup>,
     topics: &BTreeMap<TopicName, TopicName>,
     received_at: Instant,
 ) -> Vec<Condition> {
     let Some(setup) = setup else { return Vec::new() };
-    let (report, mut conditions) = compare(api, route, &setup, pairs_of(topics), foresee_import, received_at).await;
+    let (report, mut conditions) = compare(checker, route, &setup, pairs_of(topics), foresee_import, received_at).await;
     let all_topics = BTreeSet::new();
     conditions.extend(match &report.error {
         Some(error) if error.kind == ErrorKind::Unsupported => Some(Condition::failed(Code::SchemasMissing, error, "")),
         _ => report.doubt(&all_topics).map(doubtful),
     });
-    if let Ok(leading) = api.leading().await {
-        let reverse =
-            ReverseMode::inspect(api, &leading.handle, route, &setup, false, pairs_of(topics), Arc::new(report)).await;
-        conditions.extend(reverse.translates.map(|why| Condition::failed(Code::ReverseTranslates, why, "")));
-        conditions.extend(reverse.warnings);
-    }
+    let reverse = ReverseMode::inspect(checker, route, &setup, false, pairs_of(topics), Arc::new(report)).await;
+    conditions.extend(reverse.translates.map(|why| Condition::failed(Code::ReverseTranslates, why, "")));
+    conditions.extend(reverse.warnings);
     conditions
 }
 
@@ -186,7 +183,7 @@ type ImportCheck = fn(&Registries, &Report) -> Result<(), Error>;
 
 /// A pass that only reads, and a check of the target's mode. Returns the report, and what is known to be wrong.
 async fn compare(
-    api: &Api,
+    checker: &Checker,
     route: &RouteName,
     setup: &Setup,
     topics: BTreeSet<TopicPair>,
@@ -194,13 +191,12 @@ async fn compare(
     received_at: Instant,
 ) -> (Report, Vec<Condition>) {
     let mode = setup.options.schemas;
-    let has_copy = api.leading().await.is_ok_and(|leading| {
-        leading.handle.state().routes().get(route).is_some_and(|route| route.settings.options.schemas == Schemas::Copy)
-    });
+    let stored_mode = checker.handle.state().routes().get(route).map(|route| route.settings.options.schemas);
+    let has_copy = stored_mode == Some(Schemas::Copy);
     let scope = Scope::read_only(topics);
     let max_wait = DURATION_MAX.saturating_sub(received_at.elapsed()).max(TIMEOUT);
     let deadline = Instant::now() + max_wait - PASS_MARGIN;
-    let response = api.probes.send_to_registries(setup, max_wait, move |registries| {
+    let response = setup.probe(&checker.probes, max_wait, move |registries| {
         if mode == Schemas::Copy {
             check_import(registries)?;
         }
@@ -215,41 +211,41 @@ async fn compare(
         Ok((report, obstacle))
     });
     let (mut report, obstacle) = response.await.unwrap_or_else(|error| (Report::failed(error), None));
-    leave_out_guid_keys(api, &setup.source, &mut report).await;
+    leave_out_guid_keys(checker, &setup.source, &mut report).await;
     let all_topics = BTreeSet::new();
     let mut conditions = summaries(&report, mode, &all_topics);
     conditions.extend(obstacle.map(|why| Condition::failed(Code::ImportMode, why, "set it to READWRITE")));
     let keyed = report.topics_with_other_key_ids();
     if !keyed.is_empty() {
         let found =
-            api.probes.send(setup.source.clone(), BRIEFLY, move |admin| KeyedTopic::describe(admin, &keyed)).await;
+            checker.probes.send(setup.source.clone(), BRIEFLY, move |admin| KeyedTopic::describe(admin, &keyed)).await;
         keys::add_to(&mut conditions, Some(&found), &setup.options, &all_topics);
     }
     (report, conditions)
 }
 
 /// A topic that cannot be read keeps its findings.
-async fn leave_out_guid_keys(api: &Api, source: &ClusterConfig, report: &mut Report) {
+async fn leave_out_guid_keys(checker: &Checker, source: &ClusterConfig, report: &mut Report) {
     let topics = report.topics_with_valid_key_guids();
     if topics.is_empty() {
         return;
     }
-    let access = api.probes.access();
+    let access = checker.probes.access();
     let config = source.clone();
     let reading =
-        api.probes.send(source.clone(), TIMEOUT, move |admin| read_guid_keys(&*access, &config, admin, &topics));
+        checker.probes.send(source.clone(), TIMEOUT, move |admin| read_guid_keys(&*access, &config, admin, &topics));
     let has_guids = reading.await.unwrap_or_default();
     report.forget_key_ids(|topic| has_guids.get(topic) == Some(&true));
 }
 
 /// Refuses to take a registry away from a route that needs it.
-pub fn check_cluster_update(state: &State, cluster: &ClusterConfig) -> Result<(), ApiError> {
+pub fn check_cluster_update(state: &State, cluster: &ClusterConfig) -> Result<(), RequestError> {
     let Err(why) = registry::check(&cluster.properties) else { return Ok(()) };
     let mut users = state.routes().iter().filter(|(_, route)| route.uses(&cluster.name) && !route.leaving);
     let Some((route, _)) = users.find(|(_, route)| route.settings.options.schemas != Schemas::None) else {
         return Ok(());
     };
-    Err(ApiError::Conflict(format!(
+    Err(RequestError::Conflict(format!(
         "route {route} needs the schema registry of cluster {}: {why}; to do without it, first run {}",
         cluster.name,
         command!("replisome route update {} --schemas none", route)
@@ -257,14 +253,11 @@ pub fn check_cluster_update(state: &State, cluster: &ClusterConfig) -> Result<()
 }
 
 /// Why this controller cannot use the registry of a cluster.
-pub async fn note_on_registry(api: &Api, cluster: &ClusterConfig) -> Option<String> {
+pub async fn note_on_registry(probes: &Probes, cluster: &ClusterConfig) -> Option<String> {
     registry::shown_url(&cluster.properties)?;
     let config = cluster.clone();
-    let error = api
-        .probes
-        .send_to_registry(&cluster.name, move |access| access.registry(&config)?.check_access())
-        .await
-        .err()?;
+    let error =
+        probes.send_to_registry(&cluster.name, move |access| access.registry(&config)?.check_access()).await.err()?;
     Some(format!("routes with --schemas cannot use this cluster yet: {error}"))
 }
 

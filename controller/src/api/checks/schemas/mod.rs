@@ -12,11 +12,11 @@
 mod admission;
 mod keys;
 mod reverse_mode;
-mod status;
+pub(crate) mod status;
 mod summary;
 mod switch;
 
 pub use admission::{admit, check_cluster_update, note_on_registry, note_on_removal, plan, setup_of};
 pub use reverse_mode::can_hold_ambiguous_ids;
-pub use status::{Gauges, gauges, left_imports, standing, without_repeated_remedy};
+pub use status::{Gauges, gauges, without_repeated_remedy};
 pub use switch::{check, hand_over};

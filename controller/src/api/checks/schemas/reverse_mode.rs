@@ -10,10 +10,9 @@ use kafka_core::client::schemas::TopicPair;
 use kafka_core::error::Error;
 use kafka_registry::{Failback, Report};
 
-use crate::api::base::Api;
 use crate::condition::{Code, Condition};
-use crate::leader::LeaderHandle;
 use crate::leader::schemas::Setup;
+use crate::leader::{Checker, LeaderHandle};
 
 /// It follows a pass, and earlier CLIs wait ten seconds for both.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,8 +29,7 @@ pub struct ReverseMode {
 impl ReverseMode {
     /// Queries both registries, unless the pass has failed, which has its own condition.
     pub async fn inspect(
-        api: &Api,
-        handle: &LeaderHandle,
+        checker: &Checker,
         route: &RouteName,
         setup: &Setup,
         opposite_copies: bool,
@@ -41,10 +39,9 @@ impl ReverseMode {
         if setup.options.schemas == Schemas::Check || report.error.is_some() {
             return Self::default();
         }
-        let found = api
-            .probes
-            .send_to_registries(setup, TIMEOUT, move |registries| Failback::inspect(registries, &topics, &report));
-        Self::of(handle, route, setup, opposite_copies, found.await)
+        let found =
+            setup.probe(&checker.probes, TIMEOUT, move |registries| Failback::inspect(registries, &topics, &report));
+        Self::of(&checker.handle, route, setup, opposite_copies, found.await)
     }
 
     pub fn of(

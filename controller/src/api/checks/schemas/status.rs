@@ -9,7 +9,7 @@ use kafka_registry::FindingKind;
 use super::keys;
 use super::summary::summaries;
 use crate::condition::{Code, Condition};
-use crate::leader::schemas::{ImportErrors, Results, RouteResult, has_schemas};
+use crate::leader::schemas::{Results, RouteResult, has_schemas};
 use crate::state::{Route, State};
 
 const CHECK_REGISTRY: &str = "check that the registry runs, and its properties in `replisome cluster describe`";
@@ -50,19 +50,6 @@ pub fn without_repeated_remedy(mut held: Condition, others: &[Condition]) -> Con
         }
     }
     held
-}
-
-/// These routes may no longer exist.
-pub fn left_imports(state: &State, errors: &ImportErrors) -> Vec<Condition> {
-    let mut conditions = Vec::new();
-    for route in BTreeSet::from_iter(state.left_imports().iter().map(|row| &row.route)) {
-        let Some(error) = errors.of(route) else { continue };
-        let detail = format!("route {route} may have left subjects in IMPORT mode, which refuse new schemas: {error}");
-        let remedy = "the leader ends it when that registry responds; if it is gone for good, set the subjects to \
-                      READWRITE, or run `replisome cluster update NAME --no-schema-registry`";
-        conditions.push(Condition::failed(Code::ImportMode, detail, remedy));
-    }
-    conditions
 }
 
 fn of_route(

@@ -14,12 +14,10 @@ use tokio::time::timeout;
 use super::keys;
 use super::reverse_mode::ReverseMode;
 use super::summary::{doubtful, summaries};
-use crate::api::base::Api;
-use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::checks::schema_ids;
 use crate::condition::{Code, Condition, ConditionState};
-use crate::leader::LeaderHandle;
+use crate::leader::Checker;
 use crate::leader::schemas::{LastPass, LastPassResult, RouteResult, View};
 use crate::state::{Risk, State, SwitchPlan};
 use crate::switch::refusal_by;
@@ -28,12 +26,12 @@ use crate::switch::refusal_by;
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `moving` is empty for the whole route.
-pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<Condition>, ApiError> {
-    let handle = api.leading().await?.handle;
+pub async fn check(checker: &Checker, route: &RouteName, moving: &BTreeSet<TopicName>) -> Vec<Condition> {
+    let handle = &checker.handle;
     let Some(view) = View::of(&handle.state(), route).filter(|view| view.scope.is_some()) else {
-        return Ok(Vec::new());
+        return Vec::new();
     };
-    let is_failover = api.probes.has_lost_cluster();
+    let is_failover = checker.probes.has_lost_cluster();
     let is_recent = |last: &RouteResult| last.covers_switches(&view) && last.took > BRIEFLY;
     let fresh = if is_failover {
         None
@@ -46,9 +44,9 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let (report, started_at) = match result.report.zip(result.started_at) {
         Some(pass) if is_fresh || is_failover || (result.took > BRIEFLY && result.switch >= view.switch) => pass,
         _ => {
-            return Ok(vec![doubtful(
+            return vec![doubtful(
                 "the comparison of the schema registries has not ended yet; many subjects can need a longer --wait",
-            )]);
+            )];
         }
     };
     let mut checks = checks(&report, view.setup.options.schemas, moving);
@@ -60,13 +58,12 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     }
     if !is_failover {
         let topics = view.scope.unwrap_or_default().topics;
-        let reverse =
-            ReverseMode::inspect(api, &handle, route, &view.setup, view.opposite_copies, topics, report).await;
+        let reverse = ReverseMode::inspect(checker, route, &view.setup, view.opposite_copies, topics, report).await;
         checks.extend(reverse.assumption.map(|text| Condition::ok(Code::ReverseSchemas, text)));
         checks.extend(reverse.translates.map(|why| Condition::ok(Code::ReverseSchemas, why)));
         checks.extend(reverse.warnings);
     }
-    Ok(checks)
+    checks
 }
 
 fn checks(report: &Report, mode: Schemas, moving: &BTreeSet<TopicName>) -> Vec<Condition> {
@@ -103,12 +100,12 @@ pub struct HandedOver {
 
 /// Starts or continues the last pass, until the switch may complete.
 pub async fn hand_over(
-    api: &Api,
-    handle: &LeaderHandle,
+    checker: &Checker,
     route: &RouteName,
     plan: &SwitchPlan,
     running: &mut Option<LastPass>,
 ) -> Result<HandedOver, Obstacle> {
+    let handle = &checker.handle;
     let Some(mut view) = View::of(&handle.state(), route) else { return Ok(HandedOver::default()) };
     let setup = view.setup.clone();
     let mode = setup.options.schemas;
@@ -126,7 +123,7 @@ pub async fn hand_over(
     let may_restore_copy = may_restore_copy(&handle.state(), &view, &plan.back);
     let mut last_pass = match running.take() {
         Some(last_pass) if last_pass.serves(plan) => last_pass,
-        _ => LastPass::start(api.probes.access(), view, plan.clone(), previous),
+        _ => LastPass::start(checker.probes.access(), view, plan.clone(), previous),
     };
     let result = last_pass.result(STEP_TIMEOUT).await;
     let unwritable = "the target may refuse new schemas until the leader has ended the IMPORT mode of its subjects";
