@@ -1,6 +1,6 @@
 //! What a command works with, and the requests that several commands send.
 
-use controller::state::stored::TOPOLOGIES;
+use model::table::stored::TOPOLOGIES;
 use proto::v1::{
     ChangeReply, GetTopologyRequest, ListControllersRequest, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest,
     RequestContext, Route, RouteOptions, Topic, TranslateOffsetsRequest,

@@ -4,15 +4,14 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use ::controller::raft::{Backup, BackupOf};
 use proto::v1::BackupRequest;
+use raft::{Backup, BackupOf};
 use serde::Serialize;
 use tonic::{Response, Status};
 
 use crate::client::{Admin, Fleet};
-use crate::output;
 use crate::output::failure::{Exit, Failure};
-use crate::output::print;
+use crate::output::{self, print};
 
 /// The number of bytes to read to detect an existing backup.
 const HEAD_BYTES: u64 = 64;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use common::command;
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, SCRATCH_TOPIC, TopicName};
-use controller::api::{REGISTRY_FINDING, check_cluster};
+use controller::operations::{REGISTRY_FINDING, check_cluster};
 use jiff::SignedDuration;
 use kafka_core::check::conclusions::AT_LEAST_ONCE;
 use kafka_core::check::findings::{Outcome, Probe};

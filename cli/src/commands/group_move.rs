@@ -7,7 +7,7 @@ use clap::builder::{NonEmptyStringValueParser, PossibleValue, PossibleValuesPars
 use common::ids::{ClusterName, RouteName};
 use common::plural::{counted, grouped};
 use common::states::MoveState;
-use controller::state::Risk;
+use model::table::Risk;
 use proto::v1::{GroupMove, ListControllersRequest, MoveGroupsRequest, MovedOffset};
 use serde::Serialize;
 use tokio::time::sleep;

@@ -4,7 +4,7 @@ use clap::Subcommand;
 use clap::builder::PossibleValuesParser;
 use common::ids::{RouteName, TopicName};
 use common::reason::StopCause;
-use controller::state::stored::TARGETS;
+use model::table::stored::TARGETS;
 use proto::v1::{
     AddTopicRequest, ListAssignmentsRequest, ListTopicsRequest, PauseTopicRequest, RemoveTopicRequest,
     ResumeTopicRequest, StartPosition, Topic,

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::leader::LeaderConfig;
+use leader::LeaderConfig;
 use tls::Doors;
 
 use super::certificates::{self, Owner, TLS};

@@ -7,7 +7,7 @@ use common::continuation::{Continuation, StartPolicy, continuation};
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
-use controller::leader::topics::decide::is_first_start;
+use leader::routes::topics::targets::decide::is_first_start;
 
 /// The source records at the start. These are upper limits, because of compaction and control records.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

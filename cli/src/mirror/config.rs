@@ -7,8 +7,8 @@ use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings}
 use common::ids::{ClusterName, FleetId, InvalidName, RouteName};
 use common::offsets::StartPosition;
 use common::route_options::{EngineChoice, Offsets, RouteOptions};
-use controller::name_matcher::NameMatcher;
 use kafka_core::properties::{self, Refusal, Refusals, Role};
+use model::name_matcher::NameMatcher;
 
 use super::args::MirrorArgs;
 use super::whitelist;

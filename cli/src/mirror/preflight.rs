@@ -13,12 +13,12 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::plural::counted;
 use common::reason::Side;
-use controller::leader::topics::is_provisional;
 use kafka_core::client::Clients;
 use kafka_core::client::admin::OffsetQuery;
 use kafka_core::client::offsets::GroupOffset;
 use kafka_core::engines::{self, EngineConflict, EngineDecision, Wanted};
 use kafka_core::error::ErrorKind;
+use leader::routes::topics::is_provisional;
 use tokio::time::{Instant, sleep};
 
 use super::args::MirrorArgs;

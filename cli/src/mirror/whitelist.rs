@@ -2,7 +2,7 @@
 //! expression.
 
 use common::config::NameFilter;
-use controller::name_matcher::NameMatcher;
+use model::name_matcher::NameMatcher;
 
 use crate::input::java_regex;
 use crate::output::failure::Failure;

@@ -26,7 +26,7 @@ static TARGET: LazyLock<Decoder> =
         "files" => replisome::fuzz::file,
         "messages" => |bytes| one_of(&[of_worker, of_leader, of_operator, committed_offset], bytes),
         "responses" => |bytes| one_of(kafka_net::wire::fuzz::DECODERS, bytes),
-        "tables" => controller::raft::fuzz::stored,
+        "tables" => raft::fuzz::stored,
         other => panic!("REPLISOME_FUZZ={other:?} is no target: run make fuzz"),
     });
 
@@ -55,7 +55,7 @@ fn of_leader(bytes: &[u8]) {
 }
 
 fn of_operator(bytes: &[u8]) {
-    let _ = AddRouteRequest::decode(bytes).map(controller::api::check_new_route);
+    let _ = AddRouteRequest::decode(bytes).map(controller::operations::check_new_route);
 }
 
 /// Any Kafka client can write the metadata of a committed offset.

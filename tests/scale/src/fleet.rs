@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use common::ids::ControllerEpoch;
-use controller::leader::LeaderConfig;
+use leader::LeaderConfig;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use controller::raft::metrics::LOG_BYTES_TOTAL;
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
+use raft::metrics::LOG_BYTES_TOTAL;
 
 #[derive(Clone, Default)]
 pub struct LogBytes(Arc<AtomicU64>);

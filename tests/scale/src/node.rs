@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Result;
-use controller::leader::LeaderConfig;
 use controller::node::ControllerConfig;
-use controller::raft::RaftSettings;
 use kafka_core::fake::{FakeClients, FakeCluster};
+use leader::LeaderConfig;
+use raft::RaftSettings;
 use tls::Doors;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

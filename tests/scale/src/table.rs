@@ -2,18 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use common::config::{ClientProperties, ClusterConfig, RouteSettings};
 use common::ids::{Epoch, FleetId, FleetIncarnation, Partition, PoolName, RoutePartition, SessionId, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::weight::Weight;
-use controller::planner::{PlanInput, WAVE_MAX, plan};
-use controller::state::command::{Finding, TopicReport};
-use controller::state::{
-    Cause, Command, Effect, Envelope, NotedOffset, PartitionFacts, PartitionRow, State, TopicFacts,
-};
-use std::time::Duration;
+use model::planner::{PlanInput, WAVE_MAX, plan};
+use model::table::command::{Finding, TopicReport};
+use model::table::{Cause, Command, Effect, Envelope, NotedOffset, PartitionFacts, PartitionRow, State, TopicFacts};
 
 use crate::measure::median;
 use crate::report::{Figures, Unit};

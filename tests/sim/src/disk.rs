@@ -2,14 +2,13 @@
 //! for a random number of the first ones. The disk survives the process, and each start opens it again.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use std::{fmt, io};
 
 use common::blocking::{Blocking, Call, Made};
-use controller::raft::{Pairs, Storage, Tree};
+use raft::{Pairs, Storage, Tree};
 
 use crate::dice::Dice;
 use crate::world::{World, lock};

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use common::ids::{Partition, RoutePartition, TopicPartition};
 use common::reason::Reason;
-use controller::state::{PartitionRow, State};
+use model::table::{PartitionRow, State};
 
 use crate::dice::Dice;
 use crate::hosts::requests::Request;
@@ -146,7 +146,7 @@ impl Orders {
     /// Adds a removed topic again.
     fn removed(&self, dice: &mut Dice) -> Option<Request> {
         let table = lock(&self.table);
-        let removed = |(name, route): (&common::ids::RouteName, &controller::state::Route)| {
+        let removed = |(name, route): (&common::ids::RouteName, &model::table::Route)| {
             let topics = route.removed_topics.iter();
             topics.map(|topic| (name.to_string(), topic.to_string())).collect::<Vec<_>>()
         };

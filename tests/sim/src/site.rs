@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use controller::api::CurrentLeader;
-use controller::raft::RaftNode;
+use controller::base::CurrentLeader;
+use raft::RaftNode;
 use tokio_util::sync::CancellationToken;
 
 use crate::brokers::{Brokers, Process};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use controller::state::invariants::Violation;
+use model::table::invariants::Violation;
 
 use crate::dice::Dice;
 use crate::scenario::Scenario;

@@ -7,7 +7,7 @@ use common::config::ClientProperties;
 use common::ids::{ClusterName, TopicName};
 use common::route_options::{Delivery, EngineChoice, GivenSpec, Kind, RouteOption, RouteSpec, all_options};
 use common::text::{Place, SAVE_AS_UTF_8, UNDECODED};
-use controller::api::check_new_route;
+use controller::operations::check_new_route;
 use kafka_core::properties;
 use proto::v1::{AddRouteRequest, UpdateRouteRequest};
 use serde::ser::SerializeMap;

@@ -9,8 +9,8 @@ use common::command;
 use common::ids::TopicName;
 use common::plural::listed;
 use common::route_options::{GivenSpec, RouteSpec, Value, all_options};
-use controller::pattern_syntax::{alternatives, literal};
-use controller::switch::reverse;
+use model::pattern_syntax::{alternatives, literal};
+use model::switch::reverse;
 
 use super::current::{Current, ListedRoute};
 use super::file::{RouteFile, TopicFile};

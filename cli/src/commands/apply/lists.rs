@@ -1,8 +1,8 @@
 //! Gives a file the patterns that the fleet would store for its lists with commas. Pure.
 
 use common::route_options::{GivenSpec, Value, all_options};
-use controller::coverage::lists::takes_lists;
-use controller::pattern_syntax::split_lists;
+use model::coverage::lists::takes_lists;
+use model::pattern_syntax::split_lists;
 
 use super::file::FleetFile;
 

@@ -2,7 +2,7 @@
 
 use common::config::NameFilter;
 use common::ids::TopicName;
-use controller::name_matcher::NameMatcher;
+use model::name_matcher::NameMatcher;
 
 use super::file::RouteFile;
 

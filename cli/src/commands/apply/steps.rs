@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use common::command;
 use common::plural::listed;
-use controller::switch::request::rolling_switch;
+use model::switch::request::rolling_switch;
 
 use super::current::Current;
 use super::file::{FleetFile, RouteFile};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use common::command;
 use common::plural::listed;
 use common::route_options::Schemas;
-use controller::switch::request::rolling_switch;
+use model::switch::request::rolling_switch;
 use proto::v1::Topic;
 
 use super::current::{Current, ListedRoute};

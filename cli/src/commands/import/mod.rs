@@ -19,7 +19,7 @@ use common::ids::TopicName;
 use common::offsets::StartPosition;
 use common::plural::{counted, counted_with};
 use common::route_options::{RouteOptions, RouteSpec};
-use controller::name_matcher::NameMatcher;
+use model::name_matcher::NameMatcher;
 
 use super::apply::{FleetFile, Properties, RouteFile, TopicFile};
 use crate::input::other_tools::{self, MirrorMaker2, PositionStore, Route, Setup};

@@ -13,13 +13,13 @@ use common::config::ClusterConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
-use controller::compare::readable_offsets;
 use kafka_core::client::Clients;
 use kafka_core::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
 use kafka_core::error::{Error, ErrorKind};
 use kafka_net::clients::KafkaClients;
+use logs::compare::readable_offsets;
 use serde::Deserialize;
 use serde_json::Value;
 

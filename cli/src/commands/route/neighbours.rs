@@ -2,7 +2,7 @@
 
 use common::ids::RouteName;
 use common::plural::listed;
-use controller::topology::{FlowState, Relation};
+use model::topology::{FlowState, Relation};
 use proto::v1::{GetTopologyRequest, Neighbour};
 use serde::Serialize;
 use tonic::{Code, Response};

@@ -51,7 +51,7 @@ pub struct RecoverArgs {
 }
 
 fn template(text: &str) -> Result<String, String> {
-    controller::api::check_recovery_template(text).map(|()| text.to_owned())
+    controller::operations::check_recovery_template(text).map(|()| text.to_owned())
 }
 
 pub fn run(fleet: FleetArgs, args: &RecoverArgs) -> Result<(), Failure> {

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use common::printable;
-use controller::condition::{self, Code, Condition};
 use jiff::Timestamp;
+use model::condition::{self, Code, Condition};
 use proto::v1::GetStatusReply;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use common::ids::{ClusterName, RouteName, TopicName};
-use controller::state::{Risk, SwitchPlan};
+use model::table::{Risk, SwitchPlan};
 use proto::v1::Route;
 
 #[derive(clap::Args)]

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use common::command;
 use common::ids::TopicName;
 use common::states::SwitchState;
-use controller::state::SwitchPlan;
-use controller::switch::request::rolling_switch;
+use model::switch::request::rolling_switch;
+use model::table::SwitchPlan;
 use proto::v1::{ChangeReply, Route, Topic};
 
 use super::args::SwitchArgs;

@@ -3,9 +3,9 @@
 
 use std::io::{self, BufRead, IsTerminal, Read};
 
-use controller::condition::Code;
-use controller::switch::request::Validity;
-use controller::switch::{Check, Verdict};
+use model::condition::Code;
+use model::switch::request::Validity;
+use model::switch::{Check, Verdict};
 use proto::v1::{AdvanceSwitchReply, ListClustersRequest};
 
 use super::args::SwitchArgs;

@@ -19,9 +19,9 @@ mod older_fleet;
 mod report;
 mod select;
 
-use controller::state::stored::TARGETS;
-use controller::switch::request::Validity;
 use futures_util::future::try_join_all;
+use model::switch::request::Validity;
+use model::table::stored::TARGETS;
 use proto::v1::ListControllersRequest;
 
 use crate::client::{Admin, Fleet, check_format, check_leader};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use common::states::SwitchState;
-use controller::state::SwitchPlan;
-use controller::switch::{Check, Listing, Machine, Observation, readiness, refusal};
+use model::switch::{Check, Listing, Machine, Observation, readiness, refusal};
+use model::table::SwitchPlan;
 use proto::v1::{
     AdvanceSwitchReply, Assignment, CheckRouteReply, CheckRouteRequest, ListAssignmentsRequest, ListGroupsRequest,
     ListRoutesRequest, Route, RouteCheck,

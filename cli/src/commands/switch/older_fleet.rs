@@ -1,11 +1,11 @@
 //! Executes the steps of a switch for a fleet without data format 12, by the calls of earlier releases. So a route can
-//! switch in the middle of an upgrade. The decisions are those of `controller::switch`, but the state is only in this process.
+//! switch in the middle of an upgrade. The decisions are those of `model::switch`, but the state is only in this process.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use common::states::SwitchState;
-use controller::switch::{Listing, Machine, Observation, Stage, Step, reverse};
+use model::switch::{Listing, Machine, Observation, Stage, Step, reverse};
 use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{
     AdvanceSwitchReply, ChangeReply, PauseRouteRequest, PauseTopicRequest, ResumeRouteRequest, ResumeTopicRequest,

@@ -4,9 +4,9 @@ use common::command;
 use common::failover::{UNCOUNTED, qualifier, rolling_lag};
 use common::lag::Lag;
 use common::plural::{counted_with, listed};
-use controller::condition::Code;
-use controller::state::Risk;
-use controller::switch::Check;
+use model::condition::Code;
+use model::switch::Check;
+use model::table::Risk;
 use proto::v1::{AdvanceSwitchReply, SourcePosition};
 use serde::Serialize;
 
@@ -313,8 +313,8 @@ impl Row for CheckRow {
 mod tests {
     use std::collections::BTreeSet;
 
-    use controller::state::SwitchPlan;
-    use controller::switch::request::Validity;
+    use model::switch::request::Validity;
+    use model::table::SwitchPlan;
     use proto::v1::Route;
 
     use super::*;

@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use common::states::RouteState;
-use controller::state::SwitchPlan;
-use controller::switch::request::{self, Mismatch, RouteRows, Validity};
-use controller::switch::reverse;
 use futures_util::future::try_join_all;
+use model::switch::request::{self, Mismatch, RouteRows, Validity};
+use model::switch::reverse;
+use model::table::SwitchPlan;
 use proto::v1::Route;
 use tokio::time::sleep;
 

@@ -6,10 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use common::ids::{ClusterName, TopicPartition};
-use controller::compare::CopiedPartition;
-use controller::compare::transactions::{self, WATCH_TIME};
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka_core::error::Error;
+use logs::compare::CopiedPartition;
+use logs::compare::transactions::{self, WATCH_TIME};
 
 use super::report::Report;
 use crate::output::failure::Failure;

@@ -3,16 +3,16 @@
 use std::ops::Range;
 
 use common::reason::Side;
-use controller::compare::filtered::FilterCounts;
-use controller::compare::key_table::KeyTable;
-use controller::compare::keys::KeyComparison;
-use controller::compare::{CopiedPartition, Log};
 use futures_util::future::try_join;
 use kafka_core::batch::Batch;
 use kafka_core::client::batch_cursor::{BatchCursor, LogBatch};
 use kafka_core::client::reader::MemoryGuard;
 use kafka_core::error::{Error, ErrorKind};
 use kafka_core::transform::{IdComparison, Transform};
+use logs::compare::filtered::FilterCounts;
+use logs::compare::key_table::KeyTable;
+use logs::compare::keys::KeyComparison;
+use logs::compare::{CopiedPartition, Log};
 
 use super::compare::Feed;
 use super::stranded::Stranded;

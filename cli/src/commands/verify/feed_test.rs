@@ -1,10 +1,10 @@
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::origin_tag::OriginTag;
-use controller::state::{TwoWay, TwoWayLog};
 use futures_util::FutureExt;
 use kafka_core::batch::{Builder, Codec, RawRecord};
 use kafka_core::client::batches::Fetched;
+use model::table::{TwoWay, TwoWayLog};
 
 use super::*;
 use crate::commands::verify::compare::{Bounds, Kind, MayLack, compare};

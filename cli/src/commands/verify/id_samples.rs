@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use common::reason::Side;
-use controller::compare::Log;
 use kafka_core::batch::Damaged;
 use kafka_core::client::reader::{Budget, Reader};
 use kafka_core::client::schemas::TopicPair;
 use kafka_core::transform::{Field, RecordIds, SchemaId};
+use logs::compare::Log;
 
 use super::job::Job;
 

@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use controller::compare::CopiedPartition;
-use controller::compare::deleted::Deleted;
-use controller::compare::filtered::FilterCounts;
-use controller::compare::keys::ComparedKeys;
 use kafka_core::client::admin::TopicConfigs;
+use logs::compare::CopiedPartition;
+use logs::compare::deleted::Deleted;
+use logs::compare::filtered::FilterCounts;
+use logs::compare::keys::ComparedKeys;
 
 use super::compare::{Compared, MayLack};
 use super::plan::Plan;

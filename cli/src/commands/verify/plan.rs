@@ -6,8 +6,8 @@ use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{RouteName, TopicName, TopicPartition};
 use common::route_options::RouteOptions;
 use common::states::TopicState;
-use controller::topology::Relation;
 use kafka_core::transform::Provenance;
+use model::topology::Relation;
 use proto::v1::{
     Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
     ListTopicsRequest, Route, RoutePartition, SettledRange, Topic,

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::ClusterName;
 use common::plural::{and_more, counted, counted_with, listed};
 use common::printable;
-use controller::compare::CopiedPartition;
-use controller::compare::filtered::FilterCounts;
-use controller::compare::keys::{ComparedKeys, KeyDifference};
-use controller::compare::transactions::OpenTransaction;
 use jiff::Timestamp;
+use logs::compare::CopiedPartition;
+use logs::compare::filtered::FilterCounts;
+use logs::compare::keys::{ComparedKeys, KeyDifference};
+use logs::compare::transactions::OpenTransaction;
 use serde::Serialize;
 
 use super::compare::{Compared, Difference, Kind};

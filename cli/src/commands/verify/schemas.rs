@@ -10,13 +10,13 @@ use common::ids::TopicName;
 use common::plural::listed;
 use common::reason::Side;
 use common::route_options::Schemas;
-use controller::compare::CopiedPartition;
 use kafka_core::client::Clients;
 use kafka_core::client::schemas::TopicPair;
 use kafka_core::error::Error;
 use kafka_core::transform::{ComparableId, Field, FoundId, SchemaId};
 use kafka_net::clients::KafkaClients;
 use kafka_registry::{Judge, Registries, Registry, Verdict, map_in_threads};
+use logs::compare::CopiedPartition;
 
 use super::id_samples::IdSample;
 use super::plan::Plan;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::{Partition, RouteName};
-use controller::state::{TwoWay, TwoWayLog};
+use model::table::{TwoWay, TwoWayLog};
 use proto::v1;
 
 pub struct TwoWayTopic {

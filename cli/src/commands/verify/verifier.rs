@@ -14,8 +14,6 @@ use common::offsets::StartPosition;
 use common::reason::Side;
 use common::record_rules::RuleHistory;
 use common::route_options::Schemas;
-use controller::compare::keys::read_other_sources;
-use controller::compare::{CopiedPartition, time_lookup};
 use futures_util::future::join_all;
 use kafka_core::client::Clients;
 use kafka_core::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
@@ -24,6 +22,8 @@ use kafka_core::client::reader::{Budget, IsolationLevel, ReadClusters, Reader};
 use kafka_core::error::{Error, ErrorKind};
 use kafka_core::transform::{Transform, rules_of};
 use kafka_net::clients::KafkaClients;
+use logs::compare::keys::read_other_sources;
+use logs::compare::{CopiedPartition, time_lookup};
 use proto::v1::Assignment;
 
 use super::blocked::{Blocked, copied_before, list_offsets, may_have_copies_from, report_blocked, stable_offsets};

@@ -3,7 +3,7 @@
 //! A *wave* has thousands of small partitions, or 128 large ones. That bounds memory and open files, and keeps the
 //! requests for large partitions large.
 
-use controller::compare::key_table::ROW_BYTES;
+use logs::compare::key_table::ROW_BYTES;
 
 /// The memory for the tables of one wave.
 const WAVE_BYTES: usize = 128 << 20;

@@ -1,6 +1,6 @@
 use common::config::NameFilter;
-use controller::name_matcher::NameMatcher;
 use kafka_core::properties::PropertiesFile;
+use model::name_matcher::NameMatcher;
 
 use super::super::recognize;
 use super::*;

@@ -15,7 +15,7 @@ use std::sync::LazyLock;
 
 use common::config::{NameFilter, TOPIC};
 use common::ids::TopicName;
-use controller::name_matcher::NameMatcher;
+use model::name_matcher::NameMatcher;
 use regex::{Captures, Regex};
 
 use super::commands::Route;

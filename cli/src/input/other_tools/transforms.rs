@@ -11,7 +11,7 @@
 
 use common::config::NameFilter;
 use common::route_options::RouteOptions;
-use controller::name_matcher::NameMatcher;
+use model::name_matcher::NameMatcher;
 
 use super::commands::Route;
 use super::flow::{Flow, JAVA_CODE, Policy, list};

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! run      config_file -> port for metrics -> controller::node::run -- signal --> stop leading, complete requests, end
-//! restore  config_file, backup -> controller::raft::restore -> a data directory
-//! repair   config_file -> controller::raft::repair -> a report
+//! restore  config_file, backup -> raft::restore -> a data directory
+//! repair   config_file -> raft::repair -> a report
 //! ```
 //!
 //! These commands only load the configuration and report results. The `controller` crate does the work.
@@ -12,7 +12,7 @@ mod repair;
 mod restore;
 mod run;
 
-use ::controller::raft::{OpenError, RaftSettings};
+use raft::{OpenError, RaftSettings};
 
 use crate::config_file::ControllerFile;
 use crate::output::failure::Failure;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use ::controller::raft::{self, Aside, Repaired};
+use raft::{self, Aside, Repaired};
 
 use super::{raft_settings, untouched};
 use crate::config_file::ControllerFile;

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use ::controller::raft::{self, Backup, BackupOf};
 use common::file;
+use raft::{self, Backup, BackupOf};
 
 use super::{raft_settings, untouched};
 use crate::config_file::ControllerFile;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use controller::leader::LeaderConfig;
 use controller::node::{self, ControllerConfig};
 use kafka_net::clients::KafkaClients;
+use leader::LeaderConfig;
 use tls::Doors;
 use tokio_util::sync::CancellationToken;
 

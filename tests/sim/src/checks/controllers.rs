@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::{ControllerEpoch, Revision};
-use controller::state::{State, invariants};
+use model::table::{State, invariants};
 
 use crate::site::{Controller, Site};
 

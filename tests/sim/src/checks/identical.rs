@@ -1,7 +1,7 @@
 //! Checks identical offsets when everything is copied (D7): offsets differ only for a known cause, and the stored offset says so.
 
 use common::identity::CommittedOffset;
-use controller::state::State;
+use model::table::State;
 
 use super::offsets::stored;
 use crate::site::Site;

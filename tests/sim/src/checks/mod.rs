@@ -10,8 +10,8 @@ pub mod switch;
 
 use std::time::Duration;
 
-use controller::planner::{PlanInput, plan};
-use controller::state::State;
+use model::planner::{PlanInput, plan};
+use model::table::State;
 
 use crate::brokers::Direction;
 use crate::site::Site;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use common::ids::{RoutePartition, SessionId};
-use controller::planner::{PlanInput, plan};
-use controller::state::{AssignmentState, State};
+use model::planner::{PlanInput, plan};
+use model::table::{AssignmentState, State};
 
 use crate::site::Site;
 

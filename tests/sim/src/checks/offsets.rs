@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
-use controller::state::{AssignmentState, PartitionRow, State};
 use kafka_core::client::offsets::GroupOffset;
+use model::table::{AssignmentState, PartitionRow, State};
 
 use crate::brokers::Direction;
 use crate::checks::copies::rank;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use controller::state::{AssignmentState, UnassignedReason};
 use kafka_core::error::ErrorKind;
 use kafka_core::fake::Faults as Roughness;
+use model::table::{AssignmentState, UnassignedReason};
 use turmoil::Sim;
 
 use super::Faults;

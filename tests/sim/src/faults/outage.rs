@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::assignment::Phase;
 use common::ids::TopicPartition;
-use controller::state::AssignmentState;
+use model::table::AssignmentState;
 
 use crate::brokers::Process;
 use crate::site::Site;

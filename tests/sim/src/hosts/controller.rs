@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::leader::LeaderConfig;
-use controller::leader::clusters::ClusterAccess;
 use controller::node::Node;
-use controller::raft::{OpenError, RaftNode, RaftSettings, RaftTuning};
-use controller::state::stored::{NEWEST, OLDEST};
+use leader::LeaderConfig;
+use leader::clusters::ClusterAccess;
+use model::table::stored::{NEWEST, OLDEST};
+use raft::{OpenError, RaftNode, RaftSettings, RaftTuning};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

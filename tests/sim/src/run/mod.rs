@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use ::controller::state::invariants::Violation;
+use model::table::invariants::Violation;
 use turmoil::Sim;
 
 use crate::brokers::{Direction, Process, View};

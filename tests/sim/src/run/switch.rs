@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
-use controller::state::{Risk, State};
+use model::table::{Risk, State};
 use proto::v1::{CancelSwitchRequest, StartSwitchRequest};
 
 use super::late_producer::LateProducer;

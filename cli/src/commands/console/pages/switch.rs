@@ -1,8 +1,8 @@
 //! Whether a switch would be safe, as `replisome route switch --dry-run` prints it.
 
-use controller::switch::request::rolling_switch;
-use controller::switch::{Check, Verdict};
 use maud::{Markup, html};
+use model::switch::request::rolling_switch;
+use model::switch::{Check, Verdict};
 use proto::v1::Route;
 
 use super::{Page, parts};

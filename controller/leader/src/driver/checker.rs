@@ -1,0 +1,62 @@
+//! What a check needs: the leader's knowledge, and clients for requests while an operator waits.
+
+use std::time::Duration;
+
+use common::config::ClusterConfig;
+use common::ids::RouteName;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::LeaderHandle;
+use crate::base::errors::RequestError;
+use crate::base::lookup;
+use crate::clusters::probes::{BRIEFLY, Probes, TIMEOUT};
+
+/// Earlier CLIs wait ten seconds for a response.
+const RESPONDING_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Checker {
+    pub handle: LeaderHandle,
+    pub probes: Probes,
+}
+
+impl Checker {
+    /// Reads the whole table outside of the runtime's threads.
+    pub async fn look<T: Send + 'static>(&self, look: impl FnOnce(&LeaderHandle) -> T + Send + 'static) -> T {
+        let handle = self.handle.clone();
+        self.handle.table_work().run(move || look(&handle)).await
+    }
+
+    /// Waits for a new result of a route's task: longer if both clusters respond, as a large route needs. `None` after
+    /// the timeout, or if the task has no result.
+    pub async fn wait_for_task<T>(&self, route: &RouteName, result: impl Future<Output = Option<T>>) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = result => result,
+            () = self.expired(route) => None,
+        }
+    }
+
+    async fn expired(&self, route: &RouteName) {
+        let started_at = Instant::now();
+        sleep(BRIEFLY).await;
+        if self.probes.has_lost_cluster() {
+            return;
+        }
+        let Ok((source, target)) = self.clusters(route) else { return };
+        let (has_source, has_target) = tokio::join!(self.responds(source), self.responds(target));
+        let timeout = if has_source && has_target { RESPONDING_TIMEOUT } else { TIMEOUT };
+        sleep_until(started_at + timeout).await;
+    }
+
+    fn clusters(&self, route: &RouteName) -> Result<(ClusterConfig, ClusterConfig), RequestError> {
+        let state = self.handle.state();
+        let settings = &lookup::route(&state, route)?.settings;
+        Ok((lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?))
+    }
+
+    async fn responds(&self, cluster: ClusterConfig) -> bool {
+        self.probes.send(cluster, TIMEOUT - BRIEFLY, |admin| admin.cluster_id()).await.is_ok()
+    }
+}

@@ -1,0 +1,278 @@
+//! Applies the plan to the table: detects completed releases, plans, and proposes the moves.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::ids::{Revision, SessionId};
+use model::command_log::ProposeError;
+use model::planner::{Plan, PlanInput, plan};
+use model::table::command::Release;
+use model::table::{AssignmentState, Cause, Command, Effect, Move, Outcome, PartitionRow, Session, State, Step};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, info};
+
+use crate::base::changes::Changes;
+use crate::base::context::Context;
+use crate::base::entries::entries;
+use crate::base::table_work::TableWork;
+use crate::base::tasks::End;
+use crate::metrics::{MOVES_TOTAL, PLAN_SECONDS, UNCLEAN_RELEASES_TOTAL};
+use crate::observed::Observations;
+use crate::observed::registry::Superseded;
+use crate::observed::releases::Releasing;
+
+/// The delay before the next round if the outcome of a proposal is unknown.
+const AFTER_FAILURE: Duration = Duration::from_millis(200);
+
+/// Runs a round whenever the table or an inventory has changed. Combines changes that arrive together.
+pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Option<End> {
+    let mut changes = Changes::of(&context);
+    let mut work = context.table_work();
+    let mut settled_at = None;
+    loop {
+        work.rested().await;
+        changes.mark_seen();
+        let max_wait = match reconcile(&context, &observations, &mut work, &mut settled_at).await {
+            Ok(true) => Duration::MAX,
+            Ok(false) => AFTER_FAILURE,
+            Err(end) => return Some(end),
+        };
+        if let Ok(Err(end)) = timeout(max_wait, changes.next()).await {
+            return Some(end);
+        }
+        sleep(context.config.reconcile_debounce).await;
+    }
+}
+
+/// Runs one round. Proposes nothing if there is nothing to do. Returns whether the outcomes of all proposals are known.
+/// `settled_at` is a revision whose plan is empty, whatever workers report.
+async fn reconcile(
+    context: &Context,
+    observations: &Arc<Observations>,
+    work: &mut TableWork,
+    settled_at: &mut Option<Revision>,
+) -> Result<bool, End> {
+    let of = context.clone();
+    let observed = observations.clone();
+    let Seen { released, superseded } = work.run(move || observe(&of, &observed)).await;
+    let mut all_stand = true;
+    for entry in entries(released, |_| 1) {
+        all_stand &= propose_releases(context, entry).await?;
+    }
+    for command in superseded {
+        match context.propose(command).await {
+            // A refused command is outdated and needs nothing more.
+            Ok(_) | Err(ProposeError::Rejected(_)) => {}
+            Err(ProposeError::Unknown(_)) => all_stand = false,
+            Err(ProposeError::NotLeader) => return Err(End::NotLeader),
+        }
+    }
+    let revision = context.log.read().revision();
+    if *settled_at == Some(revision) {
+        return Ok(all_stand);
+    }
+    let of = context.clone();
+    let observed = observations.clone();
+    let (moves, settled) = work.run(move || replan(&of, &observed)).await;
+    // During a hold, the plan also depends on which sessions are connected.
+    if moves.is_empty() && settled.is_none() && context.log.read().holds().is_empty() {
+        *settled_at = Some(revision);
+    }
+    log_plan(&moves);
+    for moves in entries_by_session(moves) {
+        let outcome = context.propose_or_log(Command::Moves(moves.clone())).await?;
+        log_refused(outcome.as_ref());
+        count_moves(&moves, outcome.as_ref());
+        all_stand &= outcome.is_some();
+    }
+    if let Some(settled) = settled {
+        all_stand &= context.propose_or_log(settled).await?.is_some();
+    }
+    Ok(all_stand)
+}
+
+/// Splits a plan into log entries. Each entry causes a whole snapshot for each session in it, so in a plan with several
+/// entries the moves of a session stay together.
+fn entries_by_session(moves: Vec<Move>) -> Vec<Vec<Move>> {
+    let in_planned_order = entries(moves, |_| 1);
+    if in_planned_order.len() <= 1 {
+        return in_planned_order;
+    }
+    let mut moves: Vec<Move> = in_planned_order.into_iter().flatten().collect();
+    moves.sort_by_key(|planned| match planned.step {
+        Step::Release { from } => from,
+        Step::Assign { to } => to,
+    });
+    entries(moves, |_| 1)
+}
+
+/// Logs one line for a plan, and its moves at the level `debug`.
+fn log_plan(moves: &[Move]) {
+    let Some(first) = moves.first() else { return };
+    let releases = moves.iter().filter(|one| matches!(one.step, Step::Release { .. })).count();
+    info!(grants = moves.len() - releases, releases, %first, "plan");
+    for step in moves {
+        let partition = &step.partition;
+        debug!(route = %partition.route, topic = %partition.topic, partition = %partition.partition, "{step}");
+    }
+}
+
+/// Reports of workers that are not in the table yet.
+struct Seen {
+    released: Vec<Release>,
+    superseded: Vec<Command>,
+}
+
+fn observe(context: &Context, observations: &Observations) -> Seen {
+    let state = context.log.read();
+    let releasing = releasing(&state);
+    observations.releases.note(&releasing, Instant::now());
+    Seen { released: released(&releasing, context), superseded: superseded(&state, context) }
+}
+
+/// The next moves, and the command that ends balancing if nothing is left to move.
+fn replan(context: &Context, observations: &Observations) -> (Vec<Move>, Option<Command>) {
+    let (mut inputs, unsettled, holds, previous_assignments) = {
+        let state = context.log.read();
+        let previous_assignments = observations.previous_assignments.of(&state, Instant::now());
+        (PlanInput::now(&state), Unsettled::of(&state), state.holds().clone(), previous_assignments)
+    };
+    if !previous_assignments.is_empty() {
+        inputs.iter_mut().for_each(|input| input.prefer(&previous_assignments));
+    }
+    if !holds.is_empty() {
+        let missing = context.missing();
+        inputs.iter_mut().filter(|input| holds.contains_key(&input.pool)).for_each(|input| input.miss(&missing));
+    }
+    let plans: Vec<Plan> = inputs.iter().map(timed_plan).collect();
+    let settled = unsettled.settled(&inputs, &plans);
+    (plans.into_iter().flat_map(|plan| plan.moves).collect(), settled)
+}
+
+/// The sessions and the rebalance that could end.
+struct Unsettled {
+    owed: Vec<SessionId>,
+    run: Option<Revision>,
+}
+
+impl Unsettled {
+    /// Excludes pools with a hold.
+    fn of(state: &State) -> Self {
+        let is_open = |session: &Session| session.owed > 0 && !state.holds().contains_key(&session.pool);
+        let owed = state.sessions().iter().filter(|(_, session)| is_open(session)).map(|(id, _)| *id).collect();
+        Self { owed, run: state.balance().run().map(|run| run.since) }
+    }
+
+    /// The command for sessions with their even share, and for a rebalance that has nothing left to move. Moves that
+    /// are not possible yet stay owed to their session, but a rebalance does not wait for them.
+    fn settled(self, inputs: &[PlanInput], plans: &[Plan]) -> Option<Command> {
+        let rests = |plan: &Plan| !plan.moves.iter().any(|step| step.cause.is_choice());
+        let is_even = |id: &SessionId| {
+            let mut even = inputs.iter().zip(plans).filter(|(_, plan)| rests(plan) && !plan.is_uneven);
+            even.any(|(input, _)| input.sessions.contains_key(id))
+        };
+        let sessions: Vec<SessionId> = self.owed.into_iter().filter(is_even).collect();
+        let can_move = inputs.iter().zip(plans).all(|(input, plan)| input.wave > 0 || !plan.is_uneven);
+        let run = self.run.filter(|_| can_move && plans.iter().all(rests));
+        (!sessions.is_empty() || run.is_some()).then_some(Command::Settle { sessions, run })
+    }
+}
+
+/// Commands that raise the epochs of grants whose claim found a greater stored pair, because the table is older than
+/// the offsets.
+fn superseded(state: &State, context: &Context) -> Vec<Command> {
+    if context.config.is_mirror {
+        return Vec::new();
+    }
+    let raise = |superseded: Superseded| {
+        let Superseded { session, partition, granted, stored } = superseded;
+        let assignment = state.partitions().get(&partition)?.assignment;
+        let is_granted = matches!(assignment, AssignmentState::Assigned { session: owner, epoch } if (owner, epoch) == (session, granted));
+        is_granted.then_some(Command::RaiseEpoch { partition, granted, stored })
+    };
+    context.registry.superseded().into_iter().filter_map(raise).collect()
+}
+
+/// Plans and records the duration.
+pub(crate) fn timed_plan(input: &PlanInput) -> Plan {
+    let begin = std::time::Instant::now();
+    let plan = plan(input);
+    metrics::histogram!(PLAN_SECONDS).record(begin.elapsed());
+    plan
+}
+
+/// Counts the applied moves of an entry.
+pub(crate) fn count_moves(moves: &[Move], outcome: Option<&Outcome>) {
+    count_applied(moves.iter().map(|step| (step.cause, 1)), outcome);
+}
+
+/// Counts the applied items of a batch by cause and number of steps.
+pub(crate) fn count_applied(items: impl Iterator<Item = (Cause, u64)>, outcome: Option<&Outcome>) {
+    for (cause, steps) in applied(items, outcome) {
+        metrics::counter!(MOVES_TOTAL, "reason" => cause.name()).increment(steps);
+    }
+}
+
+/// The applied items of a batch.
+fn applied<T>(items: impl Iterator<Item = T>, outcome: Option<&Outcome>) -> impl Iterator<Item = T> {
+    let refused = match outcome {
+        Some(Outcome { effect: Effect::Batch { refused, .. }, .. }) => {
+            Some(refused.iter().map(|refused| refused.index).collect::<BTreeSet<_>>())
+        }
+        _ => None,
+    };
+    let is_applied = move |index: &usize| refused.as_ref().is_some_and(|refused| !refused.contains(index));
+    items.enumerate().filter(move |(index, _)| is_applied(index)).map(|(_, item)| item)
+}
+
+/// All partitions that sessions must release.
+fn releasing(state: &State) -> Vec<Releasing<'_>> {
+    let releasing = |(partition, row): (_, &PartitionRow)| match row.assignment {
+        AssignmentState::Releasing { session, epoch, since } => Some(Releasing { partition, session, epoch, since }),
+        _ => None,
+    };
+    state.partitions().iter().filter_map(releasing).collect()
+}
+
+/// The partitions that a session has released but that the table still shows as releasing.
+pub(crate) fn released_by(context: &Context, session: SessionId) -> Vec<Release> {
+    let state = context.log.read();
+    let mut releasing = releasing(&state);
+    releasing.retain(|releasing| releasing.session == session);
+    released(&releasing, context)
+}
+
+/// Proposes completed releases as one entry. Returns whether the outcome is known.
+pub(crate) async fn propose_releases(context: &Context, entry: Vec<Release>) -> Result<bool, End> {
+    if entry.is_empty() {
+        return Ok(true);
+    }
+    let outcome = context.propose_or_log(Command::Released(entry.clone())).await?;
+    log_refused(outcome.as_ref());
+    let unclean = applied(entry.iter(), outcome.as_ref()).filter(|release| !release.clean).count();
+    metrics::counter!(UNCLEAN_RELEASES_TOTAL).increment(unclean as u64);
+    Ok(outcome.is_some())
+}
+
+/// A release is complete when the session has applied its revision or a later one, and no longer lists the partition.
+fn released(releasing: &[Releasing<'_>], context: &Context) -> Vec<Release> {
+    let released = |&Releasing { partition, session, epoch, since }: &Releasing<'_>| {
+        let clean = context.registry.released(session, (partition, epoch), since)?;
+        Some(Release { partition: partition.clone(), epoch, clean })
+    };
+    releasing.iter().filter_map(released).collect()
+}
+
+/// Logs refused steps. The table has changed since they were planned; the next plan contains them again if they are
+/// still needed.
+pub(crate) fn log_refused(outcome: Option<&Outcome>) {
+    let Some(Outcome { revision, effect: Effect::Batch { refused, .. } }) = outcome else { return };
+    if let Some(first) = refused.first() {
+        info!(%revision, steps = refused.len(), first = %first.rejection, "the table refused outdated steps");
+    }
+}
+
+#[cfg(test)]
+#[path = "reconcile_test.rs"]
+mod reconcile_test;

@@ -1,0 +1,164 @@
+//! Keeps the progress of partitions in the table, so that a failover needs neither the source nor this leader.
+//!
+//! ```text
+//!   reports of workers ──┐                 each round: what has changed
+//!   reads of `lag` ──────┴─> Positions ── NoteCheckpoints, NoteSources ──> table
+//! ```
+//!
+//! A budget of log bytes paces the rounds. A checkpoint has about 100 bytes, so a round takes 5 s if a thousand
+//! partitions get records, and 8 minutes for a hundred thousand. Quiet partitions are not written.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::time::Duration;
+
+use common::ids::{RouteName, RoutePartition};
+use common::offsets::NextOffset;
+use model::table::stored::Item;
+use model::table::{Command, NotedCheckpoint, NotedOffset, NotedSource, PartitionRow, SourceSeen, State};
+use tokio::time::{Instant, sleep_until};
+
+use crate::base::entries::entries;
+use crate::base::table_work::TableWork;
+use crate::base::tasks::End;
+use crate::driver::handle::LeaderHandle;
+
+/// The budget: less than 2 % of a link with 10 Mbit/s.
+const BYTES_PER_SECOND: u32 = 20_000;
+/// The shortest time between the starts of two rounds. Workers commit and read end offsets once a second.
+const ROUND_MIN: Duration = Duration::from_secs(2);
+/// The size of the checkpoints in one command.
+const COMMAND_BYTES: usize = 40_000;
+/// The pause after a scan of the table, as a multiple of its time.
+const SCAN_PAUSE: u32 = 30;
+/// How often the leader records that the source of a route without new records still responds.
+const QUIET_SOURCE_INTERVAL_MS: i64 = 30_000;
+
+/// Writes checkpoints until the leadership ends.
+pub(crate) async fn run(handle: LeaderHandle) -> Option<End> {
+    handle.wait_until(State::keeps_failover_state).await;
+    let mut work = handle.context.table_work();
+    loop {
+        let next_round = Instant::now() + ROUND_MIN;
+        if let Err(end) = write_round(&handle, &mut work).await {
+            return Some(end);
+        }
+        sleep_until(next_round).await;
+    }
+}
+
+async fn write_round(handle: &LeaderHandle, work: &mut TableWork) -> Result<(), End> {
+    let mut round = Round::begin(handle);
+    let mut next_command = Instant::now();
+    while !round.is_complete {
+        sleep_until(next_command).await;
+        let handle_of_scan = handle.clone();
+        round = work.run(move || round.scan(&handle_of_scan)).await;
+        let changed = std::mem::take(&mut round.changed);
+        let bytes: usize = changed.iter().map(Item::stored_len).sum();
+        let budget = Duration::from_secs(bytes as u64) / BYTES_PER_SECOND;
+        next_command = Instant::now() + budget.max(work.took * SCAN_PAUSE);
+        if changed.is_empty() {
+            continue;
+        }
+        let outcome = handle.context.propose_or_log(Command::NoteCheckpoints(changed)).await?;
+        if outcome.is_none() {
+            // The table may lack these checkpoints, so it must not get the time of this round.
+            return Ok(());
+        }
+    }
+    for sources in entries(round.sources(), |_| 1) {
+        handle.context.propose_or_log(Command::NoteSources(sources)).await?;
+    }
+    sleep_until(next_command).await;
+    Ok(())
+}
+
+/// One pass over all partitions, in several scans.
+struct Round {
+    /// Where the next scan starts.
+    cursor: Bound<RoutePartition>,
+    is_complete: bool,
+    /// The result of the last scan.
+    changed: Vec<NotedCheckpoint>,
+    /// The sources that have responded since their time in the table.
+    sources: BTreeMap<RouteName, Source>,
+}
+
+struct Source {
+    /// With the last response before the round began.
+    seen: SourceSeen,
+    is_due: bool,
+}
+
+impl Round {
+    fn begin(handle: &LeaderHandle) -> Self {
+        let state = handle.state();
+        let mut sources = BTreeMap::new();
+        for (name, route) in state.routes() {
+            let noted_ms = route.source_seen.map_or(0, |seen| seen.at_ms);
+            if let Some(at_ms) = handle.source_seen_ms(&state, name).filter(|at_ms| *at_ms > noted_ms) {
+                let seen = SourceSeen { at_ms, lag_time: handle.unreported_lag_time(name) };
+                sources.insert(name.clone(), Source { seen, is_due: at_ms - noted_ms >= QUIET_SOURCE_INTERVAL_MS });
+            }
+        }
+        // Quiet sources share one command, because each new revision makes all routes read the table again.
+        if sources.values().any(|source| source.is_due) {
+            sources.values_mut().for_each(|source| source.is_due = true);
+        }
+        Self { cursor: Bound::Unbounded, is_complete: false, changed: Vec::new(), sources }
+    }
+
+    /// Collects the next changed checkpoints, as many as fit into one command.
+    fn scan(mut self, handle: &LeaderHandle) -> Self {
+        let state = handle.state();
+        let mut bytes = 0;
+        for (id, row) in state.partitions().range((self.cursor.clone(), Bound::Unbounded)) {
+            if bytes >= COMMAND_BYTES {
+                self.cursor = Bound::Included(id.clone());
+                return self;
+            }
+            let progress = row.assignment.owner().and_then(|owner| handle.reported(owner, id).1);
+            let committed = progress.as_ref().and_then(|progress| progress.stored_offset);
+            let noted = changed_checkpoint(handle, &state, id, row, committed);
+            if let Some(source) = self.sources.get_mut(&id.route) {
+                let lag_time = progress.map(|progress| progress.lag_time).unwrap_or_default();
+                source.seen.lag_time = source.seen.lag_time.max(lag_time);
+                source.is_due |= noted.is_some();
+            }
+            bytes += noted.as_ref().map_or(0, Item::stored_len);
+            self.changed.extend(noted);
+        }
+        self.is_complete = true;
+        self
+    }
+
+    /// The sources whose time is to be written. A lag in time grows also without new records.
+    fn sources(self) -> Vec<NotedSource> {
+        let due = self.sources.into_iter().filter(|(_, source)| source.is_due || !source.seen.lag_time.is_zero());
+        due.map(|(route, source)| NotedSource { route, seen: source.seen }).collect()
+    }
+}
+
+/// `None` if the table has this checkpoint and this committed offset, or would refuse them.
+fn changed_checkpoint(
+    handle: &LeaderHandle,
+    state: &State,
+    id: &RoutePartition,
+    row: &PartitionRow,
+    committed: Option<NextOffset>,
+) -> Option<NotedCheckpoint> {
+    let reached = handle.reached(id, row)?;
+    let epoch = reached.epoch;
+    let checkpoint = state.storable(reached.checkpoint());
+    let stored = committed
+        .filter(|stored| row.noted_offset.get() != Some(*stored))
+        .filter(|&stored| state.check_noted(&NotedOffset { partition: id.clone(), epoch, stored }).is_ok());
+    let has_changed = stored.is_some() || row.checkpoint.as_deref() != Some(&checkpoint);
+    (has_changed && !state.is_cut_over(id)).then(|| NotedCheckpoint {
+        partition: id.clone(),
+        epoch,
+        checkpoint,
+        stored,
+    })
+}

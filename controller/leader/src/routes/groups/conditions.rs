@@ -1,0 +1,165 @@
+//! What is wrong with the groups of a route, as of their last sync. Pure.
+//!
+//! A group's *standby* is the cluster that is not its home. A remedy has the command for the first group.
+
+use common::command;
+use common::ids::RouteName;
+use common::reason::Side;
+use kafka_core::error::Error;
+use model::condition::{Code, Condition};
+use model::table::{HomeCause, State};
+
+use crate::routes::groups::homes::{Homes, Syncs};
+use crate::routes::groups::{GroupState, GroupStatus, SyncResult};
+
+const SIDES: [Side; 2] = [Side::Source, Side::Target];
+
+/// For `status`. A switch finds the same in the list of groups.
+pub fn of_syncs(state: &State, syncs: &Syncs) -> Vec<Condition> {
+    let mut found = Vec::from_iter(syncs.values().filter_map(|sync| sync.unmoved.clone()));
+    for (name, sync) in syncs.iter().filter(|(_, sync)| !sync.groups.is_empty() || !sync.unlisted.is_empty()) {
+        let homes = Homes::of(state, syncs, name);
+        if let Some(homes) = homes.filter(|homes| homes.route.settings.groups.is_some() && homes.route.is_active()) {
+            found.extend(conditions(&homes, sync));
+        }
+    }
+    found
+}
+
+pub fn of_error(route: &RouteName, error: &Error) -> Condition {
+    let detail = format!("the offsets of consumer groups do not reach the target: {error}");
+    let remedy =
+        format!("correct the cause; to see which groups are concerned: `replisome group list --route {route}`");
+    Condition::failed(Code::GroupSyncFailed, detail, remedy).on_route(route).of_request(error)
+}
+
+fn conditions(homes: &Homes<'_>, sync: &SyncResult) -> Vec<Condition> {
+    let mut conditions = Vec::from_iter(SIDES.into_iter().flat_map(|home| diverged(homes, sync, home)));
+    conditions.extend(SIDES.into_iter().filter_map(|home| standby_only(homes, sync, home)));
+    let target = homes.cluster(Side::Target);
+    let at_source = || sync.groups.iter().filter(|group| group.home == Side::Source);
+
+    let held = at_source().filter(|group| group.is_held() && !group.has_diverged());
+    let detail = format!(
+        "groups stay before records that another producer has written at cluster {target}, and would read all later \
+         copies again"
+    );
+    conditions.extend(about(homes, Code::GroupsHeld, &detail, held, |group| homes.remedy_if_held(group)));
+
+    // A group that runs at the target has read further than the source knows.
+    let unread = at_source().filter(|group| group.state != GroupState::InUse && group.missing() > 0);
+    let details = |_: &GroupStatus| format!("for details: {}", command!("replisome group list --route {}", homes.name));
+    let detail = "the target lacks records that groups have not read";
+    conditions.extend(about(homes, Code::UnreadRecords, detail, unread, details));
+
+    let has_stayed = |group: &&GroupStatus| homes.route.groups_at_target.get(&group.name) == Some(&HomeCause::Stayed);
+    let stayed = sync.groups.iter().filter(has_stayed).filter(|group| !group.has_diverged());
+    let detail = format!("groups had members at cluster {target} at the switch, and are still at home there");
+    conditions.extend(about(homes, Code::GroupsStayed, &detail, stayed, |group| {
+        homes.refusal(group).unwrap_or_else(|| format!("stop the consumers of each, then: {}", homes.move_away(group)))
+    }));
+    conditions
+}
+
+/// What the list of groups does not show. The cancel of a rolling switch also concerns the groups of the forward route.
+pub fn for_switch(state: &State, syncs: &Syncs, route: &RouteName) -> Option<Condition> {
+    let of_route = |name: &RouteName| standby_only(&Homes::of(state, syncs, name)?, syncs.get(name)?, Side::Source);
+    of_route(route).or_else(|| Some(of_route(state.rolling_of(route)?.0)?.on_route(route)))
+}
+
+fn standby_only(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Option<Condition> {
+    let listed = sync.groups.iter().filter(|group| !group.has_diverged());
+    let groups =
+        listed.chain(sync.unlisted.iter()).filter(|group| group.home == home && !group.standby_only.is_empty());
+    let detail = format!(
+        "groups have offsets at cluster {} that they lack at their home {}, where those have expired, or were \
+         deleted or never committed",
+        homes.cluster(home.other()),
+        homes.cluster(home)
+    );
+    about(homes, Code::GroupsOnlyAtStandby, &detail, groups, |group| homes.remedy_if_diverged(group))
+}
+
+/// A group that cannot change its home can only move by being started at the target. So that is no problem.
+fn diverged(homes: &Homes<'_>, sync: &SyncResult, home: Side) -> Vec<Condition> {
+    let groups = sync.groups.iter().filter(|group| group.home == home && group.has_diverged());
+    let (movable, others): (Vec<_>, Vec<_>) = groups.partition(|group| homes.refusal(group).is_none());
+    let standby = homes.cluster(home.other());
+    let remedy = |group: &GroupStatus| homes.remedy_if_diverged(group);
+    let detail = format!(
+        "groups are in use or ahead at cluster {standby}, so their offsets there do not follow their home {}",
+        homes.cluster(home)
+    );
+    let problem = about(homes, Code::GroupsDiverged, &detail, movable, remedy);
+    let ahead = others.into_iter().filter(|group| group.state == GroupState::Ahead);
+    let detail = format!("groups are ahead at cluster {standby}, and can skip records");
+    problem.into_iter().chain(about(homes, Code::GroupsAhead, &detail, ahead, remedy)).collect()
+}
+
+fn about<'g>(
+    homes: &Homes<'_>,
+    code: Code,
+    detail: &str,
+    groups: impl IntoIterator<Item = &'g GroupStatus>,
+    remedy: impl Fn(&GroupStatus) -> String,
+) -> Option<Condition> {
+    let groups = Vec::from_iter(groups);
+    let remedy = remedy(groups.first()?);
+    Some(Condition::failed(code, detail, remedy).on_route(homes.name).about(groups.iter().map(|group| &group.name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_core::client::admin::GroupType;
+
+    use super::*;
+    use crate::routes::groups::Position;
+    use model::table::Command;
+    use model::table::fixtures::{done, fleet, route};
+    use model::table::stored::TARGETS;
+    use model::topology::fixtures::{Table, name};
+
+    fn upgraded() -> State {
+        let mut state = fleet();
+        done(&mut state, Command::EnableFormat { format: TARGETS });
+        state
+    }
+
+    fn found(state: &State, group: GroupStatus) -> Vec<Condition> {
+        let syncs = Syncs::from([(route(0), SyncResult { groups: [group].into(), ..SyncResult::default() })]);
+        conditions(&Homes::of(state, &syncs, &route(0)).unwrap(), &syncs[&route(0)])
+    }
+
+    #[test]
+    fn only_a_group_that_can_move_is_advised_to() {
+        for (state, group_type, code) in [
+            (upgraded(), GroupType::Consumer, Code::GroupsDiverged),
+            (upgraded(), GroupType::Share, Code::GroupsAhead),
+            (fleet(), GroupType::Consumer, Code::GroupsAhead),
+        ] {
+            let group = GroupStatus { group_type, state: GroupState::Ahead, ..GroupStatus::new("a b", Side::Source) };
+            let [condition] = <[Condition; 1]>::try_from(found(&state, group)).unwrap();
+            assert_eq!(condition.code, code);
+            assert!(condition.remedy.contains("group move 'a b'"), "{condition:?}");
+            let away = format!("--to {}", state.routes()[&route(0)].settings.target);
+            assert_eq!(condition.remedy.contains(&away), code == Code::GroupsDiverged, "{condition:?}");
+        }
+    }
+
+    #[test]
+    fn a_moved_group_is_no_finding_whatever_the_source_lacks() {
+        let positions = vec![Position { missing: 5, ..Position::translated(70, 50) }];
+        let group = GroupStatus { positions, has_members: [false, true], ..GroupStatus::new("g", Side::Target) };
+        assert_eq!(found(&upgraded(), group), []);
+    }
+
+    #[test]
+    fn a_cancel_names_a_group_that_has_offsets_only_at_the_target() {
+        let mut group = GroupStatus::new("g", Side::Source);
+        group.standby_only.insert(Position::translated(70, 50).target);
+        let syncs = Syncs::from([(name("ab"), SyncResult { unlisted: [group].into(), ..SyncResult::default() })]);
+        let condition = for_switch(Table::rolling().state(), &syncs, &name("ba")).unwrap();
+        assert!(condition.is_on_route(&name("ba")));
+        assert!(condition.remedy.contains("group move g --route ab --to b"), "{condition:?}");
+    }
+}

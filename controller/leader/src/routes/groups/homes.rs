@@ -1,0 +1,219 @@
+//! Which groups of a route can change their home, and what to advise about them. Pure.
+//!
+//! `group move`, the findings and the switch all use this, so none advises what the command would refuse.
+
+use std::collections::BTreeMap;
+
+use common::command;
+use common::ids::{ClusterName, RouteName, TopicName};
+use common::reason::Side;
+use common::shell::Command;
+use kafka_core::client::admin::GroupType;
+use model::name_matcher::NameMatcher;
+use model::table::{Route, State};
+
+use crate::routes::groups::{GroupStatus, SyncResult, syncs_topic};
+
+pub const NEEDS_FORMAT: &str = "moving a group needs data format 15: `replisome controller upgrade-format`";
+
+pub type Syncs = BTreeMap<RouteName, SyncResult>;
+
+pub struct Homes<'a> {
+    state: &'a State,
+    syncs: &'a Syncs,
+    pub name: &'a RouteName,
+    pub route: &'a Route,
+    /// The active routes between its two clusters, in either direction.
+    between: Vec<(&'a RouteName, &'a Route)>,
+    /// The routes that sync groups between one of those and a third cluster.
+    neighbours: Vec<(&'a RouteName, &'a Route)>,
+}
+
+impl<'a> Homes<'a> {
+    /// `None` for an unknown route.
+    pub fn of(state: &'a State, syncs: &'a Syncs, name: &RouteName) -> Option<Self> {
+        let (name, route) = state.routes().get_key_value(name)?;
+        let mut homes = Self { state, syncs, name, route, between: Vec::new(), neighbours: Vec::new() };
+        for (name, other) in state.routes() {
+            let common = [&other.settings.source, &other.settings.target].map(|cluster| route.uses(cluster));
+            match common {
+                _ if other.switched || other.leaving || other.recovers.is_some() => {}
+                [true, true] => homes.between.push((name, other)),
+                [true, _] | [_, true] if other.settings.groups.is_some() => homes.neighbours.push((name, other)),
+                _ => {}
+            }
+        }
+        Some(homes)
+    }
+
+    pub fn cluster(&self, side: Side) -> &'a ClusterName {
+        match side {
+            Side::Source => &self.route.settings.source,
+            Side::Target => &self.route.settings.target,
+        }
+    }
+
+    pub fn other_cluster(&self, cluster: &ClusterName) -> &'a ClusterName {
+        self.cluster(if self.cluster(Side::Source) == cluster { Side::Target } else { Side::Source })
+    }
+
+    /// Whether the data format of the fleet has homes.
+    pub fn are_stored(&self) -> bool {
+        self.state.keeps_target_state()
+    }
+
+    /// The routes between the two clusters whose `--groups` match.
+    pub fn selecting(&self, group: &str) -> Vec<(&'a RouteName, &'a Route)> {
+        self.between.iter().copied().filter(|(_, route)| selects(route, group)).collect()
+    }
+
+    /// This route, or the one that has taken over from it.
+    pub fn active_route(&self) -> &'a RouteName {
+        let reverse = self.route.handovers.last().map(|handover| &handover.reverse);
+        if self.route.switched { reverse.unwrap_or(self.name) } else { self.name }
+    }
+
+    /// Why a group of this route cannot leave its home.
+    pub fn refusal(&self, group: &GroupStatus) -> Option<String> {
+        let to = self.cluster(group.home.other());
+        if group.uncopied_topics.is_empty() {
+            return self.refusal_in(self.route, group);
+        }
+        self.refusal_to(&group.name, to)
+    }
+
+    /// Why one of the routes between the two clusters cannot move a group there.
+    pub fn refusal_to(&self, group: &str, to: &ClusterName) -> Option<String> {
+        let mut leaving = self.between.iter().filter(|(_, route)| home_of(route, group) != to);
+        leaving.find_map(|(name, route)| self.refusal_in(route, self.status(name, group)?))
+    }
+
+    /// A route from a third cluster that may turn out to commit for the group.
+    pub fn unread_neighbour(&self, group: &str) -> Option<&'a RouteName> {
+        let is_unread = |name: &RouteName| self.syncs.get(name).is_none_or(|sync| sync.started_at.is_none());
+        let mut inbound = self.neighbours.iter().filter(|(_, other)| self.route.uses(&other.settings.target));
+        inbound.find(|(name, other)| is_unread(name) && selects(other, group)).map(|(name, _)| *name)
+    }
+
+    pub fn status(&self, route: &RouteName, group: &str) -> Option<&'a GroupStatus> {
+        self.syncs.get(route)?.group(group)
+    }
+
+    /// For a group whose standby has members, or offsets that do not follow its home.
+    pub fn remedy_if_diverged(&self, group: &GroupStatus) -> String {
+        let standby = self.cluster(group.home.other());
+        let repair = format!("to discard what it has at {standby}: {}", self.repair(group));
+        if self.refusal(group).is_some() {
+            return repair;
+        }
+        let command = self.move_away(group).with("--offsets-from", group.has_conflict.then_some(standby));
+        let choices = format!("if it belongs at {standby} now: {command}; {repair}");
+        if group.has_members_at(group.home.other()) {
+            return format!("if its members there have died, wait until their sessions time out; {choices}");
+        }
+        choices
+    }
+
+    pub fn remedy_if_held(&self, group: &GroupStatus) -> String {
+        let standby = self.cluster(group.home.other());
+        if group.is_shared() {
+            return format!("to skip those records, set its offsets at {standby} past them with Kafka's tools");
+        }
+        let skip = format!("to skip those records: {}", self.repair(group).and("--accept unread-records"));
+        if self.refusal(group).is_some() {
+            return skip;
+        }
+        format!("to read them, stop its consumers and move it: {}; {skip}", self.move_away(group))
+    }
+
+    pub fn move_away(&self, group: &GroupStatus) -> Command {
+        command!("replisome group move {} --route {} --to {}", group.name, self.name, self.cluster(group.home.other()))
+    }
+
+    /// It changes no home, so it works for each group and with each data format.
+    fn repair(&self, group: &GroupStatus) -> Command {
+        let home = self.cluster(group.home);
+        command!("replisome group move {} --route {} --to {} --offsets-from {}", group.name, self.name, home, home)
+    }
+
+    fn refusal_in(&self, route: &Route, group: &GroupStatus) -> Option<String> {
+        let name = &group.name;
+        if !self.are_stored() {
+            return Some(NEEDS_FORMAT.to_owned());
+        }
+        if group.group_type != GroupType::Consumer {
+            return Some(format!(
+                "a group of the type {} moves only with a switch of its route",
+                group.group_type.name()
+            ));
+        }
+        if group.is_shared() {
+            return Some(
+                "several routes write one of its topics, so its offsets cannot go back; stop its consumers, and start \
+                 them at the target once it is synced"
+                    .to_owned(),
+            );
+        }
+        if group.lacks_offsets {
+            return Some(
+                "it reads copies of a route in the opposite direction, whose offsets are not translated back; set those \
+                 with Kafka's tools, and start it without this command"
+                    .to_owned(),
+            );
+        }
+        if let Some((other, route)) =
+            self.neighbours.iter().find(|(other, route)| self.commits_here(other, route, name))
+        {
+            let home = home_of(route, name);
+            return Some(format!(
+                "route {other} syncs it from cluster {home}, and a group has one home; end that first, by moving the \
+                 group away from {home} or by switching that route"
+            ));
+        }
+        self.unselected_topic(home_of(route, name), group).map(|(other, topic)| {
+            let update = command!("replisome route update {} --groups REGEX", other);
+            format!("it also reads topic {topic}, whose route {other} does not select it; change that: {update}")
+        })
+    }
+
+    /// Whether a neighbour commits offsets of the group at one of the two clusters.
+    fn commits_here(&self, name: &RouteName, other: &Route, group: &str) -> bool {
+        !self.route.uses(home_of(other, group))
+            && (other.groups_at_target.contains_key(group)
+                || self.status(name, group).is_some_and(|status| !status.positions.is_empty()))
+    }
+
+    /// A topic of the group that a route copies from its home without its offsets.
+    fn unselected_topic<'g>(
+        &self,
+        home: &ClusterName,
+        group: &'g GroupStatus,
+    ) -> Option<(&'a RouteName, &'g TopicName)> {
+        if group.uncopied_topics.is_empty() {
+            return None;
+        }
+        for &(name, route) in &self.between {
+            let is_copied = |topic: &&TopicName| {
+                let row = self.state.topics().get(&(name.clone(), (*topic).clone()));
+                row.is_some_and(|row| syncs_topic(self.state, name, topic, row))
+            };
+            if route.settings.source == *home
+                && self.status(name, &group.name).is_none()
+                && let Some(topic) = group.uncopied_topics.iter().find(is_copied)
+                && !selects(route, &group.name)
+            {
+                return Some((name, topic));
+            }
+        }
+        None
+    }
+}
+
+pub fn home_of<'a>(route: &'a Route, group: &str) -> &'a ClusterName {
+    if route.groups_at_target.contains_key(group) { &route.settings.target } else { &route.settings.source }
+}
+
+fn selects(route: &Route, group: &str) -> bool {
+    let matcher = route.settings.groups.as_ref().and_then(|filter| NameMatcher::new(filter).ok());
+    matcher.is_some_and(|matcher| matcher.selects(group) != Ok(false))
+}

@@ -1,0 +1,286 @@
+//! Translates the committed offsets of consumer groups and commits them at the other cluster, so that their applications
+//! can continue there. One such pass over a route's groups is a *sync*. `docs/design/groups.md` has a worked example.
+//!
+//! A *route* copies topics from a source cluster to a target cluster. It is *switched* once its reverse route has taken
+//! over. A route commits its own progress in a consumer group at the source, the *route group*. The metadata of those
+//! commits contains *offset syncs*: pairs of a source offset and its target offset. Where these do not determine a
+//! translation, a *scan* fetches batches to count source records and to find their copies.
+//!
+//! ```text
+//!  home: offsets of the groups ──> read ─────────┐
+//!  both: offsets of the routes ──> offset syncs ─┼─> pair ──> commits ──> write ──> standby: offsets of the groups
+//!  both: records ────────────────> scan ─────────┘
+//! ```
+//!
+//! - At the other cluster, a group continues with the first record that it has not read: see `crate::translation`.
+//! - If several routes write a target partition, it is *shared*. Each route finds its first copy that the group has not
+//!   read, and the group gets the lowest of these offsets: see `limits` and `shared`.
+//! - The group's status counts the unread records that the target lacks and will never get.
+//! - Offsets go from a group's *home* to the other cluster, its *standby*. The home is the source unless the group has
+//!   moved: see `orders` and `moves`. Commits of others at the standby are never set back unasked: see `commits`.
+//! - The controllers' Raft state (`context.log`) has only the homes. A new leader reads everything else from Kafka again.
+
+mod age;
+mod commits;
+mod conditions;
+mod group_types;
+pub mod homes;
+mod limits;
+mod memory;
+mod moves;
+mod orders;
+mod positions;
+mod queries;
+mod read;
+mod recreated;
+mod route_limits;
+mod shared;
+mod status;
+mod sync;
+pub mod unselected;
+mod view;
+mod write;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::config::ClusterConfig;
+use common::ids::{Revision, RouteName};
+use kafka_core::client::reader::Cancellation;
+use kafka_core::error::{Error, ErrorKind};
+use model::condition::Condition;
+use model::table::{Command, State};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::LeaderHandle;
+use crate::base::context::Context;
+use crate::clusters::{OffRuntime, Pools, REUSE_MAX};
+use crate::driver::latest::{Latest, Round};
+use crate::driver::route_errors::RouteErrors;
+use crate::driver::{self, Driving, Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop, each_route};
+use age::Ages;
+use memory::Memory;
+use orders::Orders;
+use shared::SharedTopics;
+use sync::{SyncInput, Syncer};
+use view::View;
+
+pub use moves::{Move, Verdict};
+pub use orders::{Order, Verdicts};
+pub use read::ROUTE_GROUP_PREFIX;
+pub use read::is_of_replisome;
+pub use status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
+pub use view::other_copies;
+pub(crate) use view::{current_route, syncs_topic};
+
+pub use conditions::for_switch;
+
+/// The interval of syncs.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// After a sync, a route pauses for `min(2 * duration of the sync, PAUSE_MAX)`, and then until the next multiple of
+/// `INTERVAL`.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// What the syncs of all routes share.
+#[derive(Debug, Default)]
+struct Shared {
+    errors: RouteErrors,
+    topics: Arc<SharedTopics>,
+    orders: Orders,
+    /// By the name of the route and the revision that added it.
+    memories: Mutex<BTreeMap<(RouteName, Revision), SharedMemory>>,
+}
+
+type SharedMemory = Arc<Mutex<Memory>>;
+
+impl Shared {
+    fn memory(&self, state: &State, name: &RouteName) -> SharedMemory {
+        let Some(route) = state.routes().get(name) else { return SharedMemory::default() };
+        self.memories.lock().entry((name.clone(), route.offsets_since)).or_default().clone()
+    }
+
+    fn forget_ended_routes(&self, state: &State) {
+        self.memories.lock().retain(|(name, added), _| {
+            state.routes().get(name).is_some_and(|route| {
+                route.offsets_since == *added && route.settings.groups.is_some() && !route.switched && !route.leaving
+            })
+        });
+    }
+
+    fn note_sync(&self, route: &RouteName, result: &Result<SyncResult, Error>) {
+        let failure = match result {
+            Ok(result) => result.list_error.as_ref().or_else(|| result.groups.iter().find_map(GroupStatus::failure)),
+            Err(error) => Some(error),
+        };
+        match failure {
+            Some(error) => self.errors.note(route, "keeping consumer groups at the target", error.clone()),
+            None => self.errors.clear(route),
+        }
+    }
+}
+
+/// Syncs each route that commits group offsets (`--groups`), or shares a target topic with one that does.
+///
+/// `pools` runs blocking Kafka calls, with one pool for each pair of source and target cluster.
+pub(crate) fn start(handle: &LeaderHandle, pools: Pools<2>) -> Driving {
+    let context = handle.context.clone();
+    let shared = handle.shared::<Shared>();
+    let results = handle.results::<GroupsTask>();
+    each_route(handle, driver::all, move |incarnation| {
+        // A task that restarts after the end of its route must still clear its error.
+        let commits_groups =
+            view::current_route(&context.log.read(), &incarnation).is_none_or(|route| route.settings.groups.is_some());
+        GroupsTask {
+            context: context.clone(),
+            pools: pools.clone(),
+            shared: shared.clone(),
+            results: results.clone(),
+            incarnation,
+            commits_groups,
+            cached_syncer: None,
+            cached_view: None,
+            ages: Ages::default(),
+        }
+    })
+}
+
+type SharedSyncer = Arc<OffRuntime<Mutex<Syncer>>>;
+
+/// Syncs a route until it is removed or switched. A route that is added again is a new incarnation, with a new task.
+struct GroupsTask {
+    context: Context,
+    pools: Pools<2>,
+    shared: Arc<Shared>,
+    results: Latest<Option<SyncResult>>,
+    incarnation: Incarnation,
+    commits_groups: bool,
+    cached_syncer: Option<([ClusterConfig; 2], SharedSyncer)>,
+    cached_view: Option<Arc<View>>,
+    ages: Ages,
+}
+
+impl RouteTask for GroupsTask {
+    const NAME: &'static str = "groups";
+    /// `None` if the route commits no offsets.
+    type Output = Option<SyncResult>;
+
+    async fn round(&mut self, round: &Round<Self::Output>) -> RoundResult<Self::Output> {
+        let route = &self.incarnation.0;
+        // `access` creates Kafka clients.
+        let access = self.pools.access();
+        if view::current_route(&self.context.log.read(), &self.incarnation).is_none() {
+            if self.commits_groups {
+                self.shared.errors.forget(route);
+            }
+            self.shared.forget_ended_routes(&self.context.log.read());
+            return Err(Stop::Done);
+        }
+        let orders = Arc::new(self.shared.orders.of(route));
+        let may_have_work = self.commits_groups || !self.shared.topics.is_empty();
+        // The view is a snapshot of the route's settings and topics.
+        if !may_have_work {
+            self.cached_view = None;
+        } else if self.cached_view.as_ref().is_none_or(|view| view.revision != self.context.log.read().revision()) {
+            self.cached_view = View::of(&self.context.log.read(), &self.incarnation).map(Arc::new);
+        }
+        let Some(view) = self.cached_view.clone() else {
+            self.cached_syncer = None;
+            self.pools.release();
+            return Ok((RoundOutcome::Idle, Next::At(self.pools.next_tick(INTERVAL, Duration::ZERO))));
+        };
+        let clusters = [view.source.clone(), view.target.clone()];
+        let started_at = Instant::now();
+        // Dropping a Kafka client can block, so `OffRuntime` drops the syncer outside of Tokio's worker threads.
+        let syncer = match self.cached_syncer.take() {
+            Some((cached_clusters, syncer)) if cached_clusters == clusters => syncer,
+            _ => {
+                let memory = self.shared.memory(&self.context.log.read(), route);
+                let syncer = Syncer::new(access.clone(), self.shared.topics.clone(), memory);
+                Arc::new(OffRuntime::new(access.clone(), Mutex::new(syncer)))
+            }
+        };
+        let announcing_syncer = syncer.clone();
+        let running_syncer = syncer.clone();
+        let running_orders = orders.clone();
+        let homes = clusters.each_ref().map(|cluster| cluster.name.clone());
+        let route_group = view.route_group.clone();
+        let log = self.context.log.clone();
+        let synced_route = self.incarnation.clone();
+        let cancellation = Cancellation::default();
+        let _cancel_on_drop = cancellation.on_drop();
+        // The first closure lists the groups and partitions that the sync expects to request, so that the routes of a
+        // pool can share requests. The second one runs the sync.
+        let result = self.pools.run(
+            clusters.each_ref(),
+            move |expected| announcing_syncer.lock().announce_requests(route_group, expected),
+            move |clusters| {
+                // The route may have been paused or switched while it waited for a thread. The view is trusted for as
+                // long as the pool reuses responses (`REUSE_MAX`). After that, it must still be right about whether
+                // the route runs, and about the shared topics.
+                let is_current = started_at.elapsed() < REUSE_MAX
+                    || View::of(&log.read(), &synced_route)
+                        .is_some_and(|now| now.is_running == view.is_running && now.shared == view.shared);
+                if !is_current {
+                    return Ok(None);
+                }
+                running_syncer.lock().sync(SyncInput {
+                    view: &view,
+                    clusters,
+                    orders: &running_orders,
+                    cancellation: &cancellation,
+                    is_current: &|| {
+                        log.has_lease() && !cancellation.is_cancelled() && view.is_current(&log.read(), &synced_route)
+                    },
+                })
+            },
+        );
+        let Some(result) = result.await.transpose() else {
+            self.cached_syncer = Some((clusters, syncer));
+            let next = if self.context.log.has_lease() { Next::now() } else { Next::At(Instant::now() + PAUSE_MAX) };
+            return Ok((RoundOutcome::Incomplete, next));
+        };
+        // After an authentication error, the syncer is dropped. The next one's clients read the secrets again.
+        if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
+            self.cached_syncer = Some((clusters, syncer));
+        }
+        let is_complete = result.is_ok();
+        let verdicts = result.as_ref().map(|synced| synced.verdicts.clone()).map_err(Clone::clone);
+        let new_homes = result.as_ref().map(|synced| synced.new_homes.clone()).unwrap_or_default();
+        if self.commits_groups {
+            let result = result.map(|synced| SyncResult {
+                current_at: Arc::new(self.ages.update(&synced.result.groups, started_at)),
+                ..synced.result
+            });
+            self.shared.note_sync(route, &result);
+            round.publish(Some(match result {
+                Ok(result) => SyncResult { started_at: Some(started_at), ..result },
+                Err(error) => SyncResult { failure: Some(error), ..round.last().unwrap_or_default() },
+            }));
+        }
+        let outcome = if is_complete { RoundOutcome::Complete(round.last()) } else { RoundOutcome::Incomplete };
+        orders.respond(route, &verdicts);
+        for (mut groups, to) in new_homes.into_iter().zip(homes) {
+            groups.retain(|group| !orders.moves.contains_key(group) && !orders.frozen.contains(group));
+            if !groups.is_empty() {
+                self.context.propose_or_log(Command::MoveGroups { routes: [route.clone()].into(), groups, to }).await?;
+            }
+        }
+        Ok((outcome, Next::At(self.pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX)))))
+    }
+
+    fn conditions(_: &Latest<Self::Output>, handle: &LeaderHandle, state: &State) -> Vec<Condition> {
+        let mut conditions = conditions::of_syncs(state, &handle.groups());
+        conditions.extend(handle.group_errors().iter().map(|(route, error)| conditions::of_error(route, error)));
+        conditions
+    }
+
+    fn on_failure(&mut self, error: &Error) {
+        self.results.amend(&self.incarnation.0, |last| {
+            if let Some(result) = last {
+                result.failure = Some(error.clone());
+            }
+        });
+    }
+}

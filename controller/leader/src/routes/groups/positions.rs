@@ -1,0 +1,176 @@
+//! Requests the translations that the groups of a sync need, and enters the results into their positions.
+//!
+//! Each position is translated from the group's home to its standby. A doubted offset at the standby is also translated
+//! back, which gives its `Lead`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::ids::TopicPartition;
+use common::reason::Side;
+use kafka_core::client::admin::GroupType;
+use kafka_core::error::Error;
+use logs::translation::flows::SIDES;
+use logs::translation::pair::{Outcome, Request, Translated};
+use model::table::Risk;
+
+use super::commits::Lead;
+use super::moves::Move;
+use super::orders::RouteOrders;
+use super::read::Group;
+use super::status::{GroupState, Position, RereadReason};
+use super::view::View;
+use crate::clusters::Cluster;
+
+#[derive(Default)]
+pub(super) struct Requests {
+    pub all: Vec<Request>,
+    /// The indexes of the group and of the position, for each request.
+    owners: Vec<(usize, usize)>,
+}
+
+/// High watermarks of one cluster.
+type Ends = BTreeMap<TopicPartition, Result<i64, Error>>;
+
+impl Requests {
+    /// Blocks if an offset at a standby must be compared with the end of its partition.
+    pub fn of(view: &View, clusters: &[Cluster; 2], orders: &RouteOrders, groups: &mut [Group]) -> Result<Self, Error> {
+        let mut requests = Self::default();
+        for standby in SIDES {
+            let ends = read_ends(&clusters[standby as usize], standby, orders, groups)?;
+            for (index, group) in groups.iter_mut().enumerate().filter(|(_, group)| group.standby_side() == standby) {
+                requests.add(view, index, orders.moves.get(&group.status.name), &ends, group);
+            }
+        }
+        Ok(requests)
+    }
+
+    fn add(&mut self, view: &View, group_index: usize, request: Option<&Move>, ends: &Ends, group: &mut Group) {
+        let Group { status, memory, leads, is_synced_by_route, standby } = group;
+        let home = view.cluster(status.home);
+        let overwriting = request.filter(|request| request.takes_offsets_from(home) && !request.is_dry_run);
+        let passes_foreign_records =
+            overwriting.is_some_and(|request| request.to == *home && request.accepted.contains(&Risk::UnreadRecords));
+        let may_have_moved = status.group_type == GroupType::Consumer && !status.has_members_at(status.home.other());
+        for (index, position) in status.positions.iter().enumerate() {
+            let partition = &position.target;
+            let end = match ends.get(partition).cloned().transpose() {
+                Ok(end) => end,
+                Err(error) => {
+                    status.state.escalate(GroupState::Failing(error));
+                    continue;
+                }
+            };
+            if passes_foreign_records {
+                memory.passed.extend(end.map(|end| (partition.clone(), end)));
+            }
+            // An offset beyond the end would skip whatever is written next.
+            let current = position.committed_at_target.filter(|current| end.is_none_or(|end| *current <= end));
+            let other_offset = match memory.synced.at_standby.get(partition) {
+                _ if position.is_shared && overwriting.is_none() => current,
+                Some(synced) if position.committed_at_target.is_some() => Some(synced.next_offset.0),
+                _ if overwriting.is_some() => None,
+                _ => current,
+            };
+            let forward = Request {
+                group: status.name.clone(),
+                source: position.at(status.home, Side::Source).clone(),
+                home: status.home,
+                offset: position.next_at_source,
+                other_offset: other_offset.max(memory.passed.get(partition).copied()),
+                passes_foreign_records: !*is_synced_by_route,
+                is_shared: position.is_shared,
+                is_thorough: request.is_some(),
+            };
+            let end_at_failover =
+                view.flows.topic(&forward.source).end_at_failover(status.home.other(), partition.partition);
+            let precedes_failover = standby.is_some() && memory.watch_failover(position, end_at_failover);
+            match current {
+                _ if position.is_shared || !may_have_moved => _ = leads.insert(partition.clone(), Lead::Untranslatable),
+                None => _ = leads.insert(partition.clone(), Lead::Yes),
+                Some(_) if precedes_failover => _ = leads.insert(partition.clone(), Lead::BeforeFailover),
+                Some(offset) if memory.doubted.contains(partition) => {
+                    let home = status.home.other();
+                    self.all.push(Request { home, offset, other_offset: None, is_thorough: true, ..forward.clone() });
+                    self.owners.push((group_index, index));
+                }
+                Some(_) => {}
+            }
+            self.all.push(forward);
+            self.owners.push((group_index, index));
+        }
+    }
+
+    /// `groups` must be those of `of`.
+    pub fn enter(&self, outcomes: Vec<Outcome>, groups: &mut [Group]) {
+        for ((request, &(group, position)), outcome) in self.all.iter().zip(&self.owners).zip(outcomes) {
+            let Group { status, leads, .. } = &mut groups[group];
+            let position = &mut status.positions[position];
+            if request.home != status.home {
+                leads.extend(lead(position, &outcome).map(|lead| (position.target.clone(), lead)));
+                continue;
+            }
+            match outcome {
+                Ok(Some(translated)) => set_translation(position, translated),
+                Ok(None) => {}
+                Err(error) => status.state.escalate(GroupState::Failing(error)),
+            }
+        }
+    }
+}
+
+/// Sends no request while all offsets at this standby are the route's own.
+fn read_ends(cluster: &Cluster, standby: Side, orders: &RouteOrders, groups: &[Group]) -> Result<Ends, Error> {
+    let mut partitions = BTreeSet::new();
+    for Group { status, memory, .. } in groups.iter().filter(|group| group.standby_side() == standby) {
+        let is_overwritten = orders.moves.get(&status.name).is_some_and(|request| request.offsets_from.is_some());
+        for Position { target, committed_at_target, .. } in &status.positions {
+            let is_unknown = committed_at_target.is_some() && !memory.synced.at_standby.contains_key(target);
+            if is_overwritten || is_unknown || memory.doubted.contains(target) {
+                partitions.insert(target.clone());
+            }
+        }
+    }
+    let partitions = Vec::from_iter(partitions);
+    let ends = cluster.fresh().ends(&partitions)?;
+    Ok(partitions.into_iter().zip(ends.into_iter().map(|end| end.map(|end| end.0))).collect())
+}
+
+fn lead(position: &Position, back: &Outcome) -> Option<Lead> {
+    let back = match back {
+        Ok(back) => back.as_ref()?,
+        Err(error) if error.is_retryable() => return None,
+        Err(_) => return Some(Lead::Untranslatable),
+    };
+    if back.offset > position.next_at_source.max(back.log_start) {
+        Some(Lead::Yes)
+    } else if back.may_improve {
+        None
+    } else if back.translated_until.is_some() || back.is_held {
+        Some(Lead::No)
+    } else {
+        Some(Lead::Untranslatable)
+    }
+}
+
+fn set_translation(position: &mut Position, translated: Translated) {
+    position.next_at_target = Some(translated.offset);
+    position.target_start = translated.log_start;
+    position.purged_from = translated.purged_from;
+    position.is_copied = !translated.may_improve;
+    position.is_exact = translated.is_exact;
+    position.translated_until = translated.translated_until;
+    position.missing = translated.missing;
+    position.repeated_max = translated.repeated_max;
+    position.is_held = translated.is_held;
+    position.has_unread_late_copy = translated.has_unread_late_copy;
+    position.settled_until = translated.settled_until;
+    position.preexisting_offsets = translated.preexisting_offsets;
+    position.skip_reason = translated.skip_reason;
+    if translated.is_held {
+        position.reread_reason = Some(RereadReason::OtherProducer);
+    } else if translated.repeated_max > 0 && translated.translated_until.is_some() {
+        position.reread_reason = Some(RereadReason::TwoWriters);
+    } else if !translated.has_later_copies {
+        position.reread_reason = None;
+    }
+}

@@ -1,0 +1,65 @@
+//! How others read the results of syncs, and request new ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::ids::RouteName;
+use futures_util::future::join_all;
+use kafka_core::error::Error;
+use tokio::time::sleep;
+
+use super::{GroupsTask, Move, Order, Shared, SyncResult};
+use crate::LeaderHandle;
+
+impl LeaderHandle {
+    /// The consumer groups whose offsets are kept at the target, by route.
+    pub fn groups(&self) -> BTreeMap<RouteName, SyncResult> {
+        self.results::<GroupsTask>().all().into_iter().filter_map(|(route, sync)| Some((route, sync?))).collect()
+    }
+
+    /// The same for one route.
+    pub(crate) fn groups_of(&self, route: &RouteName) -> Option<SyncResult> {
+        self.results::<GroupsTask>().of(route)
+    }
+
+    /// The current error of each route in keeping consumer groups at the target.
+    pub fn group_errors(&self) -> BTreeMap<RouteName, Error> {
+        self.shared::<Shared>().errors.all()
+    }
+
+    /// Starts a sync of a route's groups now, and waits for one that succeeds. `None` if the route syncs no groups, or
+    /// its task has failed. The caller must limit the wait.
+    pub async fn sync_groups(&self, route: &RouteName) -> Option<SyncResult> {
+        let results = self.results::<GroupsTask>();
+        // In a rolling switch, the other route can be the one that syncs the groups.
+        let partner = self.state().rolling_partner(route).cloned();
+        let of_partner = async { results.refresh(partner.as_ref()?).await };
+        tokio::join!(results.refresh(route), of_partner).0?
+    }
+
+    /// Starts a sync of each route that prepares a move of these groups, and waits for their verdicts. Keep the order
+    /// until the table has the new homes. `None` while one of the groups has another order.
+    pub async fn order_move(
+        &self,
+        request: &Move,
+        names: &BTreeSet<String>,
+        routes: &BTreeSet<RouteName>,
+        timeout: Duration,
+    ) -> Option<Arc<Order>> {
+        let order = self.shared::<Shared>().orders.place(request, names, routes)?;
+        let results = self.results::<GroupsTask>();
+        let start_syncs = async {
+            join_all(routes.iter().map(|route| results.refresh(route))).await;
+            pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = order.executed() => {}
+            () = start_syncs => {}
+            () = sleep(timeout) => {}
+        }
+        Some(order)
+    }
+}

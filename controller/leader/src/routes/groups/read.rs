@@ -1,0 +1,355 @@
+//! Finds the groups of a route, and reads their offsets in both clusters. The functions do blocking I/O.
+//!
+//! A group's *home* is the cluster where its consumers belong, and the other one is its *standby*.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use common::identity::CommittedOffset;
+use common::ids::TopicPartition;
+use common::reason::Side;
+use kafka_core::client::admin::{GroupOffsets, GroupType, ListedGroup};
+use kafka_core::error::{Error, ErrorKind};
+use logs::translation::flows::SIDES;
+use model::name_matcher::NameMatcher;
+
+use super::commits::{Lead, StandbyOffsets};
+use super::group_types::{self, CommittedOffsets};
+use super::memory::{GroupMemory, Memory, Offsets};
+use super::status::{GroupState, GroupStatus, Position, RereadReason};
+use super::view::View;
+use crate::clusters::{Cluster, Expected};
+
+/// The prefix of the groups in which routes commit their own progress. They are never synced: a reverse route could
+/// copy such offsets back, and so change the position of a route.
+pub const ROUTE_GROUP_PREFIX: &str = "replisome.";
+
+/// A group during one sync.
+pub(super) struct Group {
+    pub status: GroupStatus,
+    pub memory: GroupMemory,
+    /// Whether this route commits its offsets. If not, it only computes limits for another route that does.
+    pub is_synced_by_route: bool,
+    /// `None` unless both clusters have returned its offsets.
+    pub standby: Option<StandbyOffsets>,
+    pub leads: BTreeMap<TopicPartition, Lead>,
+}
+
+/// The ListGroups responses, indexed by `Side`.
+pub(super) struct Lists<'a>([Result<BTreeMap<&'a str, &'a ListedGroup>, Error>; 2]);
+
+#[derive(Default)]
+pub(super) struct GroupReader {
+    /// The compiled group filters. They are kept so that each pattern is compiled only once.
+    own_matcher: Option<NameMatcher>,
+    other_matchers: Vec<NameMatcher>,
+    /// The consumer groups that the last sync has read, indexed by `Side`.
+    requested: [Vec<String>; 2],
+}
+
+type Response = Result<CommittedOffsets, Error>;
+
+impl<'a> Lists<'a> {
+    /// If ListGroups fails at a broker, the groups of the last sync are still synced.
+    pub fn read(view: &View, [source, target]: &'a [Cluster; 2], memory: &Memory) -> Result<Self, Error> {
+        let list = |cluster: &'a Cluster| {
+            cluster.list_groups().map(|all| BTreeMap::from_iter(all.iter().map(|group| (group.name.as_str(), group))))
+        };
+        match list(source) {
+            Err(error) if memory.groups.is_empty() || error.kind == ErrorKind::Authentication => Err(error),
+            at_source => Ok(Self([at_source, if view.filter.is_some() { list(target) } else { Ok(BTreeMap::new()) }])),
+        }
+    }
+
+    pub fn error(&self, side: Side) -> Option<&Error> {
+        self.0[side as usize].as_ref().err()
+    }
+
+    /// Why the sync can miss groups, or some of their topics or members.
+    pub fn why_incomplete(&self, view: &View) -> Option<String> {
+        if view.is_starting {
+            return Some(format!("route {} has not inspected all its topics yet", view.route));
+        }
+        SIDES.into_iter().find_map(|side| {
+            let error = self.error(side)?;
+            Some(format!("the groups of cluster {} are not known: {error}", view.cluster(side)))
+        })
+    }
+
+    fn get(&self, side: Side, name: &str) -> Option<&'a ListedGroup> {
+        self.0[side as usize].as_ref().ok()?.get(name).copied()
+    }
+
+    fn all(&self, side: Side) -> impl Iterator<Item = &'a ListedGroup> {
+        self.0[side as usize].iter().flat_map(|groups| groups.values().copied())
+    }
+}
+
+impl GroupReader {
+    pub fn announce_requests(&self, expected: &mut [Expected; 2]) {
+        for (expected, groups) in expected.iter_mut().zip(&self.requested) {
+            expected.groups.extend(groups.iter().cloned());
+        }
+    }
+
+    /// Whether the route itself syncs a group with this name.
+    pub fn selects(&self, name: &str) -> bool {
+        !name.starts_with(ROUTE_GROUP_PREFIX)
+            && self.own_matcher.as_ref().is_some_and(|matcher| matcher.selects(name) == Ok(true))
+    }
+
+    /// Returns the selected groups that have an offset in a topic of the route, by name. They take their parts of
+    /// `memory`, which keeps only the groups that are gone.
+    pub fn read(
+        &mut self,
+        view: &View,
+        clusters: &[Cluster; 2],
+        lists: &Lists<'_>,
+        memory: &mut Memory,
+        now: Instant,
+    ) -> Result<Vec<Group>, Error> {
+        let types = self.select(view, lists, memory)?;
+        let mut names = Vec::from_iter(&types);
+        let mut at_source = self.read_offsets(clusters, Side::Source, &names)?;
+        names.retain(|&(name, _)| {
+            let is_at_source = at_source[name].as_ref().is_ok_and(|found| reads_topic(view, &found.offsets));
+            let may_be_at_target = lists.get(Side::Target, name).is_some()
+                || memory.groups.contains_key(name)
+                || view.home(name) == Side::Target;
+            self.selects(name) && (is_at_source || may_be_at_target)
+        });
+        let mut at_target = self.read_offsets(clusters, Side::Target, &names)?;
+        let mut groups = Vec::new();
+        for (name, group_type) in &types {
+            let home = if self.selects(name) { view.home(name) } else { Side::Source };
+            let mut responses = [at_source.remove(name), at_target.remove(name)];
+            let Some(at_home) = responses[home as usize].take() else { continue };
+            let at_standby = responses[home.other() as usize].take();
+            let was_known = memory.groups.contains_key(name);
+            // The route may lack the permission to look for a group that only the target has.
+            let is_expected = was_known || home == Side::Target || lists.get(home, name).is_some();
+            let is_ours = |response: &Response| response.as_ref().is_ok_and(|found| is_of_replisome(&found.offsets));
+            if at_home.is_err() && !is_expected || at_standby.iter().chain([&at_home]).any(is_ours) {
+                continue;
+            }
+            let mut group = Group::new(name, group_type, home, memory.take(name, home, now));
+            group.set_members(lists);
+            match at_home {
+                Ok(at_home) => {
+                    group.set_home_offsets(view, &at_home, now);
+                    if let Some(response) = at_standby.filter(|found| found.is_ok() || group.status.is_listed()) {
+                        group.set_standby_offsets(view, &clusters[home.other() as usize], response);
+                    }
+                }
+                Err(error) => group.status.state = GroupState::Failing(error),
+            }
+            if group.status.is_listed() || !group.status.standby_only.is_empty() {
+                self.apply_own_filter(&mut group);
+                groups.push(group);
+            } else if was_known {
+                memory.groups.insert(name.clone(), group.memory);
+            }
+        }
+        Ok(groups)
+    }
+
+    /// The groups of the last sync stay, because no broker lists a group while its coordinator is replaced.
+    fn select(
+        &mut self,
+        view: &View,
+        lists: &Lists<'_>,
+        memory: &Memory,
+    ) -> Result<BTreeMap<String, GroupType>, Error> {
+        let compile = |filter| NameMatcher::new(filter).map_err(|error| Error::new(ErrorKind::Config, error));
+        self.own_matcher = view.filter.as_ref().map(compile).transpose()?;
+        self.other_matchers = view.other_filters.iter().map(compile).collect::<Result<_, _>>()?;
+        let consumer = GroupType::Consumer;
+        let at_target = lists.all(Side::Target).filter(|group| group.group_type == consumer);
+        let mut types = BTreeMap::from_iter(at_target.map(|group| (&group.name, &consumer)));
+        types.extend(memory.groups.iter().map(|(name, group)| (name, &group.group_type)));
+        types.extend(lists.all(Side::Source).map(|group| (&group.name, &group.group_type)));
+        types.extend(view.groups_at_target.keys().map(|name| (name, &consumer)));
+        // `import mm2` keeps the positions of MirrorMaker in such groups.
+        let import_prefixes = SIDES.map(|side| format!("mm2.{}-", view.cluster(side)));
+        types.retain(|name, _| {
+            !name.starts_with(ROUTE_GROUP_PREFIX)
+                && !view.group_ids.contains(*name)
+                && !import_prefixes.iter().any(|prefix| name.starts_with(prefix))
+                && self.own_matcher.iter().chain(&self.other_matchers).any(|matcher| matcher.selects(name) != Ok(false))
+        });
+        Ok(types.into_iter().map(|(name, group_type)| (name.clone(), group_type.clone())).collect())
+    }
+
+    fn read_offsets(
+        &mut self,
+        clusters: &[Cluster; 2],
+        side: Side,
+        groups: &[(&String, &GroupType)],
+    ) -> Result<BTreeMap<String, Response>, Error> {
+        let consumer_groups = groups.iter().filter(|(_, group_type)| **group_type == GroupType::Consumer);
+        self.requested[side as usize] = consumer_groups.map(|(name, _)| (*name).clone()).collect();
+        let responses = read_with_ends(&clusters[side as usize], side, groups)?;
+        Ok(groups.iter().map(|(name, _)| (*name).clone()).zip(responses).collect())
+    }
+
+    fn apply_own_filter(&self, group: &mut Group) {
+        let status = &mut group.status;
+        match self.own_matcher.as_ref().map_or(Ok(false), |matcher| matcher.selects(&status.name)) {
+            Ok(true) => {}
+            Ok(false) => {
+                group.is_synced_by_route = false;
+                status.positions.retain(|position| position.is_shared);
+            }
+            Err(match_error) => {
+                status.state = GroupState::Failing(Error::new(ErrorKind::Config, match_error));
+                status.positions.clear();
+            }
+        }
+    }
+}
+
+/// Reads the offsets of groups with the same standby again, without the responses that routes share.
+pub(super) fn reread_standby(view: &View, cluster: &Cluster, side: Side, groups: Vec<&mut Group>) -> Result<(), Error> {
+    let cluster = cluster.fresh();
+    let names = Vec::from_iter(groups.iter().map(|group| (&group.status.name, &group.status.group_type)));
+    let responses = read_with_ends(&cluster, side, &names)?;
+    for (group, response) in groups.into_iter().zip(responses) {
+        group.set_standby_offsets(view, &cluster, response);
+    }
+    Ok(())
+}
+
+/// One request caches the end offsets for all share groups whose offsets the target may have withheld.
+fn read_with_ends(cluster: &Cluster, side: Side, groups: &[(&String, &GroupType)]) -> Result<Vec<Response>, Error> {
+    let responses = group_types::read(cluster, side, groups)?;
+    if side == Side::Target {
+        let unknown = BTreeSet::from_iter(responses.iter().flatten().flat_map(|found| &found.unknown).cloned());
+        cluster.ends(&Vec::from_iter(unknown))?;
+    }
+    Ok(responses)
+}
+
+impl Group {
+    fn new(name: &str, group_type: &GroupType, home: Side, mut memory: GroupMemory) -> Self {
+        memory.group_type = group_type.clone();
+        let status = GroupStatus { group_type: group_type.clone(), ..GroupStatus::new(name, home) };
+        Self { status, memory, is_synced_by_route: true, standby: None, leads: BTreeMap::new() }
+    }
+
+    pub fn standby_side(&self) -> Side {
+        self.status.home.other()
+    }
+
+    fn set_members(&mut self, lists: &Lists<'_>) {
+        for side in SIDES.into_iter().filter(|side| lists.error(*side).is_none()) {
+            let listed = lists.get(side, &self.status.name);
+            self.memory.has_members[side as usize] =
+                listed.is_some_and(|listed| listed.has_members && listed.group_type == self.status.group_type);
+        }
+        self.status.has_members = self.memory.has_members;
+        self.memory.has_run_at_standby |= self.status.has_members_at(self.standby_side());
+    }
+
+    fn set_home_offsets(&mut self, view: &View, committed: &CommittedOffsets, now: Instant) {
+        let Self { status, memory, .. } = self;
+        let home = status.home;
+        for (partition, offset) in committed.offsets.iter() {
+            // A target topic can have more partitions than its source.
+            if home == Side::Target && view.is_beyond_copy(partition) {
+                continue;
+            }
+            let Some(target) = view.counterpart(home, partition) else {
+                status.uncopied_topics.insert(partition.topic.clone());
+                continue;
+            };
+            status.positions.push(Position {
+                reread_reason: committed.inexact.contains(partition).then_some(RereadReason::StartOffset),
+                is_assumed: committed.assumed.contains(partition),
+                is_shared: home == Side::Source && view.is_shared(&target),
+                metadata: offset.metadata.clone(),
+                ..Position::new(partition.clone(), target, offset.next_offset.0)
+            });
+        }
+        status.positions.sort_by(|one, other| one.source.cmp(&other.source));
+        status.lacks_offsets =
+            home == Side::Source && view.has_opposite_topic(home, &status.uncopied_topics.iter().collect());
+        if status.lacks_offsets {
+            status.state = GroupState::Incomplete;
+        }
+        let offsets = status.positions.iter().map(|position| position.next_at_source);
+        memory.activity.update(offsets, status.has_members_at(home), now);
+        // Another route syncs a switched topic, until it is switched back.
+        memory.synced.at_home.retain(|partition, _| view.has_topic(home, &partition.topic));
+        memory.synced.at_standby.retain(|partition, _| view.has_topic(home.other(), &partition.topic));
+    }
+
+    fn set_standby_offsets(&mut self, view: &View, cluster: &Cluster, response: Response) {
+        let offsets = match response.and_then(|all| self.standby_offsets(view, cluster, &all)) {
+            Ok(offsets) => offsets,
+            Err(error) => {
+                self.standby = None;
+                self.status.state.escalate(GroupState::Failing(error));
+                return;
+            }
+        };
+        for position in &mut self.status.positions {
+            let committed = offsets.known.get(&position.target).map(|offset| offset.next_offset.0);
+            if position.committed_at_target != committed {
+                self.leads.remove(&position.target);
+            }
+            position.committed_at_target = committed;
+        }
+        self.status.standby_only = offsets.extra.keys().cloned().collect();
+        self.memory.on_standby_offsets(&offsets.known);
+        if self.status.home == Side::Source {
+            self.detect_consumer_commits(view, &offsets.known);
+        }
+        self.standby = Some(offsets);
+    }
+
+    /// With two writers, the group's last commit at a former home is among the copies, too.
+    fn detect_consumer_commits(&mut self, view: &View, at_target: &Offsets) {
+        for Position { source, target, .. } in self.status.positions.iter().filter(|position| !position.is_shared) {
+            let topic = view.flows.topic(source);
+            let has_rolled = topic.is_two_way || !topic.own.copied_back.is_empty();
+            if !has_rolled
+                && let Some(current) = at_target.get(target)
+                && let Some(&first_copy) = topic.own.first_copies_since_switch.get(&source.partition)
+            {
+                self.memory.synced.detect_consumer_commit(target, current, first_copy);
+            }
+        }
+    }
+
+    fn standby_offsets(&self, view: &View, cluster: &Cluster, all: &CommittedOffsets) -> Result<StandbyOffsets, Error> {
+        let targets = BTreeSet::from_iter(self.status.positions.iter().map(|position| &position.target));
+        // An application that reads the topics of both directions is at home in both clusters.
+        let topics = all.offsets.iter().map(|(partition, _)| &partition.topic).collect();
+        let has_one_home = !self.status.lacks_offsets && !view.has_opposite_topic(self.standby_side(), &topics);
+        let can_have_extra = has_one_home && self.status.group_type == GroupType::Consumer;
+        let mut offsets = StandbyOffsets::default();
+        for (partition, offset) in all.offsets.iter().cloned() {
+            if targets.contains(&partition) {
+                offsets.known.insert(partition, offset);
+            } else if can_have_extra && view.is_plain(self.standby_side(), &partition) {
+                offsets.extra.insert(partition, offset);
+            }
+        }
+        let unknown = Vec::from_iter(all.unknown.iter().filter(|partition| targets.contains(*partition)).cloned());
+        for (partition, end) in unknown.iter().zip(cluster.ends(&unknown)?) {
+            offsets.unknown.insert(partition.clone(), end?);
+        }
+        Ok(offsets)
+    }
+}
+
+fn reads_topic(view: &View, offsets: &GroupOffsets) -> bool {
+    offsets.iter().any(|(partition, _)| view.has_topic(Side::Source, &partition.topic))
+}
+
+/// An owner in the metadata shows that Replisome commits its own progress in this group, as `replisome mirror` does.
+pub fn is_of_replisome(offsets: &GroupOffsets) -> bool {
+    offsets.iter().any(|(_, offset)| {
+        CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).owner().is_some()
+    })
+}

@@ -1,0 +1,307 @@
+//! The state of the consumer groups of a route.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. A *sync* translates the committed offsets of
+//! its groups. Those go from a group's *home*, where its consumers belong, to the other cluster: its *standby*. The home is
+//! the source unless the group has moved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::ids::{RouteName, TopicName, TopicPartition};
+use common::reason::Side;
+use kafka_core::client::admin::GroupType;
+use kafka_core::error::{Error, ErrorKind};
+use logs::translation::pair::SkipReason;
+use model::condition::Condition;
+use tokio::time::Instant;
+
+/// A group that is ahead of the route's own commit is current up to this age: three syncs, and time for that commit.
+const CURRENT_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The state of a route's groups after its latest sync.
+#[derive(Clone, Debug, Default)]
+pub struct SyncResult {
+    /// The groups as of the last successful sync, which began at `started_at`.
+    pub groups: Arc<[GroupStatus]>,
+    /// The groups that have offsets only at their standby. Both lists are ordered by name.
+    pub unlisted: Arc<[GroupStatus]>,
+    pub started_at: Option<Instant>,
+    /// When each group was last known to be no further at home than it now is at its standby.
+    pub current_at: Arc<BTreeMap<String, Instant>>,
+    /// The ListGroups error of that sync. If it is set, new groups may be missing.
+    pub list_error: Option<Error>,
+    /// Whether the leader had inspected none of the route's topics yet, so that the sync could find no group.
+    pub awaits_topics: bool,
+    /// About the groups that stay before records of a deleted topic. The source may no longer have them.
+    pub unmoved: Option<Condition>,
+    /// Why the syncs since then have failed.
+    pub failure: Option<Error>,
+}
+
+/// A group that a route selects.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GroupStatus {
+    pub name: String,
+    pub group_type: GroupType,
+    pub home: Side,
+    /// Indexed by `Side`.
+    pub has_members: [bool; 2],
+    pub state: GroupState,
+    pub positions: Vec<Position>,
+    /// The partitions of the standby in which it has an offset, although it has none at home.
+    pub standby_only: BTreeSet<TopicPartition>,
+    /// Whether it is used at the standby, and may have committed at home since that began.
+    pub has_conflict: bool,
+    /// The topics in which the group has committed offsets, but which the route does not copy.
+    pub uncopied_topics: BTreeSet<TopicName>,
+    /// Whether one of those was copied from the target, where the group then lacks its offsets.
+    pub lacks_offsets: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum GroupState {
+    /// The translated offsets are committed at the standby.
+    #[default]
+    Synced,
+    /// The target lacks records that the group has not read. Or the group reads a topic that was copied from the
+    /// target, and its offsets in that topic are not translated back.
+    Incomplete,
+    /// Some records before the group's offsets are not copied yet, or the translation has not finished.
+    Copying,
+    /// The group has members at the standby, or someone else has reset its offsets there.
+    InUse,
+    /// The group's offsets at the standby are greater than the translated ones.
+    Ahead,
+    Failing(Error),
+}
+
+/// The committed offset of a group in one partition, and its translation. Source and target are those of the
+/// translation: the group's home and its standby.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Position {
+    pub source: TopicPartition,
+    pub target: TopicPartition,
+    /// The group's committed offset at the source.
+    pub next_at_source: i64,
+    /// Whether that offset is only assumed, because the source returns none for a share group.
+    pub is_assumed: bool,
+    /// The metadata of that commit.
+    pub metadata: String,
+    /// The log start offset of the target partition.
+    pub target_start: i64,
+    /// The translated offset, once it is known. If several routes write the partition, this is the offset of the first
+    /// unread record of any of them.
+    pub next_at_target: Option<i64>,
+    /// Set if `next_at_target` skips copies of unread records that the source has deleted: the offset of the first one.
+    pub purged_from: Option<i64>,
+    /// Whether the translation is known, and all records before `next_at_source` are copied.
+    pub is_copied: bool,
+    /// Whether the translation is exact. Otherwise it is an earlier offset.
+    pub is_exact: bool,
+    /// The source offset whose exact translation is known: `next_at_source`, or the end of the copy if that is lower.
+    pub translated_until: Option<i64>,
+    /// The group's committed offset at the target.
+    pub committed_at_target: Option<i64>,
+    /// How many unread records the target lacks and will not get.
+    pub missing: u64,
+    /// At most so many records after `next_at_target` are read already.
+    pub repeated_max: u64,
+    /// Whether that is because another producer has written an unread record at `next_at_target`.
+    pub is_held: bool,
+    /// Whether an unread copy has reached the home after a failover. Earlier translations can be past its original.
+    pub has_unread_late_copy: bool,
+    /// Set if recovered or dismissed records follow `next_at_target`: the source offset from which they no longer would.
+    pub settled_until: Option<i64>,
+    /// How many offsets before `next_at_target` the target unexpectedly had before the route began.
+    pub preexisting_offsets: u64,
+    pub skip_reason: Option<SkipReason>,
+    /// Whether other routes write the target partition.
+    pub is_shared: bool,
+    /// Another route that writes the partition, and has not located the group's first unread record yet. No offset is
+    /// committed until it has.
+    pub waits_for: Option<RouteName>,
+    pub reread_reason: Option<RereadReason>,
+}
+
+/// Why a group can get records at the target that it would not get at the source.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum RereadReason {
+    #[error("several routes write one topic, and the group must not skip the unread records of route {0}")]
+    HeldBy(RouteName),
+    #[error("the share group may have processed records after its start offset")]
+    StartOffset,
+    #[error("its offset at the target is before records that the source has purged")]
+    Purged,
+    #[error("it must not skip the records that another producer has written between the copies")]
+    OtherProducer,
+    #[error("both clusters were written to around its offset, and have those records in different orders")]
+    TwoWriters,
+}
+
+impl SyncResult {
+    /// Whether the last successful sync could find all groups. Otherwise a count of 0 means nothing.
+    pub fn is_complete(&self) -> bool {
+        self.started_at.is_some() && self.list_error.is_none() && !self.awaits_topics
+    }
+
+    /// Also finds an unlisted group.
+    pub fn group(&self, name: &str) -> Option<&GroupStatus> {
+        [&self.groups, &self.unlisted]
+            .into_iter()
+            .find_map(|groups| groups.get(groups.binary_search_by(|group| group.name.as_str().cmp(name)).ok()?))
+    }
+
+    /// How much of the group's work the loss of its home would repeat. `None` if that is unknown, or it has diverged.
+    pub fn age(&self, group: &GroupStatus, now: Instant) -> Option<Duration> {
+        self.current_at.get(&group.name).map(|current_at| now.saturating_duration_since(*current_at))
+    }
+
+    /// The greatest age of the groups with this home. `None` if a group or an age is unknown.
+    pub fn age_max(&self, home: Side, now: Instant) -> Option<Duration> {
+        if !self.is_complete() {
+            return None;
+        }
+        let mut groups = self.groups.iter().filter(|group| group.home == home && group.follows_home());
+        groups.try_fold(Duration::ZERO, |max, group| Some(max.max(self.age(group, now)?)))
+    }
+
+    /// Whether the standby kept up with the group at the last successful sync.
+    pub fn is_current(&self, group: &GroupStatus) -> bool {
+        let age = self.started_at.and_then(|started_at| self.age(group, started_at));
+        match group.state {
+            GroupState::Synced => !group.is_held(),
+            GroupState::Copying => {
+                group.missing() == 0 && !group.lacks_offsets && age.is_some_and(|age| age <= CURRENT_AGE_MAX)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl GroupState {
+    /// Of several states that apply, a group shows the most severe one.
+    pub(super) fn escalate(&mut self, state: Self) {
+        if state.severity() > self.severity() {
+            *self = state;
+        }
+    }
+
+    fn severity(&self) -> u8 {
+        match self {
+            Self::Synced => 0,
+            Self::Incomplete => 1,
+            Self::Copying => 2,
+            Self::InUse => 3,
+            Self::Ahead => 4,
+            Self::Failing(_) => 5,
+        }
+    }
+}
+
+impl GroupStatus {
+    /// A consumer group without offsets.
+    pub fn new(name: &str, home: Side) -> Self {
+        Self {
+            name: name.to_owned(),
+            group_type: GroupType::Consumer,
+            home,
+            has_members: [false; 2],
+            state: GroupState::Synced,
+            positions: Vec::new(),
+            standby_only: BTreeSet::new(),
+            has_conflict: false,
+            uncopied_topics: BTreeSet::new(),
+            lacks_offsets: false,
+        }
+    }
+
+    pub fn has_members_at(&self, side: Side) -> bool {
+        self.has_members[side as usize]
+    }
+
+    /// Whether its standby does not follow its home.
+    pub fn has_diverged(&self) -> bool {
+        matches!(self.state, GroupState::InUse | GroupState::Ahead)
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.positions.iter().any(|position| position.is_held)
+    }
+
+    pub fn is_shared(&self) -> bool {
+        self.positions.iter().any(|position| position.is_shared)
+    }
+
+    /// Whether it has offsets at home that concern the route, or may have some.
+    pub(super) fn is_listed(&self) -> bool {
+        !self.positions.is_empty() || self.lacks_offsets || self.failure().is_some()
+    }
+
+    /// How many unread records the target lacks and will not get.
+    pub fn missing(&self) -> u64 {
+        self.positions.iter().map(|position| position.missing).sum()
+    }
+
+    /// False if the group is used at its standby, or has no offsets that the route can move.
+    pub(super) fn follows_home(&self) -> bool {
+        match &self.state {
+            GroupState::InUse | GroupState::Ahead => false,
+            GroupState::Failing(error) => error.kind != ErrorKind::Unsupported,
+            GroupState::Synced | GroupState::Incomplete | GroupState::Copying => !self.positions.is_empty(),
+        }
+    }
+
+    pub(super) fn failure(&self) -> Option<&Error> {
+        if let GroupState::Failing(error) = &self.state { Some(error) } else { None }
+    }
+}
+
+impl Position {
+    pub(super) fn new(source: TopicPartition, target: TopicPartition, next_at_source: i64) -> Self {
+        Self {
+            source,
+            target,
+            next_at_source,
+            is_assumed: false,
+            metadata: String::new(),
+            target_start: 0,
+            next_at_target: None,
+            purged_from: None,
+            is_copied: false,
+            is_exact: false,
+            translated_until: None,
+            committed_at_target: None,
+            missing: 0,
+            repeated_max: 0,
+            is_held: false,
+            has_unread_late_copy: false,
+            settled_until: None,
+            preexisting_offsets: 0,
+            skip_reason: None,
+            is_shared: false,
+            waits_for: None,
+            reread_reason: None,
+        }
+    }
+
+    /// The partition at one cluster of the route, for a group with this home.
+    pub fn at(&self, home: Side, side: Side) -> &TopicPartition {
+        if side == home { &self.source } else { &self.target }
+    }
+
+    /// An exact translation that is committed.
+    #[cfg(test)]
+    pub fn translated(offset: i64, translated: i64) -> Self {
+        let partition =
+            |topic: &str| TopicPartition::new(topic.parse().expect("a valid name"), common::ids::Partition(0));
+        Self {
+            next_at_target: Some(translated),
+            is_copied: true,
+            is_exact: true,
+            translated_until: Some(offset),
+            committed_at_target: Some(translated),
+            ..Self::new(partition("t"), partition("copy"), offset)
+        }
+    }
+}

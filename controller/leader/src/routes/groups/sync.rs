@@ -1,0 +1,264 @@
+//! Runs one sync of a route's consumer groups: reads their committed offsets, translates those at each group's home, and
+//! commits them at its standby. The functions do blocking I/O, so they run outside of the async runtime.
+//!
+//! Each step sends the requests for all groups together, so more groups need no more round trips.
+//!
+//! A *route* replicates topics from a source cluster to a target cluster. `View` is a snapshot of its settings. A
+//! `Position` is a group's offset in one partition. A target topic is *shared* if several routes write it. Each of them
+//! then publishes a *limit*: the offset up to which a group skips none of its unread records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use common::clock::now_ms;
+use common::ids::TopicPartition;
+use common::reason::Side;
+use kafka_core::checkpoints::{Checkpoint, CheckpointWriter};
+use kafka_core::client::reader::Cancellation;
+use kafka_core::error::Error;
+use logs::translation::flows::SIDES;
+use logs::translation::pair::Pair;
+use model::table::HomeCause;
+use parking_lot::Mutex;
+
+use super::memory::Memory;
+use super::moves::Verdict;
+use super::orders::{RouteOrders, Verdicts};
+use super::positions::Requests;
+use super::read::{Group, GroupReader, Lists};
+use super::recreated::RecreatedTopics;
+use super::route_limits::SharedLogs;
+use super::shared::{Limits, OpenTopics, SharedTopics};
+use super::status::{GroupStatus, Position, SyncResult};
+use super::view::View;
+use super::write::Writer;
+use crate::clusters::{Cluster, ClusterAccess, Expected};
+
+/// The state that one route keeps from one sync to the next.
+pub(super) struct Syncer {
+    access: Arc<dyn ClusterAccess>,
+    all_shared_topics: Arc<SharedTopics>,
+    shared: OpenTopics,
+    /// Locked for a whole sync, so that the tasks before and after a `route update` never sync at once.
+    memory: Arc<Mutex<Memory>>,
+    reader: GroupReader,
+    pair: Pair,
+    recreated: RecreatedTopics,
+    checkpoints: Option<Mm2Checkpoints>,
+}
+
+/// The writer for the checkpoint topics of MirrorMaker 2.
+struct Mm2Checkpoints {
+    writer: CheckpointWriter,
+    /// The checkpoints of the previous sync, which need not be written again.
+    written: BTreeSet<Checkpoint>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct SyncInput<'a> {
+    pub view: &'a View,
+    pub clusters: &'a [Cluster; 2],
+    pub orders: &'a RouteOrders,
+    pub cancellation: &'a Cancellation,
+    /// Whether this controller still leads, and the table still has the homes and topics of the view.
+    pub is_current: &'a dyn Fn() -> bool,
+}
+
+pub(super) struct Synced {
+    pub result: SyncResult,
+    pub verdicts: Verdicts,
+    /// The groups whose home changes without a command, indexed by the `Side` of the new one.
+    pub new_homes: [BTreeSet<String>; 2],
+}
+
+impl Syncer {
+    pub fn new(
+        access: Arc<dyn ClusterAccess>,
+        all_shared_topics: Arc<SharedTopics>,
+        memory: Arc<Mutex<Memory>>,
+    ) -> Self {
+        Self {
+            access,
+            all_shared_topics,
+            shared: OpenTopics::default(),
+            memory,
+            reader: GroupReader::default(),
+            pair: Pair::default(),
+            recreated: RecreatedTopics::default(),
+            checkpoints: None,
+        }
+    }
+
+    /// Lists the groups and partitions that the next sync will probably request, so that routes can share requests.
+    pub fn announce_requests(&self, route_group: String, expected: &mut [Expected; 2]) {
+        expected[Side::Source as usize].route_groups.insert(route_group);
+        self.reader.announce_requests(expected);
+        for (side, expected) in [Side::Source, Side::Target].into_iter().zip(expected) {
+            expected.partitions.extend(self.pair.partitions_at(side).cloned());
+        }
+    }
+
+    /// `None` if the view has become outdated.
+    pub fn sync(&mut self, input: SyncInput<'_>) -> Result<Option<Synced>, Error> {
+        let SyncInput { view, clusters, orders, is_current, .. } = input;
+        let memory = self.memory.clone();
+        let mut memory = memory.lock();
+        if !is_current() {
+            return Ok(None);
+        }
+        self.shared = self.all_shared_topics.open(view);
+        let now = Instant::now();
+        let lists = Lists::read(view, clusters, &memory)?;
+        let mut groups = self.reader.read(view, clusters, &lists, &mut memory, now)?;
+        let verdicts = self.translate_and_commit(input, &lists, &mut groups, now);
+        let followed = groups.iter().filter(|group| self.has_followed_switch(view, &lists, group));
+        let followed_switch = followed.map(|group| group.status.name.clone()).collect();
+        let begun = groups.iter().filter(|group| has_begun_at_target(view, &lists, group));
+        let begun_at_target = BTreeSet::from_iter(begun.map(|group| group.status.name.clone()));
+        let mut statuses = self.remember(groups, &mut memory);
+        statuses.retain(|status| !begun_at_target.contains(&status.name));
+        memory.has_synced |= !view.is_starting;
+        let Some(mut verdicts) = verdicts? else { return Ok(None) };
+        if let Some(why) = lists.why_incomplete(view) {
+            verdicts.extend(orders.moves.keys().map(|group| (group.clone(), Verdict::Waiting(why.clone()))));
+        }
+        let (groups, unlisted): (Vec<_>, Vec<_>) = statuses.into_iter().partition(GroupStatus::is_listed);
+        let target = &clusters[Side::Target as usize];
+        if view.filter.is_some() {
+            let is_selected = |name: &str| self.reader.selects(name) && view.home(name) == Side::Source;
+            let last_committed = |group: &str, partition: &TopicPartition| {
+                Some(memory.groups.get(group)?.synced.at_standby.get(partition)?.next_offset)
+            };
+            self.recreated.skip_deleted_topics(view, self.pair.translator(), target, is_selected, last_committed)?;
+        }
+        if view.mm2_checkpoints {
+            self.write_checkpoints(view, target, &groups)?;
+        }
+        let mut list_error = lists.error(Side::Source);
+        if !view.groups_at_target.is_empty() {
+            list_error = list_error.or(lists.error(Side::Target));
+        }
+        let result = SyncResult {
+            groups: groups.into(),
+            unlisted: unlisted.into(),
+            list_error: list_error.cloned(),
+            awaits_topics: view.is_starting && view.topics.is_empty(),
+            unmoved: self.recreated.check_unmoved(view, target)?,
+            ..SyncResult::default()
+        };
+        Ok(Some(Synced { result, verdicts, new_homes: [followed_switch, begun_at_target] }))
+    }
+
+    fn translate_and_commit(
+        &mut self,
+        input: SyncInput<'_>,
+        lists: &Lists<'_>,
+        groups: &mut [Group],
+        now: Instant,
+    ) -> Result<Option<Verdicts>, Error> {
+        let SyncInput { view, clusters, orders, is_current, .. } = input;
+        let limits = self.translate(input, lists, groups)?;
+        let mut shared = self.shared.lock(view);
+        shared.publish(limits);
+        let mut verdicts = Verdicts::new();
+        for home in SIDES {
+            let writer = Writer { view, clusters, lists, orders, standby: home.other(), now };
+            let planned = writer.plan(groups, &mut shared)?;
+            if !is_current() {
+                return Ok(None);
+            }
+            verdicts.extend(writer.execute(planned, &mut shared)?);
+        }
+        Ok(Some(verdicts))
+    }
+
+    /// Fills in the positions, and returns the route's limits.
+    fn translate(
+        &mut self,
+        SyncInput { view, clusters, orders, cancellation, .. }: SyncInput<'_>,
+        lists: &Lists<'_>,
+        groups: &mut [Group],
+    ) -> Result<BTreeMap<TopicPartition, Limits>, Error> {
+        let requests = Requests::of(view, clusters, orders, groups)?;
+        self.pair.read_progress(&view.flows, clusters, &requests.all)?;
+        let logs = SharedLogs::read(view, clusters)?;
+        let shared = logs.partitions(self.pair.translator());
+        requests.enter(self.pair.translate(&view.flows, clusters, shared, cancellation, &requests.all)?, groups);
+        if view.shared.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let at_source = groups.iter().map(|group| &group.status).filter(|status| status.home == Side::Source);
+        Ok(logs.limits(view, &self.pair, &Vec::from_iter(at_source.cloned()), lists.error(Side::Source).is_none()))
+    }
+
+    /// Replaces the groups of the last sync. Returns those that the route commits for.
+    fn remember(&mut self, groups: Vec<Group>, memory: &mut Memory) -> Vec<GroupStatus> {
+        for (name, gone) in std::mem::take(&mut memory.groups) {
+            self.recreated.note_orphaned(&name, gone.synced.at_standby);
+        }
+        let mut statuses = Vec::new();
+        for group in groups {
+            memory.groups.insert(group.status.name.clone(), group.memory);
+            if group.is_synced_by_route {
+                statuses.push(group.status);
+            }
+        }
+        statuses
+    }
+
+    /// Whether the member that kept a group at the old source was only the session of a killed consumer: it has read none
+    /// of this route's copies there, and the group has started at the new source.
+    fn has_followed_switch(&self, view: &View, lists: &Lists<'_>, Group { status, memory, .. }: &Group) -> bool {
+        let is_before_copies = |position: &Position| {
+            let first = self.pair.translator().first_sync(&position.target);
+            first.is_some_and(|first| position.next_at_source <= first.target)
+        };
+        // A consumer can also come and go between two syncs.
+        let has_advanced = |position: &Position| {
+            let synced = memory.synced.at_standby.get(&position.target);
+            synced.is_some_and(|synced| position.committed_at_target > Some(synced.next_offset.0))
+        };
+        view.groups_at_target.get(&status.name) == Some(&HomeCause::Stayed)
+            && lists.why_incomplete(view).is_none()
+            && status.failure().is_none()
+            && !status.has_members_at(Side::Target)
+            && (memory.has_run_at_standby || !status.has_conflict && status.positions.iter().any(has_advanced))
+            && status.positions.iter().all(is_before_copies)
+    }
+
+    /// Writes the positions that have changed to the topics of MirrorMaker 2.
+    fn write_checkpoints(&mut self, view: &View, target: &Cluster, groups: &[GroupStatus]) -> Result<(), Error> {
+        let Mm2Checkpoints { mut writer, written } = match self.checkpoints.take() {
+            Some(checkpoints) => checkpoints,
+            None => {
+                let client = self.access.batch_client(&view.source, &view.target)?;
+                let writer = CheckpointWriter::new(&view.source.name, target.admin(), client)?;
+                Mm2Checkpoints { writer, written: BTreeSet::new() }
+            }
+        };
+        let mut current = BTreeSet::new();
+        for group in groups.iter().filter(|group| group.home == Side::Source) {
+            for position in group.positions.iter().filter(|position| position.is_copied) {
+                let Position { source, target, next_at_source: source_offset, next_at_target, .. } = position.clone();
+                let Some(target_offset) = next_at_target else { continue };
+                current.insert(Checkpoint { source, source_offset, target, target_offset, group: group.name.clone() });
+            }
+        }
+        writer.write(&current.difference(&written).collect::<Vec<_>>(), now_ms())?;
+        self.checkpoints = Some(Mm2Checkpoints { writer, written: current });
+        Ok(())
+    }
+}
+
+/// Whether a group reads a topic that was created at the target, and is unknown at the source. The target was its home
+/// until that topic joined the rolling switch, and must stay so.
+fn has_begun_at_target(view: &View, lists: &Lists<'_>, Group { status, memory, .. }: &Group) -> bool {
+    status.home == Side::Source
+        && status.standby_only.iter().any(|partition| view.joined_from_target.contains(&partition.topic))
+        && lists.why_incomplete(view).is_none()
+        && !status.is_listed()
+        && !status.has_members_at(Side::Source)
+        && status.uncopied_topics.is_empty()
+        && memory.synced.at_standby.is_empty()
+}

@@ -1,0 +1,430 @@
+//! Executes the decisions of `commits` and `moves` for the groups with one standby. The functions do blocking I/O.
+//!
+//! ```text
+//!   plan ──> read the standby again, confirm the topics ──> plan ──> commit, delete ──> read back for moves
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use common::ids::{TopicId, TopicName};
+use common::plural::listed_up_to;
+use common::reason::Side;
+use kafka_core::client::admin::{GroupMember, GroupOffsets, GroupType};
+use kafka_core::error::{Error, ErrorKind};
+use tracing::{info, warn};
+
+use super::commits::{self, CommitPlan, Commits, Lead, Rules, Standby};
+use super::group_types;
+use super::memory::{Deletion, Offsets};
+use super::moves::{Move, Situation, Verdict};
+use super::orders::{RouteOrders, Verdicts};
+use super::read::{Group, Lists, reread_standby};
+use super::shared::LockedTopics;
+use super::status::{GroupState, GroupStatus, RereadReason};
+use super::view::View;
+use crate::clusters::Cluster;
+
+/// How often unchanged offsets are committed again. Kafka deletes the offsets of a group without members after a week
+/// (`offsets.retention.minutes`).
+const RECOMMIT_INTERVAL: Duration = Duration::from_secs(3_600);
+/// The route may lack the permission to delete.
+const DELETION_BACKOFF: Duration = Duration::from_secs(60);
+const NAMED_MEMBERS_MAX: usize = 3;
+
+pub(super) struct Writer<'a> {
+    pub view: &'a View,
+    pub clusters: &'a [Cluster; 2],
+    pub lists: &'a Lists<'a>,
+    pub orders: &'a RouteOrders,
+    pub standby: Side,
+    /// The start of the sync.
+    pub now: Instant,
+}
+
+pub(super) struct Planned<'a> {
+    group: &'a mut Group,
+    rules: Rules,
+    plan: CommitPlan,
+    verdict: Option<Verdict>,
+}
+
+impl Writer<'_> {
+    pub fn plan<'g>(&self, groups: &'g mut [Group], shared: &mut LockedTopics<'_>) -> Result<Vec<Planned<'g>>, Error> {
+        let is_meant = |group: &&mut Group| group.is_synced_by_route && group.standby_side() == self.standby;
+        let mut groups = Vec::from_iter(groups.iter_mut().filter(is_meant));
+        for group in &mut groups {
+            if self.view.deletes && group.standby.is_some() {
+                group.memory.watch_deletion(group.status.standby_only.is_empty(), self.now);
+            } else {
+                group.memory.deletion = Deletion::Uncertain;
+            }
+        }
+        // A commit must not replace a newer offset, and another route may have committed during this round.
+        let may_change = |group: &Group| {
+            group.status.is_shared()
+                || self.orders.moves.contains_key(&group.status.name)
+                || plan(group, self.rules(group)).has_changes()
+        };
+        let outdated = groups.iter_mut().map(|group| &mut **group);
+        let outdated = outdated.filter(|group| group.standby.is_some() && may_change(group));
+        reread_standby(self.view, self.cluster(self.standby), self.standby, outdated.collect())?;
+        let mut planned = Vec::new();
+        let none = Offsets::new();
+        for group in groups {
+            if group.status.is_shared() {
+                let current = group.standby.as_ref().map_or(&none, |standby| &standby.known);
+                shared.restrict(&mut group.status, current, &mut group.memory.synced.at_standby);
+            }
+            planned.push(self.plan_group(group));
+        }
+        self.confirm_topics(&mut planned)?;
+        Ok(planned)
+    }
+
+    /// Returns the verdicts for the groups that are to move.
+    pub fn execute(&self, mut planned: Vec<Planned<'_>>, shared: &mut LockedTopics<'_>) -> Result<Verdicts, Error> {
+        self.commit(&mut planned, shared)?;
+        self.delete(&mut planned);
+        planned.iter_mut().for_each(Planned::set_state);
+        planned.retain(|one| one.verdict.is_some());
+        self.read_back(&mut planned)?;
+        self.confirm_stopped(&mut planned)?;
+        Ok(planned.into_iter().filter_map(|one| Some((one.group.status.name.clone(), one.verdict?))).collect())
+    }
+
+    fn cluster(&self, side: Side) -> &Cluster {
+        &self.clusters[side as usize]
+    }
+
+    /// The rules without a request to move.
+    fn rules(&self, Group { status, memory, leads, .. }: &Group) -> Rules {
+        let follows_home = !memory.has_run_at_standby && self.lists.error(self.standby).is_none();
+        let is_exact = status.positions.iter().all(|position| position.is_exact);
+        let fails_back = status.positions.iter().any(|position| {
+            leads.get(&position.target) == Some(&Lead::BeforeFailover)
+                && self.view.switching.contains(&position.source.topic)
+        });
+        let mut rules = Rules::default();
+        if self.view.rewinds && status.home == Side::Source && is_exact {
+            rules.rewinds = Commits::All;
+        } else if fails_back && status.home == Side::Source {
+            // It may have been reset at home, to read those records again.
+            rules.rewinds = Commits::Presumed;
+        } else if follows_home && (self.view.is_running || !status.is_shared()) {
+            rules.rewinds = Commits::Known;
+        }
+        if follows_home && matches!(memory.deletion, Deletion::Due(at) if at <= self.now) {
+            rules.deletes = Commits::Known;
+        }
+        // The start offsets of a share group do not expire, and setting one drops the acknowledgements after it.
+        rules.recommits_unchanged = status.group_type == GroupType::Consumer
+            && memory.recommitted_at.is_none_or(|recommitted_at| self.now - recommitted_at >= RECOMMIT_INTERVAL);
+        rules
+    }
+
+    fn plan_group<'g>(&self, group: &'g mut Group) -> Planned<'g> {
+        let request = self.orders.moves.get(&group.status.name);
+        let mut rules = self.rules(group);
+        if request.is_some() {
+            // Not even `--rewind-groups` decides between the commits of two clusters for a move.
+            rules.rewinds = rules.rewinds.min(Commits::Known);
+        }
+        let mut planned = Planned { plan: plan(group, rules), group, rules, verdict: None };
+        planned.remember();
+        if self.orders.frozen.contains(&planned.group.status.name) {
+            planned.plan.cancel_changes();
+        }
+        let Some(request) = request else { return planned };
+        let verdict = self.decide(request, &planned);
+        if matches!(verdict, Verdict::Translated { .. }) && !request.is_dry_run {
+            let commits = if request.offsets_from.is_some() { Commits::All } else { Commits::Presumed };
+            let deletes = if keeps_extra_offsets(request, planned.group) { Commits::None } else { commits };
+            planned.replan(Rules { rewinds: commits, deletes, ..rules });
+        } else if request.takes_offsets_from(self.view.cluster(self.standby)) && verdict != Verdict::Unchanged {
+            // Only the partitions without an offset get one.
+            let mut commits = std::mem::take(&mut planned.plan.commits);
+            let standby = planned.group.standby.as_ref();
+            commits.retain(|partition, _| standby.is_some_and(|standby| !standby.known.contains_key(partition)));
+            planned.plan.cancel_changes();
+            planned.plan.commits = commits;
+            planned.rules.recommits_unchanged = false;
+        }
+        Planned { verdict: Some(verdict), ..planned }
+    }
+
+    fn decide(&self, request: &Move, Planned { group, plan, .. }: &Planned<'_>) -> Verdict {
+        if let Some(why) = self.lists.why_incomplete(self.view) {
+            return Verdict::Waiting(why);
+        }
+        request.decide(&Situation {
+            route: &self.view.route,
+            home: self.view.cluster(self.standby.other()),
+            standby: self.view.cluster(self.standby),
+            group: &group.status,
+            plan,
+            is_quiet: group.memory.activity.is_quiet(self.now),
+        })
+    }
+
+    /// Offsets also vanish or begin again with their topic. That must not reach the standby, which may be all that is left.
+    fn confirm_topics(&self, planned: &mut [Planned<'_>]) -> Result<(), Error> {
+        let home = self.standby.other();
+        let topics_of = |one: &Planned<'_>| {
+            let mut partitions = Vec::from_iter(&one.plan.deletions);
+            if one.plan.has_rewinds {
+                partitions.extend(one.plan.commits.keys());
+            }
+            let at_home = partitions.into_iter().filter_map(|partition| self.view.counterpart(self.standby, partition));
+            BTreeSet::from_iter(at_home.map(|partition| partition.topic))
+        };
+        let topics = Vec::from_iter(BTreeSet::from_iter(planned.iter().flat_map(topics_of)));
+        let descriptions = BTreeMap::from_iter(topics.iter().zip(self.cluster(home).fresh().describe_topics(&topics)?));
+        for one in planned {
+            let needs_id = !one.plan.deletions.is_empty() && one.rules.deletes == Commits::Known;
+            let is_same = |topic: &TopicName| {
+                let known = self.view.topic_id(home, topic);
+                descriptions[topic].as_ref().is_ok_and(|found| {
+                    if needs_id { found.id == known && known != TopicId::NONE } else { !found.id.contradicts(known) }
+                })
+            };
+            if !topics_of(one).iter().all(is_same) {
+                one.group.memory.deletion = Deletion::Uncertain;
+                one.replan(Rules { rewinds: Commits::None, deletes: Commits::None, ..one.rules });
+            }
+        }
+        Ok(())
+    }
+
+    fn commit(&self, planned: &mut [Planned<'_>], shared: &mut LockedTopics<'_>) -> Result<(), Error> {
+        for Planned { group, plan, .. } in planned.iter_mut() {
+            group.memory.synced.record(&group.status.positions, &plan.current);
+        }
+        let mut pending = Vec::from_iter(planned.iter_mut().filter(|one| !one.plan.commits.is_empty()));
+        let mut offsets = Vec::new();
+        for one in &mut pending {
+            offsets.push(GroupOffsets::from_iter(one.plan.commits.clone()));
+            // Committing a presumed offset again does not make it known.
+            let CommitPlan { commits, kept, .. } = &mut one.plan;
+            commits.retain(|partition, _| !kept.contains(partition));
+            one.group.memory.unconfirmed = commits.clone();
+        }
+        let commits = Vec::from_iter(pending.iter().map(|one| &one.group.status).zip(&offsets));
+        let outcomes = group_types::commit(self.cluster(self.standby), &commits)?;
+        for (one, outcome) in pending.into_iter().zip(outcomes) {
+            match outcome {
+                Ok(()) => self.on_commit(one, shared),
+                Err(error) => one.on_failure(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn on_commit(&self, Planned { group, plan, rules, .. }: &mut Planned<'_>, shared: &mut LockedTopics<'_>) {
+        let Group { status, memory, .. } = &mut **group;
+        for position in &mut status.positions {
+            let Some(offset) = plan.commits.get(&position.target) else { continue };
+            if position.committed_at_target.is_none() {
+                memory.activity.on_use(self.now);
+            }
+            memory.has_run_at_standby &= position.committed_at_target == Some(offset.next_offset.0);
+            position.committed_at_target = Some(offset.next_offset.0);
+        }
+        if self.view.deletes && status.standby_only.is_empty() {
+            memory.watch_deletion(true, self.now);
+        }
+        if status.is_shared() {
+            shared.record_commit(&status.name, &plan.commits);
+        }
+        memory.unconfirmed.clear();
+        memory.synced.record(&status.positions, &plan.commits);
+        if rules.recommits_unchanged {
+            memory.recommitted_at = Some(self.now);
+        }
+        if plan.has_rewinds {
+            let cluster = self.view.cluster(self.standby);
+            info!(route = %self.view.route, group = %status.name, %cluster, "offsets of a group set back");
+        }
+    }
+
+    /// A failure leaves the offsets in `standby_only`, which has its own condition.
+    fn delete(&self, planned: &mut [Planned<'_>]) {
+        let pending = Vec::from_iter(planned.iter_mut().filter(|one| !one.plan.deletions.is_empty()));
+        if pending.is_empty() {
+            return;
+        }
+        let deletions =
+            Vec::from_iter(pending.iter().map(|one| (one.group.status.name.clone(), one.plan.deletions.clone())));
+        let outcomes = self.cluster(self.standby).admin().delete_offsets_of_groups(&deletions);
+        let outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); deletions.len()]);
+        let route = &self.view.route;
+        let cluster = self.view.cluster(self.standby);
+        for (one, outcome) in pending.into_iter().zip(outcomes) {
+            let Group { status, memory, .. } = &mut *one.group;
+            match outcome {
+                Ok(()) => {
+                    info!(%route, group = %status.name, %cluster, "offsets that a group lacks at its home deleted");
+                    memory.synced.at_standby.retain(|partition, _| !status.standby_only.contains(partition));
+                    memory.deletion = Deletion::Watched(self.now);
+                    status.standby_only.clear();
+                }
+                Err(error) => {
+                    warn!(%route, group = %status.name, %cluster, %error, "offsets of a group not deleted");
+                    memory.deletion = Deletion::Due(self.now + DELETION_BACKOFF);
+                    one.revoke(&error);
+                }
+            }
+        }
+    }
+
+    fn read_back(&self, planned: &mut [Planned<'_>]) -> Result<(), Error> {
+        let is_committed = |one: &&mut Planned<'_>| {
+            matches!(one.verdict, Some(Verdict::Translated { .. })) && !self.request(one).is_dry_run
+        };
+        let mut committed = Vec::from_iter(planned.iter_mut().filter(is_committed));
+        let groups = committed.iter_mut().map(|one| &mut *one.group).collect();
+        reread_standby(self.view, self.cluster(self.standby), self.standby, groups)?;
+        for one in committed {
+            let keeps_extra = keeps_extra_offsets(self.request(one), one.group);
+            let Group { status, memory, standby, .. } = &mut *one.group;
+            let are_equal =
+                status.positions.iter().all(|position| position.committed_at_target == position.next_at_target);
+            if standby.is_some() && are_equal && status.standby_only.is_empty() {
+                memory.has_run_at_standby = false;
+            } else if standby.is_some() && are_equal && keeps_extra {
+                one.verdict = Some(Verdict::Kept);
+            } else {
+                let cluster = self.view.cluster(self.standby);
+                one.verdict =
+                    Some(Verdict::Waiting(format!("cluster {cluster} does not have its translated offsets yet")));
+            }
+        }
+        Ok(())
+    }
+
+    /// A consumer can have started during the sync, and ListGroups shows no members before Kafka 2.6.
+    fn confirm_stopped(&self, planned: &mut [Planned<'_>]) -> Result<(), Error> {
+        let home = self.standby.other();
+        let cluster = self.view.cluster(home);
+        let leaving = Vec::from_iter(planned.iter_mut().filter(|one| self.request(one).to != *cluster));
+        if leaving.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(leaving.iter().map(|one| one.group.status.name.clone()));
+        let members = self.cluster(home).admin().members_of_groups(&names)?;
+        let offsets = self.cluster(home).fresh().offsets_of_groups(&names)?;
+        for (one, responses) in leaving.into_iter().zip(members.into_iter().zip(offsets)) {
+            match responses {
+                (Ok(members), _) if !members.is_empty() => {
+                    let why = format!("it has members at cluster {cluster}: {}; stop them", clients(&members));
+                    one.verdict = Some(Verdict::Waiting(why));
+                }
+                (Err(error), _) | (_, Err(error)) => one.revoke(&error),
+                (_, Ok(offsets)) if one.is_ready() && self.has_committed(&one.group.status, &offsets) => {
+                    one.verdict = Some(Verdict::Waiting(format!("it still commits at cluster {cluster}")));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn has_committed(&self, status: &GroupStatus, offsets: &GroupOffsets) -> bool {
+        let copied = offsets.iter().filter(|(partition, _)| self.view.has_topic(status.home, &partition.topic));
+        let copied =
+            copied.filter(|(partition, _)| status.home == Side::Source || !self.view.is_beyond_copy(partition));
+        let now = BTreeSet::from_iter(copied.map(|(partition, offset)| (partition, offset.next_offset.0)));
+        now.into_iter().ne(status.positions.iter().map(|position| (&position.source, position.next_at_source)))
+    }
+
+    /// For a group with a verdict.
+    fn request(&self, one: &Planned<'_>) -> &Move {
+        &self.orders.moves[&one.group.status.name]
+    }
+}
+
+impl Planned<'_> {
+    fn replan(&mut self, rules: Rules) {
+        self.rules = rules;
+        self.plan = plan(self.group, rules);
+    }
+
+    fn remember(&mut self) {
+        let Group { status, memory, standby, .. } = &mut *self.group;
+        if standby.is_none() {
+            return;
+        }
+        // What an unfinished translation leaves open stays as it was.
+        let open = Vec::from_iter(status.positions.iter().filter(|position| position.next_at_target.is_none()));
+        let mut doubted = self.plan.doubted.clone();
+        doubted.extend(open.iter().filter_map(|position| memory.doubted.take(&position.target)));
+        memory.doubted = doubted;
+        if self.plan.has_other_commits || status.has_members_at(status.home.other()) {
+            memory.has_conflict |= self.plan.has_home_commits;
+        } else if open.is_empty() {
+            memory.has_conflict = false;
+        }
+        status.has_conflict = memory.has_conflict;
+    }
+
+    fn is_ready(&self) -> bool {
+        self.verdict.as_ref().is_some_and(Verdict::is_ready)
+    }
+
+    /// Takes back a verdict that a failed request was needed for.
+    fn revoke(&mut self, error: &Error) {
+        if self.is_ready() {
+            let may_pass = error.is_retryable() || error.kind == ErrorKind::GroupHasMembers;
+            let why = error.to_string();
+            self.verdict = Some(if may_pass { Verdict::Waiting(why) } else { Verdict::Refused(why) });
+        }
+    }
+
+    fn on_failure(&mut self, error: Error) {
+        self.revoke(&error);
+        self.plan.deletions.clear();
+        if error.kind == ErrorKind::GroupHasMembers {
+            self.plan.state = GroupState::InUse;
+        } else {
+            self.plan.state = GroupState::Failing(error);
+        }
+    }
+
+    fn set_state(&mut self) {
+        let status = &mut self.group.status;
+        for position in &mut status.positions {
+            if self.plan.kept.contains(&position.target) {
+                position.next_at_target = position.committed_at_target;
+                position.is_held = false;
+            }
+            let offsets = position.committed_at_target.zip(position.next_at_target);
+            if position.purged_from.is_some() && offsets.is_some_and(|(committed, next)| committed < next) {
+                position.reread_reason = Some(RereadReason::Purged);
+            }
+        }
+        status.state.escalate(self.plan.state.clone());
+        if !status.positions.iter().all(|position| position.is_copied) {
+            status.state.escalate(GroupState::Copying);
+        } else if status.home == Side::Source && status.missing() > 0 {
+            status.state.escalate(GroupState::Incomplete);
+        }
+    }
+}
+
+fn plan(group: &Group, rules: Rules) -> CommitPlan {
+    let Some(current) = &group.standby else { return CommitPlan::default() };
+    let has_members = group.status.has_members_at(group.standby_side());
+    let standby = Standby { current, synced: &group.memory.synced, leads: &group.leads, has_members };
+    commits::plan(&group.status.positions, &standby, rules)
+}
+
+/// Offsets that may just have expired at the old home are still needed at the new one.
+fn keeps_extra_offsets(request: &Move, group: &Group) -> bool {
+    request.offsets_from.is_none() && !matches!(group.memory.deletion, Deletion::Due(_))
+}
+
+fn clients(members: &[GroupMember]) -> String {
+    let clients =
+        members.iter().map(|member| format!("{} on {}", member.client_id, member.host.trim_start_matches('/')));
+    listed_up_to(NAMED_MEMBERS_MAX, BTreeSet::from_iter(clients))
+}

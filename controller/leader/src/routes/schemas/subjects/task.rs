@@ -1,0 +1,332 @@
+//! The passes of one incarnation of a route. It also ends the IMPORT mode of each topic that the route gives up.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::blocking::call;
+use common::ids::{Revision, RouteName, TopicName};
+use kafka_core::error::{Error, ErrorKind};
+use kafka_registry::{KeyedTopic, Pass, Registries, Report, Scope, end_left_imports, make_writable, shared_subjects};
+use model::condition::{Code, Condition};
+use model::table::State;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::guid_keys::read_guid_keys;
+use super::priority::in_background_until;
+use super::view::{Setup, View};
+use crate::LeaderHandle;
+use crate::base::context::Context;
+use crate::clusters::{ClusterAccess, Pools};
+use crate::driver::latest::{Latest, Round};
+use crate::driver::{Incarnation, Next, RoundOutcome, RoundResult, RouteTask, Stop};
+use crate::routes::schemas::subjects::conditions::standing;
+
+/// Between two passes. The rate limit of each registry spreads their requests.
+const PAUSE: Duration = Duration::from_secs(3);
+/// The table can change hundreds of times in a second.
+const VIEW_INTERVAL: Duration = Duration::from_millis(250);
+/// How many shared subjects one round checks for an IMPORT mode that a killed writer has left.
+const SHARED_PER_ROUND_MAX: usize = 20;
+/// Producers rarely change how their keys name a schema.
+const KEY_SAMPLE_LIFETIME: Duration = Duration::from_secs(3_600);
+/// Before data format 15, how often a removed route tries to end the IMPORT mode: for five minutes.
+const LAST_ATTEMPTS_MAX: usize = 100;
+
+pub type Results = Latest<RouteResult>;
+pub type KeyedTopics = Result<BTreeMap<TopicName, KeyedTopic>, Error>;
+
+#[derive(Clone, Default)]
+pub struct RouteResult {
+    /// `None` before the first pass of this leader.
+    pub report: Option<Arc<Report>>,
+    pub started_at: Option<Instant>,
+    pub took: Duration,
+    /// `View::switch` at the start of the pass.
+    pub switch: Option<Revision>,
+    /// Why subjects that belong to applications may still be in IMPORT mode.
+    pub mode_error: Option<Error>,
+    /// The topics whose keys have other ids at the target, if there are any.
+    pub keyed_topics: Option<KeyedTopics>,
+}
+
+impl RouteResult {
+    /// Whether the pass has begun after each running switch, and has read all their subjects in full.
+    pub fn covers_switches(&self, view: &View) -> bool {
+        view.switch.is_some() && self.switch >= view.switch && self.report.as_ref().is_some_and(|it| it.error.is_none())
+    }
+}
+
+pub(super) struct SchemasTask {
+    context: Context,
+    access: Arc<dyn ClusterAccess>,
+    pools: Pools<1>,
+    permits: Arc<Semaphore>,
+    route: RouteName,
+    incarnation: Revision,
+    registries: Option<Arc<Registries>>,
+    last_view: Option<View>,
+    /// The scope of the last pass that no outage has ended.
+    compared: Option<Scope>,
+    /// The target topics whose subjects may be in IMPORT mode. An earlier leader may have left some.
+    imported: BTreeSet<TopicName>,
+    /// Those whose mode was ended once. A follower may not have shown it yet, so the next round checks them again.
+    ended_once: BTreeSet<TopicName>,
+    /// The shared subjects whose mode is checked next.
+    unchecked: Vec<String>,
+    /// Whether the keys of a source topic have GUIDs, and when they were read.
+    guid_keys: BTreeMap<TopicName, (bool, Instant)>,
+    result: RouteResult,
+}
+
+impl RouteTask for SchemasTask {
+    const NAME: &'static str = "schemas";
+    const CODE_IF_FAILED: Option<Code> = Some(Code::SchemasMissing);
+    type Output = RouteResult;
+
+    async fn round(&mut self, round: &Round<RouteResult>) -> RoundResult<RouteResult> {
+        let known = self.last_view.as_ref().map(|last| &last.importing | &last.handed_over).unwrap_or_default();
+        let Some(view) = self.view() else {
+            if let (Some(registries), Some(last)) = (&self.registries, &self.last_view) {
+                self.finish(registries, &last.setup, &self.imported | &known).await;
+            }
+            return Err(Stop::Done);
+        };
+        self.last_view = Some(view.clone());
+        // Workers finish their writes before a topic leaves the table, so its mode is ended once more then.
+        let current = &view.importing | &view.handed_over;
+        self.imported.extend(&known ^ &current);
+        self.imported.extend(view.importing.iter().cloned());
+        if view.scope.is_none() && self.imported.is_empty() {
+            return Ok((RoundOutcome::Idle, Next::OnChange));
+        }
+        let registries = self.registries(&view).map_err(Stop::Failed)?;
+        let given_up = &self.imported - &view.importing;
+        self.result.mode_error = self.end_import(&registries, given_up.clone()).await.err();
+        if self.result.mode_error.is_none() {
+            self.ended_once = &given_up - &self.ended_once;
+            self.imported = &view.importing | &self.ended_once;
+        }
+        round.publish(self.result.clone());
+
+        let mut outcome = RoundOutcome::Incomplete;
+        if view.is_surveyed
+            && let Some(scope) = &view.scope
+            && let Some(result) =
+                in_background_until(&registries, self.awaited(round), self.pass(&registries, scope)).await
+        {
+            let error = result.report.as_ref().and_then(|report| report.error.as_ref());
+            if error.is_none_or(|error| error.kind != ErrorKind::Unreachable) {
+                self.compared = Some(scope.clone());
+            }
+            self.result = RouteResult { switch: view.switch, ..result };
+            self.leave_out_guid_keys(&view.setup, scope).await;
+            self.describe_keyed_topics(&view.setup).await;
+            if !view.importing.is_empty() && !round.is_awaited() {
+                let checking = self.check_shared_subjects(&registries, &view.setup);
+                in_background_until(&registries, round.awaited(), checking).await;
+            }
+            outcome = RoundOutcome::Complete(self.result.clone());
+        }
+        Ok((outcome, Next::At(Instant::now() + PAUSE)))
+    }
+
+    fn conditions(results: &Results, _: &LeaderHandle, state: &State) -> Vec<Condition> {
+        standing(state, results)
+    }
+
+    async fn changed(&mut self) {
+        self.wait_while(|current| Some(current) == self.last_view.as_ref()).await;
+    }
+}
+
+impl SchemasTask {
+    pub fn new(context: Context, pools: Pools<1>, permits: Arc<Semaphore>, (route, incarnation): Incarnation) -> Self {
+        Self {
+            context,
+            access: pools.access(),
+            pools,
+            permits,
+            route,
+            incarnation,
+            registries: None,
+            last_view: None,
+            compared: None,
+            imported: BTreeSet::new(),
+            ended_once: BTreeSet::new(),
+            unchecked: Vec::new(),
+            guid_keys: BTreeMap::new(),
+            result: RouteResult::default(),
+        }
+    }
+
+    fn registries(&mut self, view: &View) -> Result<Arc<Registries>, Error> {
+        if let Some(registries) = &self.registries {
+            return Ok(registries.clone());
+        }
+        let registries = Arc::new(view.setup.registries(&*self.access)?);
+        Ok(self.registries.insert(registries).clone())
+    }
+
+    /// Returns once somebody waits for the pass: for its result, for a switch, or for the first copy of a topic's subjects.
+    async fn awaited(&self, round: &Round<RouteResult>) {
+        let is_compared = |view: &View| {
+            self.compared.as_ref().zip(view.scope.as_ref()).is_some_and(|(compared, scope)| compared.includes(scope))
+        };
+        if self.last_view.as_ref().is_some_and(is_compared) {
+            tokio::select! {
+                biased;
+                () = round.awaited() => {}
+                () = self.wait_while(is_compared) => {}
+            }
+        }
+    }
+
+    /// `None` if the route takes back a permission to write meanwhile.
+    async fn pass(&self, registries: &Arc<Registries>, scope: &Scope) -> Option<RouteResult> {
+        let _permit = self.permits.acquire().await.expect("it is never closed");
+        let is_allowed = |view: &View| view.scope.as_ref().is_some_and(|current| current.allows_writes_of(scope));
+        let cancellation = CancellationToken::new();
+        let _cancel_with_task = cancellation.clone().drop_guard();
+        let previous = self.result.report.clone().unwrap_or_default();
+        let had_failed = previous.error.is_some();
+        let started_at = Instant::now();
+        let running = call(&*self.access, {
+            let registries = registries.clone();
+            let scope = scope.clone();
+            let cancellation = cancellation.clone();
+            move || {
+                let is_cancelled = &|| cancellation.is_cancelled();
+                Pass { registries: &registries, scope: &scope, previous: &previous, is_full: false, is_cancelled }.run()
+            }
+        });
+        tokio::pin!(running);
+        let result = tokio::select! {
+            result = &mut running => result,
+            () = self.wait_while(is_allowed) => {
+                cancellation.cancel();
+                // A write that has begun must not follow the end of the IMPORT mode.
+                let _ = running.await;
+                return None;
+            }
+        };
+        let report = result.unwrap_or_else(|panicked| Report::failed(Error::new(ErrorKind::Other, panicked)));
+        if !had_failed && let Some(error) = &report.error {
+            warn!(route = %self.route, %error, "comparing schemas failed; will retry");
+        }
+        Some(RouteResult {
+            report: Some(Arc::new(report)),
+            started_at: Some(started_at),
+            took: started_at.elapsed(),
+            ..self.result.clone()
+        })
+    }
+
+    async fn leave_out_guid_keys(&mut self, setup: &Setup, scope: &Scope) {
+        let Some(report) = &mut self.result.report else { return };
+        let known = &mut self.guid_keys;
+        let topics = BTreeSet::from_iter(scope.topics.iter().map(|pair| &pair.source));
+        known.retain(|topic, _| topics.contains(topic));
+        let mut due = report.topics_with_valid_key_guids();
+        due.retain(|topic| known.get(topic).is_none_or(|(_, read_at)| read_at.elapsed() > KEY_SAMPLE_LIFETIME));
+        if !due.is_empty() {
+            let access = self.access.clone();
+            let config = setup.source.clone();
+            let reading = self.pools.run(
+                [&setup.source],
+                |_| (),
+                move |[source]| read_guid_keys(&*access, &config, source.admin(), &due),
+            );
+            // Until a topic is read, its findings stay.
+            for (topic, has_guids) in reading.await.unwrap_or_default() {
+                known.insert(topic, (has_guids, Instant::now()));
+            }
+        }
+        Arc::make_mut(report).forget_key_ids(|topic| known.get(topic).is_some_and(|(has_guids, _)| *has_guids));
+    }
+
+    async fn describe_keyed_topics(&mut self, setup: &Setup) {
+        let topics = self.result.report.as_ref().map(|report| report.topics_with_other_key_ids()).unwrap_or_default();
+        if topics.is_empty() {
+            self.result.keyed_topics = None;
+            return;
+        }
+        let is_known = matches!(&self.result.keyed_topics, Some(Ok(known)) if known.keys().eq(&topics));
+        let found = self
+            .pools
+            .run([&setup.source], |_| (), move |[source]| KeyedTopic::describe(source.admin(), &topics))
+            .await;
+        // A failover needs the last result.
+        if found.is_ok() || !is_known {
+            self.result.keyed_topics = Some(found);
+        }
+    }
+
+    /// Ends the IMPORT mode of the next few.
+    async fn check_shared_subjects(&mut self, registries: &Arc<Registries>, setup: &Setup) {
+        let Some(report) = self.result.report.clone().filter(|report| report.error.is_none()) else { return };
+        let registries = registries.clone();
+        let importing = setup.importing(&self.context.log.read());
+        let mut unchecked = std::mem::take(&mut self.unchecked);
+        let checking = call(&*self.access, move || {
+            if unchecked.is_empty() {
+                unchecked = shared_subjects(&registries, &report, &importing)?;
+            }
+            let due = unchecked.split_off(unchecked.len().saturating_sub(SHARED_PER_ROUND_MAX));
+            end_left_imports(&registries, &due).map(|()| unchecked)
+        });
+        match checking.await.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked))) {
+            Ok(unchecked) => self.unchecked = unchecked,
+            Err(error) => {
+                warn!(route = %self.route, %error, "checking the modes of shared subjects failed; will retry")
+            }
+        }
+    }
+
+    async fn end_import(&self, registries: &Arc<Registries>, topics: BTreeSet<TopicName>) -> Result<(), Error> {
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let registries = registries.clone();
+        let report = self.result.report.clone().unwrap_or_default();
+        let ended = call(&*self.access, move || make_writable(&registries, &topics, &report).map(drop)).await;
+        ended.unwrap_or_else(|panicked| Err(Error::new(ErrorKind::Other, panicked)))
+    }
+
+    /// Ends the IMPORT mode of the topics that neither the next incarnation nor another route takes over.
+    async fn finish(&self, registries: &Arc<Registries>, setup: &Setup, imported: BTreeSet<TopicName>) {
+        for attempt in 1..=LAST_ATTEMPTS_MAX {
+            let topics = &imported - &setup.importing(&self.context.log.read());
+            let Err(error) = self.end_import(registries, topics).await else { return };
+            if self.context.log.read().keeps_target_state() {
+                // The table has them as left imports, or as topics of the next incarnation.
+                return;
+            }
+            if attempt == LAST_ATTEMPTS_MAX {
+                warn!(route = %self.route, %error, "subjects stay in IMPORT mode; set them to READWRITE");
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Also returns when the incarnation has ended.
+    async fn wait_while(&self, holds: impl Fn(&View) -> bool) {
+        let mut revisions = self.context.log.revisions();
+        loop {
+            sleep(VIEW_INTERVAL).await;
+            revisions.mark_unchanged();
+            if !self.view().is_some_and(|view| holds(&view)) || revisions.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn view(&self) -> Option<View> {
+        let state = self.context.log.read();
+        state.routes().get(&self.route).filter(|route| route.incarnation == self.incarnation)?;
+        View::of(&state, &self.route)
+    }
+}

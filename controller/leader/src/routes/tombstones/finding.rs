@@ -1,0 +1,46 @@
+//! What is known about the tombstones of a topic.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::ids::TopicName;
+use common::plural::{counted, grouped};
+use kafka_core::error::Error;
+
+use crate::driver::latest::Latest;
+
+pub type Findings = Latest<RouteFindings>;
+
+/// By source topic. A topic without a finding has no entry.
+pub type RouteFindings = BTreeMap<TopicName, Finding>;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Finding {
+    pub stale_keys: u64,
+    /// The topic's `delete.retention.ms`, if tombstones have waited for more than half of it.
+    pub waiting: Option<Duration>,
+    /// Whether tombstones may have been missed, and no read has checked that yet.
+    pub is_unchecked: bool,
+    /// Whether a read has not ended yet, so that the other fields may be outdated.
+    pub is_pending: bool,
+    /// Whether tombstones may have been missed in a partition that is too large for the leader to compare.
+    pub is_too_large: bool,
+    /// Why its settings or records cannot be read.
+    pub error: Option<Error>,
+}
+
+pub fn describe_stale_keys(keys: u64) -> String {
+    format!(
+        "the target still has {} that the source has deleted: compaction removed the tombstones before they were \
+         copied (delete.retention.ms), or a failover has stranded them",
+        counted(grouped(keys), "key")
+    )
+}
+
+pub fn describe_waiting(retention: Duration) -> String {
+    format!(
+        "tombstones are not copied yet, and the copy has been behind for more than half of delete.retention.ms={}; if \
+         the source removes them first, their keys stay at the target",
+        retention.as_millis()
+    )
+}

@@ -1,0 +1,241 @@
+//! One step of the reads of a route: scans windows, or counts stale keys, of many partitions at once. Blocks.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use common::config::ClusterConfig;
+use common::ids::TopicPartition;
+use common::offset_syncs::is_computed;
+use common::reason::Side;
+use kafka_core::client::admin::KEYS_MAX;
+use kafka_core::client::reader::{Budget, Cancellation, IsolationLevel, ReadClusters, Reader};
+use kafka_core::error::{Error, ErrorKind};
+use logs::compare::key_table::KeyTable;
+use logs::compare::keys::{ComparedKeys, KeyComparison, read_other_sources};
+use logs::compare::{CopiedPartition, Log, readable_offsets};
+use model::topology::Writer;
+
+use super::scan::scan;
+use super::window::{Progress, Read, Stage};
+use crate::clusters::{Cluster, ClusterAccess};
+
+const TASK: &str = "tombstones";
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const UNLIMITED: u64 = u64::MAX;
+
+/// What the partitions of one step share.
+pub(super) struct Limits {
+    pub partitions: usize,
+    fetched_bytes: u64,
+    table_bytes: usize,
+}
+
+impl Limits {
+    /// With the responses in flight, a step fetches at most 128 MiB. A table of 32 MiB holds 260,000 keys.
+    pub fn of(stage: Stage) -> Self {
+        match stage {
+            Stage::Scan | Stage::LongScan => Self { partitions: KEYS_MAX, fetched_bytes: 32 << 20, table_bytes: 0 },
+            Stage::CompareMany => Self { partitions: 256, fetched_bytes: 16 << 20, table_bytes: 8 << 20 },
+            Stage::CompareFew => Self { partitions: 16, ..Self::of(Stage::CompareAlone) },
+            Stage::CompareAlone => Self { partitions: 1, fetched_bytes: 112 << 20, table_bytes: 32 << 20 },
+        }
+    }
+
+    /// The table for one of so many partitions.
+    fn table(&self, partitions: usize) -> KeyTable {
+        let bytes = self.table_bytes / partitions;
+        if self.fetched_bytes == UNLIMITED {
+            KeyTable::spilling(bytes, std::env::temp_dir())
+        } else {
+            KeyTable::in_memory(bytes)
+        }
+    }
+}
+
+pub(super) struct Job {
+    pub read: Read,
+    pub partition: CopiedPartition,
+    pub other_writers: Vec<Writer>,
+    pub copies_batches: bool,
+    /// For a reverse route: the target offset before which records can be stranded.
+    pub stranded_until: i64,
+}
+
+pub(super) struct Reads<'a> {
+    pub access: &'a dyn ClusterAccess,
+    /// The source and the target.
+    pub clusters: &'a [Cluster; 2],
+    /// A mirror does not know the other mirrors into its target.
+    pub is_mirror: bool,
+    pub cancellation: Cancellation,
+}
+
+/// A comparison that has read both logs.
+type Started<'a> = Result<(KeyComparison<'a>, KeyTable), Error>;
+
+impl Reads<'_> {
+    /// Returns one result for each job. All are at this stage.
+    pub fn run(&self, stage: Stage, jobs: &[Job]) -> Result<Vec<Result<Progress, Error>>, Error> {
+        let [source, target] = self.clusters;
+        let reader = source.reader(TASK, target, IsolationLevel::ReadCommitted)?;
+        let mut limits = Limits::of(stage);
+        if matches!(stage, Stage::Scan | Stage::LongScan) {
+            return self.scan_windows(&reader, &limits, jobs);
+        }
+        let is_last_attempt = stage.is_large() && jobs.len() == 1;
+        // A mirror cannot leave a partition to `verify`, and its exit code depends on the result.
+        if self.is_mirror && is_last_attempt {
+            limits.fetched_bytes = UNLIMITED;
+        }
+        let counts = self.compare_keys(&reader, &limits, jobs)?;
+        let results = jobs.iter().zip(counts).map(|(job, count)| match count {
+            Err(error) if error.kind == ErrorKind::BudgetExhausted => Ok(job.read.over_budget(jobs.len())),
+            Err(error) => Err(error),
+            // In the end, a part of the stale keys says more than none.
+            Ok(keys) if keys.unconfirmed_extra == 0 || is_last_attempt && keys.extra > 0 => {
+                Ok(job.read.done(Some(keys.extra)))
+            }
+            Ok(_) => Ok(job.read.over_budget(jobs.len())),
+        });
+        Ok(results.collect())
+    }
+
+    fn scan_windows(
+        &self,
+        reader: &Reader,
+        limits: &Limits,
+        jobs: &[Job],
+    ) -> Result<Vec<Result<Progress, Error>>, Error> {
+        let searches = jobs.iter().zip(self.offsets(Side::Source, jobs)?).map(|(job, offsets)| async move {
+            let source = Log::new(reader, Side::Source, &job.partition.source, offsets?);
+            let mut read = job.read;
+            let result = scan(&source, read.request, &mut read.scan).await;
+            match result {
+                Err(error) if error.kind == ErrorKind::BudgetExhausted => Ok(read.over_budget(jobs.len())),
+                result => result.map(|()| read.scanned()),
+            }
+        });
+        Ok(reader.run(&self.budget(limits, 0), searches))
+    }
+
+    fn compare_keys(
+        &self,
+        reader: &Reader,
+        limits: &Limits,
+        jobs: &[Job],
+    ) -> Result<Vec<Result<ComparedKeys, Error>>, Error> {
+        let offsets = self.offsets(Side::Target, jobs)?.into_iter().zip(self.offsets(Side::Source, jobs)?);
+        let searches = jobs.iter().zip(offsets).map(|(job, (target, source))| async move {
+            let partition = &job.partition;
+            let source = source?;
+            let mut comparison = KeyComparison {
+                partition,
+                source_alone_until: 0,
+                target_alone_until: partition.target_bound(source.start),
+                source: Log::growing(reader, Side::Source, &partition.source, source),
+                target: Log::growing(reader, Side::Target, &partition.target, target?),
+                comparable_id: None,
+                is_foreign: Box::new(move |producer, offset| self.is_foreign(job, producer, offset)),
+                is_stranded: Box::new(|_, _, _| false),
+            };
+            let mut table = limits.table(jobs.len());
+            comparison.read(&mut table).await?;
+            Ok::<_, Error>((comparison, table))
+        });
+        let mut started = reader.run(&self.budget(limits, 0), searches);
+        let mut fetched = reader.fetched_bytes();
+        let writers = jobs.iter().flat_map(|job| &job.other_writers);
+        for cluster in BTreeMap::from_iter(writers.map(|writer| (&writer.source.name, &writer.source))).into_values() {
+            fetched += self.read_other_cluster(cluster, &self.budget(limits, fetched), jobs, &mut started);
+        }
+        let searches = started.into_iter().map(|started| async move {
+            let (comparison, table) = started?;
+            comparison.finish(table).await
+        });
+        Ok(reader.run(&self.budget(limits, fetched), searches))
+    }
+
+    /// Returns the fetched bytes. An error fails only the comparisons that need this cluster.
+    fn read_other_cluster(
+        &self,
+        cluster: &ClusterConfig,
+        budget: &Budget,
+        jobs: &[Job],
+        started: &mut [Started<'_>],
+    ) -> u64 {
+        let mut indexes = Vec::new();
+        let mut tables = Vec::new();
+        for (index, (job, started)) in jobs.iter().zip(started.iter_mut()).enumerate() {
+            let writers = job.other_writers.iter().filter(|writer| writer.source.name == cluster.name);
+            let topics = writers.map(|writer| writer.flow.source.topic.clone());
+            let partitions =
+                Vec::from_iter(topics.map(|topic| TopicPartition::new(topic, job.partition.source.partition)));
+            if let Ok((_, table)) = started
+                && !partitions.is_empty()
+            {
+                indexes.push(index);
+                tables.push((table, partitions));
+            }
+        }
+        let mut fetched = 0;
+        let results = self.access.reader(TASK, ReadClusters::Source(cluster)).and_then(|reader| {
+            let results = read_other_sources(&*self.access.admin(cluster)?, &reader, budget, tables);
+            fetched = reader.fetched_bytes();
+            results
+        });
+        let results = results.unwrap_or_else(|error| vec![Err(error); indexes.len()]);
+        for (index, result) in indexes.into_iter().zip(results) {
+            if let Err(error) = result {
+                started[index] = Err(error);
+            }
+        }
+        fetched
+    }
+
+    fn offsets(&self, side: Side, jobs: &[Job]) -> Result<Vec<Result<Range<i64>, Error>>, Error> {
+        let partitions = jobs.iter().map(|job| match side {
+            Side::Source => job.partition.source.clone(),
+            Side::Target => job.partition.target.clone(),
+        });
+        readable_offsets(self.clusters[side as usize].admin(), &Vec::from_iter(partitions))
+    }
+
+    fn budget(&self, limits: &Limits, fetched_bytes: u64) -> Budget {
+        Budget {
+            bytes: limits.fetched_bytes.saturating_sub(fetched_bytes),
+            read_timeout: READ_TIMEOUT,
+            cancellation: self.cancellation.clone(),
+            ..Budget::default()
+        }
+    }
+
+    /// Whether the source never had a record of the target, so that it cannot have deleted its key.
+    fn is_foreign(&self, job: &Job, producer: i64, offset: i64) -> bool {
+        let partition = &job.partition;
+        let Some(offset_syncs) = partition.offset_syncs else {
+            // With the engine `records`, only offsets tell stranded records from copies.
+            let is_stranded = if job.copies_batches { !is_computed(producer) } else { offset < job.stranded_until };
+            return partition
+                .originals
+                .as_ref()
+                .is_some_and(|originals| offset < originals.start || offset >= originals.end && is_stranded);
+        };
+        if offset >= offset_syncs.first().target {
+            // Some brokers return no producer ids.
+            return producer >= 0 && producer != offset_syncs.producer;
+        }
+        // If the offset syncs begin at source offset 0, earlier copies are those of another route, unless an operator has
+        // reset the offset.
+        // That does not repair stale keys.
+        let may_have_earlier_offset_syncs = offset_syncs.first().source > 0 || job.read.request.has_stale_keys;
+        if is_computed(producer) && may_have_earlier_offset_syncs && !self.is_mirror {
+            return false;
+        }
+        match &partition.originals {
+            Some(originals) => !originals.contains(&offset),
+            // Otherwise, the route may continue the work of another tool.
+            None => offset_syncs.first().source == 0,
+        }
+    }
+}

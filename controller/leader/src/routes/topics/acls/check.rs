@@ -1,0 +1,198 @@
+//! Whether the target has the permissions, users and quotas that applications have at the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::TopicName;
+use common::plural::counted;
+use kafka_core::client::acl::{Acl, ScramUser};
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::client::quota::{Quota, Quotas};
+use kafka_core::error::{Error, ErrorKind};
+use model::condition::{Code, Condition};
+
+use crate::clusters::probes::{Probes, TIMEOUT};
+use crate::routes::topics::acls::permissions::{Names, is_for_fleet};
+
+/// What one cluster tells about access to it.
+pub struct Access {
+    cluster: ClusterConfig,
+    /// `None` without an authorizer.
+    acls: Result<Option<BTreeSet<Acl>>, Error>,
+    users: Result<BTreeSet<ScramUser>, Error>,
+    quotas: Result<Quotas, Error>,
+    /// Only on request.
+    groups: Result<Vec<String>, Error>,
+}
+
+impl Access {
+    /// Reads from the source and the target at the same time.
+    pub async fn of_both(
+        probes: &Probes,
+        settings: &RouteSettings,
+        (source, target): (ClusterConfig, ClusterConfig),
+    ) -> (Self, Self) {
+        tokio::join!(Self::of(probes, source, settings.groups.is_some()), Self::of(probes, target, false))
+    }
+
+    async fn of(probes: &Probes, cluster: ClusterConfig, with_groups: bool) -> Self {
+        let config = cluster.clone();
+        let request = move |admin: &dyn ClusterAdmin| {
+            let acls = admin.acls();
+            let has_acls = matches!(acls, Ok(Some(_)));
+            let groups = if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) };
+            Ok(Self { cluster: config, acls, users: admin.scram_users(), quotas: admin.quotas(), groups })
+        };
+        probes.send(cluster.clone(), TIMEOUT, request).await.unwrap_or_else(|error| Self {
+            cluster,
+            acls: Err(error.clone()),
+            users: Err(error.clone()),
+            quotas: Err(error.clone()),
+            groups: Err(error),
+        })
+    }
+
+    /// A response of this cluster, or why there is none.
+    fn response_of<'a, T>(&self, response: &'a Result<T, Error>) -> Result<&'a T, String> {
+        response.as_ref().map_err(|error| match error.kind {
+            // The check of the cluster has the details.
+            ErrorKind::Unreachable => format!("no response from cluster {}", self.cluster.name),
+            _ => format!("cluster {}: {error}", self.cluster.name),
+        })
+    }
+}
+
+/// The checks of permissions, users and quotas, for these topics with their target names.
+pub fn compare(
+    settings: &RouteSettings,
+    topics: &BTreeMap<TopicName, TopicName>,
+    (source, target): &(Access, Access),
+) -> Vec<Condition> {
+    let none = BTreeSet::new();
+    let acls = source.acls.as_ref().ok().and_then(Option::as_ref).unwrap_or(&none);
+    // Without the ACLs or the groups, more users count as needed, and the permissions are unknown.
+    let names = Names::new(settings, topics.iter(), source.groups.as_deref().unwrap_or_default(), acls);
+    vec![
+        lacking(settings, &names, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::AclsMissing, format_args!("the target may lack permissions: {why}"))
+        }),
+        withdrawn(&names, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::AclsExtra, format_args!("the target may have withdrawn permissions: {why}"))
+        }),
+        users(&names, acls, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::UsersMissing, format_args!("the target may lack SCRAM users: {why}"))
+        }),
+        quotas(&names, acls, source, target).unwrap_or_else(|why| {
+            Condition::unknown(Code::QuotasMissing, format_args!("the target may lack quotas: {why}"))
+        }),
+    ]
+}
+
+fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Access) -> Result<Condition, String> {
+    let code = Code::AclsMissing;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    let Some(there) = target.response_of(&target.acls)? else {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has no authorizer, and allows everything")));
+    };
+    let Some(here) = source.response_of(&source.acls)? else {
+        return Err(format!(
+            "cluster {to} has an authorizer and cluster {from} has none, so nothing tells what applications need"
+        ));
+    };
+    source.response_of(&source.groups)?;
+    let translated = names.translate(here);
+    if translated.is_empty() {
+        let summary =
+            format_args!("cluster {from} has no ACLs for the route; super users and defaults are not compared");
+        return Ok(Condition::ok(code, summary));
+    }
+    let copied = if settings.options.acls && settings.way_back_of.is_none() { translated } else { BTreeMap::new() };
+    let finding =
+        |acl: Acl| if copied.contains_key(&acl) { format!("{acl} (the route adds it)") } else { acl.to_string() };
+    let findings: Vec<String> = names.lacking(here, there).into_keys().map(finding).collect();
+    if findings.is_empty() {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has the ACLs of the applications")));
+    }
+    let summary =
+        format!("cluster {to} lacks {} that applications have at cluster {from}", counted(findings.len(), "ACL"));
+    let remedy = "add them with kafka-acls; --acls on copies only those of the route's topics and groups";
+    Ok(Condition::failed(code, summary, remedy).about(findings))
+}
+
+fn withdrawn(names: &Names, source: &Access, target: &Access) -> Result<Condition, String> {
+    let code = Code::AclsExtra;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    let Some(there) = target.response_of(&target.acls)? else {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has no ACLs")));
+    };
+    let Some(here) = source.response_of(&source.acls)? else {
+        return Ok(Condition::ok(code, format_args!("cluster {from} has no ACLs to withdraw")));
+    };
+    source.response_of(&source.groups)?;
+    let mut extra: BTreeSet<&Acl> = names.reversed().lacking(there, here).into_values().collect();
+    extra.retain(|acl| !is_for_fleet(acl, &target.cluster));
+    if extra.is_empty() {
+        return Ok(Condition::ok(
+            code,
+            format_args!("cluster {to} gives the applications no other ACLs than cluster {from}"),
+        ));
+    }
+    let summary =
+        format!("cluster {to} has {} that cluster {from} has withdrawn or never had", counted(extra.len(), "ACL"));
+    Ok(Condition::failed(code, summary, "unless they are intended, remove them with kafka-acls").about(extra))
+}
+
+fn users(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) -> Result<Condition, String> {
+    let code = Code::UsersMissing;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    let here = source.response_of(&source.users)?;
+    if here.is_empty() {
+        return Ok(Condition::ok(code, format_args!("cluster {from} has no SCRAM users")));
+    }
+    let lacking = names.lacking_users(acls, here, target.response_of(&target.users)?);
+    if lacking.is_empty() {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has the SCRAM users of the applications")));
+    }
+    let summary = format!("cluster {to} lacks {} of cluster {from}", counted(lacking.len(), "SCRAM user"));
+    Ok(Condition::failed(code, summary, "create them with kafka-configs: Kafka does not tell their passwords")
+        .about(lacking))
+}
+
+/// Values are not compared, because a quota holds for each broker, and clusters differ in size. Nothing is shown
+/// for a source that has no quotas, or refuses to list them: most services do, and the permission is optional.
+fn quotas(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) -> Result<Condition, String> {
+    let code = Code::QuotasMissing;
+    let from = &source.cluster.name;
+    let to = &target.cluster.name;
+    // `Other` includes INVALID_REQUEST.
+    let refusals = [ErrorKind::ClusterDenied, ErrorKind::Unsupported, ErrorKind::Other];
+    if source.quotas.as_ref().is_err_and(|error| refusals.contains(&error.kind)) {
+        return Ok(Condition::cleared(code));
+    }
+    let may_use_route = names.user_filter(acls);
+    let mut needed = source.response_of(&source.quotas)?.clone();
+    // A limit on the connections of an address belongs to the network of its cluster.
+    needed.retain(|quota, _| !quota.entity.contains_key("ip"));
+    needed.retain(|quota, _| quota.user().is_none_or(&may_use_route) && !limits_fleet(quota, &source.cluster));
+    if needed.is_empty() {
+        return Ok(Condition::cleared(code));
+    }
+    let there = target.response_of(&target.quotas)?;
+    needed.retain(|quota, _| !there.contains_key(quota));
+    if needed.is_empty() {
+        return Ok(Condition::ok(code, format_args!("cluster {to} has the quotas of the applications")));
+    }
+    let summary = format!("cluster {to} lacks {} of cluster {from}", counted(needed.len(), "quota"));
+    let lacking = needed.iter().map(|(quota, value)| format!("{quota}={value}"));
+    Ok(Condition::failed(code, summary, "set them with kafka-configs: no route copies quotas").about(lacking))
+}
+
+/// Whether a quota is for the fleet's own clients, which do not move.
+fn limits_fleet(quota: &Quota, cluster: &ClusterConfig) -> bool {
+    let property = |key: &str| cluster.properties.0.get(key).map(String::as_str);
+    quota.user().is_some_and(|user| property("sasl.username") == Some(user))
+        || quota.client_id() == Some(property("client.id").unwrap_or("replisome"))
+}

@@ -1,0 +1,55 @@
+//! The topics that a route copies, as the table knows them. Checks compare the clusters with this.
+
+use std::collections::BTreeMap;
+
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::{RouteName, TopicId, TopicName};
+use model::condition::{Code, Condition};
+use model::table::{Route, State};
+
+use crate::base::errors::RequestError;
+use crate::base::lookup;
+use crate::routes::topics::view::originals;
+
+pub struct CopiedTopics {
+    pub settings: RouteSettings,
+    pub clusters: (ClusterConfig, ClusterConfig),
+    /// The topics with their target names.
+    pub topics: BTreeMap<TopicName, TopicName>,
+    pub source_ids: BTreeMap<TopicName, TopicId>,
+    pub target_ids: BTreeMap<TopicName, TopicId>,
+}
+
+impl CopiedTopics {
+    pub fn of(state: &State, route: &RouteName) -> Result<Self, RequestError> {
+        let settings = lookup::route(state, route)?.settings.clone();
+        let clusters = (lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?);
+        let originals = originals(state, &settings);
+        let mut topics = BTreeMap::new();
+        let mut source_ids = BTreeMap::new();
+        let mut target_ids = BTreeMap::new();
+        let deleted = state.deleted_topics(route);
+        for (name, topic) in state.switchable_topics(route).filter(|(name, _)| !deleted.contains(*name)) {
+            topics.insert(name.clone(), topic.target.clone());
+            source_ids.extend(topic.facts.map(|facts| (name.clone(), facts.source_topic_id)));
+            let id = topic.facts.map(|facts| facts.target_topic_id).or_else(|| originals.get(name).copied());
+            target_ids.extend(id.map(|id| (topic.target.clone(), id)));
+        }
+        // A reverse route has no topics in the table before both clusters have responded.
+        if !lookup::route(state, route)?.surveyed && settings.rename.is_none() && !settings.filter.include.is_empty() {
+            target_ids.extend(originals.into_iter().filter(|(name, _)| !topics.contains_key(name)));
+        }
+        Ok(Self { settings, clusters, topics, source_ids, target_ids })
+    }
+}
+
+/// Whether the result of an earlier check still matters, because its route copies one of its topics.
+pub(crate) fn still_applies(state: &State, route: &RouteName, condition: &Condition) -> bool {
+    let is_copied = |topic: &TopicName| {
+        state.topics().get(&(route.clone(), topic.clone())).is_some_and(|row| !row.switched && !row.leaving)
+    };
+    let topics = &condition.scope.topics;
+    // The table lacks the topics that the source hides.
+    let has_topic = condition.code == Code::TopicsDenied || topics.is_empty() || topics.iter().any(is_copied);
+    has_topic && state.routes().get(route).is_some_and(Route::is_active)
+}

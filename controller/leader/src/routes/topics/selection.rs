@@ -1,0 +1,158 @@
+//! Which topics a route copies, under which names, and what a cluster says about them.
+
+use std::collections::BTreeMap;
+
+use common::command;
+use common::ids::{TopicId, TopicName};
+use common::reason::Reason;
+use kafka_core::client::admin::{AuthorizedOperations, ClusterAdmin, TopicDescription};
+use kafka_core::error::{Error, ErrorKind};
+use model::topology::origins::is_named_after_target;
+
+use super::view::RouteView;
+use crate::clusters::Cluster;
+
+/// A topic of a cluster: `Ok(None)` if it does not exist.
+pub type Described = Result<Option<TopicDescription>, Error>;
+
+/// The topics that match the filter and the topics of the table, except those that an operator removed.
+pub(crate) struct Selected {
+    /// With their target names.
+    pub topics: BTreeMap<TopicName, TopicName>,
+    /// Those that have to wait because of their names.
+    pub misnamed: BTreeMap<TopicName, Reason>,
+    /// Topics of the table that were never copied, and have turned out to be copies or the state of a tool.
+    pub returning: Vec<TopicName>,
+}
+
+impl Selected {
+    pub fn of(view: &RouteView, listing: &BTreeMap<TopicName, u32>) -> Result<Self, Error> {
+        let matcher = view.matcher.as_ref().map_err(|error| Error::new(ErrorKind::Config, error))?;
+        let matched = listing.keys().filter(|name| {
+            !view.topics.contains_key(*name) && matcher.matches(name) && !view.removed_topics.contains(*name)
+        });
+        let known = view.topics.iter().filter(|(_, topic)| !topic.leaving).map(|(name, _)| name);
+        let route = &view.route;
+        let mut sources = view.sources.clone();
+        let mut topics = BTreeMap::new();
+        let mut misnamed = BTreeMap::new();
+        let mut returning = Vec::new();
+        for topic in known.chain(matched) {
+            let known = view.topics.get(topic);
+            let by_name = known.is_some_and(|known| known.by_name);
+            let is_handed_over = |target| view.origins.is_handed_over(&view.settings, topic, target);
+            let is_new = !by_name
+                && !view.rolling.contains_key(topic)
+                && known.is_none_or(|known| known.facts.is_none() && !is_handed_over(&known.target));
+            if is_new && view.origins.excludes(&view.settings, topic) {
+                returning.extend(known.map(|_| topic.clone()));
+                continue;
+            }
+            let renamed = match known {
+                Some(known) if !is_new => Some(known.target.clone()),
+                _ => matcher.renamed(view.settings.rename.as_deref(), topic),
+            };
+            let target = known.map(|known| &known.target).or(renamed.as_ref()).unwrap_or(topic);
+            topics.insert(topic.clone(), target.clone());
+            let other = sources.entry(target.clone()).or_insert_with(|| topic.clone());
+            let remove = || command!("replisome topic remove --route {} {}", route, topic);
+            let text = if !by_name && let Err(undecided) = matcher.selects(topic.as_str()) {
+                undecided.to_string()
+            } else if other != topic {
+                format!(
+                    "topic {other} is already copied to target topic {target}; to aggregate them, add one route for \
+                     each topic; otherwise remove one of the two, or choose another target topic: {}",
+                    command!("replisome topic add --route {} {} --target NAME", route, topic)
+                )
+            } else if renamed.is_none() {
+                format!(
+                    "its name at the target would be too long or empty; to choose another one: {}; to leave the topic out: {}",
+                    command!("replisome route update {} --rename TEMPLATE", route),
+                    remove()
+                )
+            } else if is_new && is_named_after_target(&view.settings, topic) {
+                format!(
+                    "its name says that it is a copy from cluster {}, and its records would return there; to leave it out: {}; \
+                     to copy it: {}",
+                    view.settings.target,
+                    remove(),
+                    command!("replisome topic add --route {} {}", route, topic)
+                )
+            } else {
+                continue;
+            };
+            misnamed.insert(topic.clone(), Reason::Waiting { text });
+        }
+        Ok(Self { topics, misnamed, returning })
+    }
+}
+
+/// Describes topics. If the cluster does not support that, uses its list of topics, which has no ids, and sets the flag.
+pub fn describe<'a>(
+    admin: &dyn ClusterAdmin,
+    names: impl Iterator<Item = &'a TopicName>,
+) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
+    describe_with(names.cloned().collect(), |names| admin.describe_topics(names), || admin.topics())
+}
+
+/// Like `describe`, with the permissions of the client.
+pub fn describe_with_permissions<'a>(
+    admin: &dyn ClusterAdmin,
+    names: impl Iterator<Item = &'a TopicName>,
+) -> Result<BTreeMap<TopicName, Described>, Error> {
+    let describe = |names: &[TopicName]| admin.describe_topics_with(names, AuthorizedOperations::Include);
+    Ok(describe_with(names.cloned().collect(), describe, || admin.topics())?.0)
+}
+
+/// Like `describe`, with the responses of a round.
+pub(crate) fn describe_shared<'a>(
+    cluster: &Cluster,
+    names: impl Iterator<Item = &'a TopicName>,
+) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
+    describe_with(names.cloned().collect(), |names| cluster.describe_topics(names), || cluster.topics().cloned())
+}
+
+fn describe_with(
+    names: Vec<TopicName>,
+    describe: impl FnOnce(&[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error>,
+    list: impl FnOnce() -> Result<BTreeMap<TopicName, u32>, Error>,
+) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
+    if names.is_empty() {
+        return Ok((BTreeMap::new(), false));
+    }
+    match describe(&names) {
+        Ok(described) => {
+            let found = described.into_iter().map(|found| match found {
+                Ok(description) => Ok(Some(description)),
+                Err(error) if error.kind == ErrorKind::UnknownTopic => Ok(None),
+                Err(error) => Err(error),
+            });
+            Ok((names.into_iter().zip(found).collect(), false))
+        }
+        Err(error) if error.kind == ErrorKind::Unsupported => {
+            let listing = list()?;
+            let found = |name: &TopicName| {
+                let partitions = *listing.get(name)?;
+                Some(TopicDescription {
+                    id: TopicId::NONE,
+                    partitions,
+                    replication_factor: None,
+                    may_read: true,
+                    may_write: true,
+                    reports_authorized_operations: false,
+                })
+            };
+            Ok((names.into_iter().map(|name| (name.clone(), Ok(found(&name)))).collect(), true))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// The tool of a topic that only a wildcard selects, and that was not copied before in either direction.
+pub(crate) fn guarded_tool(view: &RouteView, topic: &TopicName) -> Option<&'static str> {
+    let is_accepted = view.topics.get(topic).is_some_and(|known| known.by_name || known.facts.is_some());
+    if is_accepted || view.originals.contains_key(topic) {
+        return None;
+    }
+    view.matcher.as_ref().ok()?.tool_of_unnamed(topic)
+}

@@ -1,0 +1,85 @@
+//! What a route's options and its neighbours mean for the comparison of one topic. Pure.
+
+use std::collections::BTreeMap;
+
+use common::ids::{TopicId, TopicName};
+use common::route_options::WidenTopics;
+use model::table::ConfigBaseline;
+
+use crate::routes::topics::view::RouteView;
+
+#[derive(Clone, Debug, Default)]
+pub struct Intent {
+    /// Whether the target topic also has the records of another source.
+    pub is_shared: bool,
+    /// Whether `--shorter-retention` names the topic.
+    pub may_keep_less: bool,
+    /// If the applications have left the target topic in a switch: its settings at that time, as far as they are known.
+    pub original: Option<BTreeMap<String, String>>,
+    pub widening: Widening,
+}
+
+/// Whether the route changes values that the target topic inherits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Widening {
+    Active,
+    /// It would with `--widen-topics on`.
+    NotAdopted,
+    #[default]
+    Forbidden,
+}
+
+/// What an inspection knows about a topic beyond the table.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct History {
+    /// Whether the copy is about to start in a target topic that this leader has created.
+    pub is_just_created: bool,
+    /// Whether it is about to start without a committed offset.
+    pub is_first_copy: bool,
+    /// Whether the source had the topic at the route's first inspection.
+    pub was_found_first: bool,
+    pub has_mirror_run: bool,
+}
+
+impl Intent {
+    pub(crate) fn of(
+        view: &RouteView,
+        topic: &TopicName,
+        target: (&TopicName, TopicId),
+        is_shared: bool,
+        history: History,
+    ) -> Self {
+        if view.rolls_back(topic) {
+            // The target is the measure of the source, so it only has to accept the records.
+            return Self {
+                is_shared,
+                may_keep_less: true,
+                original: Some(BTreeMap::new()),
+                widening: Widening::Forbidden,
+            };
+        }
+        let (name, id) = target;
+        let is_new = view.facts(topic).is_none_or(|facts| facts.target_topic_id != id);
+        let original = match (&view.synced_before_switch, view.originals.get(topic)) {
+            (Some(synced), Some(original_id)) if !original_id.contradicts(id) => {
+                Some(synced.baseline(name).map(ConfigBaseline::at_source).unwrap_or_default())
+            }
+            _ if view.has_outlived_original && !is_new => Some(BTreeMap::new()),
+            _ => None,
+        };
+        let settings = &view.settings;
+        let may_change = if is_new { settings.manage_topics } else { settings.follows_settings() };
+        // A topic that had to wait can start after the route has ceased to count as new.
+        let is_of_new_route = history.is_first_copy && history.was_found_first && settings.way_back_of.is_none();
+        let widening = match settings.options.widen_topics {
+            _ if !may_change => Widening::Forbidden,
+            WidenTopics::On => Widening::Active,
+            WidenTopics::Auto if history.is_just_created || is_of_new_route => Widening::Active,
+            // A mirror stores nothing that tells which release its earlier runs had.
+            WidenTopics::Auto if history.has_mirror_run && !history.is_first_copy => Widening::NotAdopted,
+            WidenTopics::Auto if view.has_target_defaults(topic) => Widening::Active,
+            WidenTopics::Auto | WidenTopics::Off => Widening::NotAdopted,
+        };
+        Self { is_shared, may_keep_less: view.may_keep_less(topic), original, widening }
+    }
+}

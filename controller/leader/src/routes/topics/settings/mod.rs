@@ -1,0 +1,27 @@
+//! The settings of target topics: which ones they get, how they follow their source, and what they still lack.
+//!
+//! ```text
+//!   read ──> comparison, by the route's intent ──┬──> sync ──> alter        an inspection changes settings
+//!                                                └──> gap_report ──> conditions, also for check at a switch
+//! ```
+//!
+//! `configs`, `replicas` and `tiering` choose the settings of a new topic.
+
+mod alter;
+pub mod check;
+pub mod comparison;
+pub(crate) mod configs;
+pub(crate) mod gap_check;
+pub(crate) mod gap_report;
+pub mod intent;
+pub(crate) mod late_start;
+pub(crate) mod read;
+pub(crate) mod replicas;
+pub(crate) mod retention;
+#[cfg(test)]
+mod settings_test;
+pub(crate) mod shared_target;
+pub(crate) mod sync;
+pub(crate) mod tiering;
+
+pub use check::check;

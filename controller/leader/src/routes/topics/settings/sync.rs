@@ -1,0 +1,535 @@
+//! Watches the settings of copied topics. Blocks.
+//!
+//! ```text
+//! read both topics --> follow changes of the source --> widen inherited values --> conditions for the remaining gaps
+//! ```
+//!
+//! A change of the source passes the table:
+//!
+//! ```text
+//! changed at the source --> pending in the table --> set at the target --> copied in the table
+//! ```
+//!
+//! So a new leader recognises a value that the previous one has set in its last moment, and does not take it for an
+//! operator's. A shared target topic takes only the changes that `shared_target` allows. With identical offsets, a
+//! lower limit on the size waits for `marker_watch`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use common::ids::{RouteName, TopicId, TopicName};
+use common::plural;
+use kafka_core::client::admin::TopicConfigs;
+use kafka_core::error::{Error, ErrorKind};
+use model::condition::{Code, Condition, ConditionState};
+use model::table::{ConfigBaseline, SyncChange, Synced};
+use tokio::time::Instant;
+
+use super::alter::{self, Alteration};
+use super::comparison::{Comparison, Contents, Gap};
+use super::configs::{comparable, listed, not_copied};
+use super::gap_report::Reporter;
+use super::intent::{Intent, Widening};
+use super::read::{UNREAD_TOPICS_MAX, contents, settings};
+use super::replicas::Replicas;
+use super::retention::Retention;
+use super::shared_target::{Peer, is_from_source, is_safe, widening};
+use super::tiering;
+use crate::clusters::Cluster;
+use crate::routes::topics::config_keys::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
+use crate::routes::topics::requests::{is_transient, may_pass};
+
+/// How many topics one inspection reads the settings of.
+const TOPICS_MAX: usize = 200;
+/// A service can give the same unspecific error to each request, which must not prevent the copy for ever.
+const UNEXPLAINED_ERRORS_MAX: u32 = 20;
+
+/// How long the settings of a topic are not read again.
+const GOOD_FOR: Duration = Duration::from_secs(10);
+
+/// What is known of the target topics, by source topic.
+#[derive(Debug, Default)]
+pub struct ConfigSync(BTreeMap<TopicName, Known>);
+
+/// What is known of one target topic.
+#[derive(Clone, Debug, Default)]
+struct Known {
+    /// When its settings were last read, or could not be read; `None` if they are due at once.
+    read: Option<Instant>,
+    baseline: ConfigBaseline,
+    /// The result of the last comparison; `None` before the first one.
+    conditions: Option<Vec<Condition>>,
+    /// The settings that the target refused at the last attempt.
+    refused: BTreeSet<String>,
+    is_source_compacted: bool,
+    cleanup: Cleanup,
+    /// The ids of the topics whose first copy waits or has waited for a comparison.
+    starting: Option<(TopicId, TopicId)>,
+    /// Whether both clusters have responded since then, at least with a refusal.
+    is_compared: bool,
+    /// How many attempts in a row have failed with an error that may or may not last.
+    unexplained_errors: u32,
+    retention: Option<Retention>,
+    /// A lower limit that the target gets once it is approved.
+    lower_retention: Option<Retention>,
+    approved_retention: Option<Retention>,
+    /// The other routes that write the topic.
+    peers: Vec<RouteName>,
+    /// The settings that have changed at the source and are not safe for the peers, with their values at the target. An
+    /// election drops them, so that the target stays as it is.
+    deferred: BTreeMap<String, String>,
+    /// Whether it was shared before the first copy, and is not widened for this source yet.
+    is_joining: bool,
+}
+
+/// The cleanup policies of a topic and its target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Cleanup {
+    #[default]
+    Unknown,
+    /// Neither is compacted.
+    Delete,
+    Compact,
+}
+
+/// What decides about the changes of a target topic.
+pub struct Rules<'a> {
+    pub mode: Mode,
+    pub peers: Vec<Peer>,
+    pub intent: Intent,
+    /// The settings with which this leader has just created it.
+    pub created_with: Option<BTreeMap<String, String>>,
+    pub replicas: Option<Replicas>,
+    pub target_partitions: u32,
+    pub reporter: Reporter<'a>,
+}
+
+/// What a topic needs to follow its source.
+#[derive(Default)]
+struct Following {
+    changes: BTreeMap<String, String>,
+    /// The baseline once the target has the changes; `None` if it stays.
+    copied: Option<BTreeMap<String, String>>,
+}
+
+/// What an inspection may do with a topic.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mode {
+    /// Change its target.
+    Follow,
+    /// Only read its settings.
+    Watch,
+    /// The same, for a topic whose ids the table does not have. A baseline there belongs to an earlier topic.
+    New,
+    /// Like `New`, but the target is widened before the first copy.
+    Join,
+}
+
+/// The news of one inspection, by source topic.
+#[derive(Debug, Default)]
+pub struct News {
+    /// Settings that the target topic has got, or has kept for another source.
+    pub followed: Vec<(TopicName, String)>,
+    pub warnings: Vec<(TopicName, String)>,
+    /// The baselines that the table does not have.
+    pub synced: Vec<SyncChange>,
+    /// Whether a change at the target waits until the table has them.
+    pub awaits_table: bool,
+}
+
+impl ConfigSync {
+    /// The topics whose settings are to be read now, with their target names. Those come first that were not read for the longest time.
+    pub fn due<'a>(
+        &self,
+        topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
+    ) -> Vec<(&'a TopicName, &'a TopicName)> {
+        let mut due: Vec<_> = topics.map(|names| (self.0.get(names.0).and_then(|known| known.read), names)).collect();
+        due.retain(|(read, _)| read.is_none_or(|read| read.elapsed() >= GOOD_FOR));
+        due.sort_unstable();
+        let unread = due.iter().take_while(|(read, _)| read.is_none()).count();
+        due.into_iter().take(unread.clamp(TOPICS_MAX, UNREAD_TOPICS_MAX)).map(|(_, names)| names).collect()
+    }
+
+    /// Makes a topic due whose first copy is about to begin, until it `is_compared`.
+    pub fn note_starting(&mut self, topic: &TopicName, ids: (TopicId, TopicId)) {
+        let known = self.0.entry(topic.clone()).or_default();
+        if known.starting != Some(ids) {
+            known.starting = Some(ids);
+            known.is_compared = false;
+        }
+        if !known.is_compared {
+            known.read = None;
+        }
+    }
+
+    /// Reads the settings of the topics that are due, on both clusters. `synced` is `None` if the table keeps no
+    /// baselines.
+    pub fn inspect<'a>(
+        &mut self,
+        source: &Cluster,
+        target: &Cluster,
+        topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
+        synced: Option<&Synced>,
+        rules: impl Fn(&'a TopicName, &'a TopicName) -> Rules<'a>,
+    ) -> News {
+        let topics = BTreeMap::from_iter(topics);
+        let now = Instant::now();
+        self.0.retain(|topic, _| topics.contains_key(topic));
+        let due = self.due(topics.into_iter());
+        let at_target = settings(|names| target.topic_configs(names), due.iter().map(|(_, name)| *name));
+        let at_source = settings(|names| source.topic_configs(names), due.iter().map(|(topic, _)| *topic));
+        let due = Vec::from_iter(due.into_iter().map(|(topic, name)| rules(topic, name)));
+        let mut news = News::default();
+        let mut plans = Vec::new();
+        let mut alterations = Vec::new();
+        for rules in &due {
+            let Reporter { topic, name, .. } = rules.reporter;
+            let known = self.0.entry(topic.clone()).or_default();
+            known.restore(rules, synced);
+            known.read = Some(now);
+            known.retention = at_target[name].as_ref().ok().map(Retention::of).or(known.retention);
+            match (&at_source[topic], &at_target[name]) {
+                (Ok(source), Ok(target)) => {
+                    let comparison = Comparison { source, target, intent: &rules.intent };
+                    let Some(following) = known.plan(comparison, rules, synced, &mut news) else {
+                        known.read = None;
+                        news.awaits_table = true;
+                        continue;
+                    };
+                    let mut alteration = Alteration::new(name, comparison);
+                    alteration.want(following.changes.clone());
+                    alterations.push(alteration);
+                    plans.push((rules, following));
+                }
+                (Err(error), _) | (_, Err(error)) => known.on_read_error(error, &rules.reporter),
+            }
+        }
+        alter::apply(target.admin(), &mut alterations);
+        widen(target, &Vec::from_iter(plans.iter().map(|(rules, _)| *rules)), &mut alterations);
+        for ((rules, following), alteration) in plans.into_iter().zip(alterations) {
+            let known = self.0.get_mut(rules.reporter.topic).expect("each due topic was inserted");
+            known.announce(rules, &alteration, &mut news);
+            known.settle(rules, following, &alteration);
+        }
+        if let Some(synced) = synced {
+            news.synced = self.unrecorded(at_source.keys(), synced);
+        }
+        news
+    }
+
+    /// The baselines of these topics that the table does not have, each one once.
+    fn unrecorded<'a>(&self, topics: impl Iterator<Item = &'a TopicName>, synced: &Synced) -> Vec<SyncChange> {
+        let mut groups = BTreeMap::<ConfigBaseline, BTreeSet<TopicName>>::new();
+        for topic in topics {
+            let baseline = &self.0[topic].baseline;
+            if !baseline.copied.is_empty() && !synced.has_baseline(topic, baseline) {
+                groups.entry(baseline.clone()).or_default().insert(topic.clone());
+            }
+        }
+        groups.into_iter().map(|(baseline, topics)| SyncChange::SetBaseline { baseline, topics }).collect()
+    }
+
+    pub fn is_compared(&self, topic: &TopicName) -> bool {
+        self.0.get(topic).is_some_and(|known| known.is_compared)
+    }
+
+    /// That of the target topic, if it is known.
+    pub(crate) fn retention(&self, topic: &TopicName) -> Option<Retention> {
+        self.0.get(topic)?.retention
+    }
+
+    /// What the target topic would have after a change that waits for approval.
+    pub(crate) fn lower_retention(&self, topic: &TopicName) -> Option<Retention> {
+        self.0.get(topic)?.lower_retention
+    }
+
+    pub fn approve_lower_retention(&mut self, topic: &TopicName) {
+        if let Some(known) = self.0.get_mut(topic) {
+            known.approved_retention = known.lower_retention.take();
+            known.read = None;
+        }
+    }
+
+    pub fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        self.0.values().flat_map(|known| known.conditions.iter().flatten())
+    }
+
+    pub fn cleanup(&self, topic: &TopicName) -> Cleanup {
+        self.0.get(topic).map(|known| known.cleanup).unwrap_or_default()
+    }
+
+    pub fn compacted_sources(&self) -> impl Iterator<Item = &TopicName> {
+        self.0.iter().filter(|(_, known)| known.is_source_compacted).map(|(topic, _)| topic)
+    }
+}
+
+/// Closes the gaps in inherited values. Both slices have the same topics.
+fn widen(target: &Cluster, rules: &[&Rules<'_>], alterations: &mut [Alteration<'_>]) {
+    let gets_policy = |one: &Alteration<'_>| {
+        let comparison = one.comparison();
+        comparison.gaps().iter().any(|gap| gap.key == CLEANUP_POLICY && comparison.is_widened(gap))
+    };
+    let joining = rules.iter().zip(&*alterations).filter(|(rules, one)| rules.mode == Mode::Join && gets_policy(one));
+    let found = contents(target.admin(), joining.map(|(rules, one)| (one.name, rules.target_partitions)));
+    // A topic that is refused compaction needs an unlimited retention instead, which the second pass finds.
+    for _ in 0..2 {
+        for (rules, one) in rules.iter().zip(&mut *alterations) {
+            let is_active =
+                matches!(rules.mode, Mode::Follow | Mode::Join) && rules.intent.widening == Widening::Active;
+            if is_active && !one.errors.values().any(may_pass) {
+                let contents = match found.get(one.name) {
+                    None => Contents::Records,
+                    Some(Ok(contents)) => *contents,
+                    Some(Err(error)) => {
+                        // The first copy waits, because it would end the chance to change the policy.
+                        one.errors.insert(CLEANUP_POLICY.to_owned(), error.clone());
+                        continue;
+                    }
+                };
+                let comparison = one.comparison();
+                let may_close = |gap: &Gap<'_>| comparison.is_widened(gap) && !one.errors.contains_key(gap.key);
+                let values = comparison.widening(contents, may_close);
+                one.want(values);
+            }
+        }
+        alter::apply(target.admin(), alterations);
+    }
+}
+
+impl Known {
+    /// Takes the baseline of the previous leader, unless this one has its own.
+    fn restore(&mut self, rules: &Rules<'_>, synced: Option<&Synced>) {
+        if self.baseline.copied.is_empty()
+            && matches!(rules.mode, Mode::Follow | Mode::Watch)
+            && let Some(baseline) = synced.and_then(|synced| synced.baseline(rules.reporter.topic))
+        {
+            self.baseline = baseline.clone();
+        }
+    }
+
+    /// Without a response, the last result stays valid. A cluster that lacks the request has no remedy, so only the
+    /// plan and the switch mention it.
+    fn on_read_error(&mut self, error: &Error, reporter: &Reporter<'_>) {
+        self.note_attempt(&[error]);
+        if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::UnknownTopic) {
+            return;
+        }
+        if !error.is_retryable() || self.conditions.is_none() {
+            let conditions = self.conditions.get_or_insert_default();
+            conditions.retain(|condition| condition.state == ConditionState::Failed);
+            conditions.push(reporter.unread(error));
+        }
+    }
+
+    /// Decides whether the first copy has waited enough after an attempt with these errors.
+    fn note_attempt(&mut self, errors: &[&Error]) {
+        if errors.iter().copied().any(is_transient) {
+            return;
+        }
+        let is_unexplained = errors.iter().copied().any(Error::is_retryable);
+        self.unexplained_errors = if is_unexplained { self.unexplained_errors.saturating_add(1) } else { 0 };
+        self.is_compared |= !is_unexplained || self.unexplained_errors >= UNEXPLAINED_ERRORS_MAX;
+    }
+
+    /// `None` if the changes wait until the table has them.
+    fn plan(
+        &mut self,
+        comparison: Comparison<'_>,
+        rules: &Rules<'_>,
+        synced: Option<&Synced>,
+        news: &mut News,
+    ) -> Option<Following> {
+        if self.baseline.copied.is_empty()
+            && let Some(written) = &rules.created_with
+        {
+            // The source may have changed since, as when the previous route of a chain widens it.
+            self.baseline.copied = comparable(&comparison.source.with(written));
+        }
+        self.settle_pending(comparison.target);
+        self.note_peers(&rules.peers);
+        self.lower_retention = None;
+        if rules.peers.is_empty() {
+            self.follow(comparison, rules, synced)
+        } else {
+            Some(self.follow_shared(comparison, rules, synced.is_some(), news))
+        }
+    }
+
+    /// Adds the events about what the target has got, and about what it refuses for the first time.
+    fn announce(&self, rules: &Rules<'_>, alteration: &Alteration<'_>, news: &mut News) {
+        let Reporter { topic, name, .. } = rules.reporter;
+        let Alteration { applied, errors, .. } = alteration;
+        let sources = if self.peers.is_empty() { "its source" } else { "all its sources" };
+        if !applied.is_empty() {
+            news.followed.push((topic.clone(), format!("target topic {name} follows {sources}: {}", listed(applied))));
+        }
+        for (key, error) in errors.iter().filter(|(key, _)| !self.refused.contains(*key)) {
+            news.warnings
+                .push((topic.clone(), format!("target topic {name} cannot follow {sources} ({key}): {error}")));
+        }
+        if !self.peers.is_empty() && applied.contains_key(RETENTION_BYTES) && alteration.target.deletes() {
+            let text = format!(
+                "target topic {name} has no limit on its size any more, because one source would push out the records \
+                 of another; watch its disks, or limit it together with --shorter-retention"
+            );
+            news.warnings.push((topic.clone(), text));
+        }
+    }
+
+    /// Records what the target has now. A change that it has not got stays one for the next inspection.
+    fn settle(&mut self, rules: &Rules<'_>, following: Following, alteration: &Alteration<'_>) {
+        let Alteration { source, target, errors, .. } = alteration;
+        let Following { changes: mut missing, copied } = following;
+        missing.retain(|key, value| target.value(key) != Some(value));
+        if let Some(mut copied) = copied {
+            let earlier = std::mem::take(&mut self.baseline.copied);
+            copied.extend(earlier.into_iter().filter(|(key, _)| missing.contains_key(key)));
+            self.baseline.copied = copied;
+            self.baseline.pending.retain(|key, _| missing.contains_key(key));
+            self.is_joining &= !missing.is_empty();
+        }
+        // For a switch without the source.
+        self.baseline.copied.extend(not_copied(source));
+        self.refused = errors.keys().cloned().collect();
+        self.note_attempt(&Vec::from_iter(errors.values()));
+        self.is_source_compacted = source.is_compacted();
+        self.cleanup = if source.is_compacted() || target.is_compacted() { Cleanup::Compact } else { Cleanup::Delete };
+        self.retention = Some(Retention::of(target));
+        self.conditions = Some(rules.reporter.conditions(alteration.comparison(), rules.replicas, errors));
+    }
+
+    /// Counts the pending values that the target has as copied, and drops the others.
+    fn settle_pending(&mut self, target: &TopicConfigs) {
+        let mut arrived = std::mem::take(&mut self.baseline.pending);
+        arrived.retain(|key, value| target.value(key) == Some(value));
+        self.baseline.copied.extend(arrived);
+    }
+
+    /// The records of a removed route are still in the topic, so changes that were deferred for it are never made.
+    fn note_peers(&mut self, peers: &[Peer]) {
+        let routes: Vec<RouteName> = peers.iter().map(|peer| peer.route.clone()).collect();
+        if self.peers.iter().any(|route| !routes.contains(route)) {
+            self.deferred.clear();
+        }
+        self.peers = routes;
+    }
+
+    /// The changes of a target topic with one source.
+    fn follow(&mut self, pair: Comparison<'_>, rules: &Rules<'_>, synced: Option<&Synced>) -> Option<Following> {
+        let Reporter { view, topic, .. } = rules.reporter;
+        let mut changes = changed(&self.baseline, pair);
+        let is_just_created = rules.mode == Mode::Join && rules.created_with.is_some();
+        if !changes.is_empty() && rules.mode != Mode::Follow && !is_just_created {
+            self.baseline.pending = changes;
+            return Some(Following::default());
+        }
+        if changes.contains_key(CLEANUP_POLICY) {
+            // The new policy gives inherited limits an effect, so they must change in the same request.
+            let target = pair.target.with(&changes);
+            let then = Comparison { source: pair.source, target: &target, intent: pair.intent };
+            changes.extend(
+                then.widening(Contents::Records, |gap| gap.code == Code::TargetKeepsLess && then.is_widened(gap)),
+            );
+        }
+        let mut copied = comparable(pair.source);
+        let retention = Retention::of(&pair.target.with(&changes));
+        let is_lower = retention.bytes.unwrap_or(u64::MAX) < pair.target.retention_bytes().unwrap_or(u64::MAX);
+        self.approved_retention.take_if(|approved| *approved != retention);
+        if view.settings.options.keeps_offsets() && is_lower && self.approved_retention.is_none() {
+            self.lower_retention = Some(retention);
+            for key in [RETENTION_BYTES, CLEANUP_POLICY] {
+                changes.remove(key);
+                copied.extend(self.baseline.copied.get(key).map(|before| (key.to_owned(), before.clone())));
+            }
+        }
+        self.baseline.pending = changes.clone();
+        // The table keeps no baseline of a topic that it does not have yet.
+        let awaits_table = !is_just_created
+            && !changes.is_empty()
+            && synced.is_some_and(|synced| !synced.has_baseline(topic, &self.baseline));
+        (!awaits_table).then_some(Following { changes, copied: Some(copied) })
+    }
+
+    /// The same for a topic with several sources. `has_baselines` tells whether the table keeps those of the peers.
+    fn follow_shared(
+        &mut self,
+        pair: Comparison<'_>,
+        rules: &Rules<'_>,
+        has_baselines: bool,
+        news: &mut News,
+    ) -> Following {
+        let Reporter { topic, name, .. } = rules.reporter;
+        let Comparison { source, target, intent } = pair;
+        self.is_joining |= rules.mode == Mode::Join;
+        let is_intended = |gap: &Gap<'_>| intent.may_keep_less && pair.may_be_intended(gap);
+        let needed =
+            widening(target, source, |gap| !is_intended(gap) && self.may_widen(gap.key, pair, rules, has_baselines));
+        let mut wanted = changed(&self.baseline, pair);
+        if matches!(rules.mode, Mode::Watch | Mode::New) {
+            if wanted.is_empty() && needed.is_empty() || self.baseline.copied.is_empty() {
+                self.baseline.copied = comparable(source);
+            }
+            self.baseline.pending = wanted;
+            return Following::default();
+        }
+        let deferred_before = std::mem::take(&mut self.deferred);
+        for (key, there) in deferred_before.iter().filter(|(key, there)| target.value(key) == Some(there.as_str())) {
+            if let Some(value) = source.value(key).filter(|value| *value != there.as_str()) {
+                wanted.insert(key.clone(), value.to_owned());
+            }
+        }
+        wanted.retain(|key, _| !needed.contains_key(key));
+        let mut changes = needed;
+        for (key, value) in wanted {
+            if is_safe(&target.with(&changes), &key, &value, source, &rules.peers) {
+                // It stays deferred until the target has it.
+                self.deferred.extend(deferred_before.get(&key).map(|there| (key.clone(), there.clone())));
+                changes.insert(key, value);
+                continue;
+            }
+            let there = target.value(&key).unwrap_or_default();
+            if !deferred_before.contains_key(&key) {
+                let text = format!(
+                    "target topic {name} keeps {key}={there} although its source has {value}, because it also has \
+                     the records of route {}",
+                    plural::listed(&self.peers)
+                );
+                news.followed.push((topic.clone(), text));
+            }
+            self.deferred.insert(key, there.to_owned());
+        }
+        Following { changes, copied: Some(comparable(source)) }
+    }
+
+    /// A value that is set on the target and that no source has is an operator's. It stays until the source changes.
+    /// Where that is unknown, and for the brokers' limit on the size, only a new or changed source widens the topic.
+    fn may_widen(&self, key: &str, pair: Comparison<'_>, rules: &Rules<'_>, has_baselines: bool) -> bool {
+        let before = self.baseline.copied.get(key).map(String::as_str);
+        if before.is_some() && before != pair.source.value(key) {
+            return true;
+        }
+        if !pair.target.0.get(key).is_some_and(|config| config.is_override) {
+            return self.is_joining || key != RETENTION_BYTES;
+        }
+        if has_baselines { is_from_source(key, pair, &rules.peers) } else { self.is_joining }
+    }
+}
+
+/// The settings that have changed at the source and differ at the target, without those that somebody has set there.
+pub(crate) fn changed(
+    baseline: &ConfigBaseline,
+    Comparison { source, target, .. }: Comparison<'_>,
+) -> BTreeMap<String, String> {
+    let mut changed = comparable(source);
+    changed.retain(|key, value| {
+        let (Some(before), Some(there)) = (baseline.copied.get(key), target.0.get(key)) else { return false };
+        let is_ours = there.value.as_ref() == Some(before) || !there.is_override && source.0[key].is_override;
+        before != value && there.value.as_ref() != Some(value) && is_ours
+    });
+    changed.retain(|key, _| !tiering::is_local_limit(key) || tiering::is_enabled(target));
+    // A limit that has no effect at the source must get none at the target.
+    if !source.deletes() && target.with(&changed).deletes() {
+        changed.retain(|key, value| ![RETENTION_MS, RETENTION_BYTES].contains(&key.as_str()) || value == "-1");
+    }
+    changed
+}

@@ -1,0 +1,160 @@
+//! The columns of the table of codes.
+
+use common::states::Severity;
+
+use super::ConditionState;
+use crate::table::Risk;
+
+/// What follows from a condition that is not ok.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Rule {
+    pub area: Area,
+    /// If it has failed. An unknown state is at most a warning. `None` if it matters only when applications move.
+    pub severity: Option<Severity>,
+    /// Whether `status` has a note, and no problem, if the state is unknown or there is no severity.
+    pub is_noted: bool,
+    /// Whether the names of its conditions are sentences, which follow the detail.
+    pub has_sentences: bool,
+    pub if_failed: Effect,
+    pub if_unknown: Effect,
+    /// A failover accepts each obstacle unless this is `Stop`. With `Warn`, it warns even if the state is ok.
+    pub in_failover: Effect,
+    /// Whether a switch ignores what a task has found, because it has a check of its own, even in a failover.
+    pub is_rechecked: bool,
+    /// While one of these clusters does not respond, a switch reports that, and not that this is unknown.
+    pub needs: Needs,
+    /// Whether it concerns only compacted topics, which a rolling switch leaves out.
+    pub is_about_compaction: bool,
+    /// The value of `--accept` that lets a switch pass.
+    pub risk: Option<Risk>,
+    /// The name of its line in a switch. Several codes can share one.
+    pub check: &'static str,
+    /// The action of its row in a plan.
+    pub action: &'static str,
+}
+
+/// The clusters without which the state of a condition is unknown.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Needs {
+    /// None, or the condition says more than that they do not respond.
+    Nothing,
+    Target,
+    BothClusters,
+}
+
+common::named_enums! {
+    /// What a condition does to a planned switch.
+    Effect {
+        Stop = "stops",
+        Wait = "waits",
+        Warn = "warns",
+        /// It is not about the applications, or another code has its effect on them.
+        None = "",
+    }
+
+    /// The label `kind` of the metrics of problems.
+    Area {
+        Controllers = "controllers",
+        Workers = "workers",
+        Routes = "routes",
+        Partitions = "partitions",
+        Topics = "topics",
+        Quotas = "quotas",
+        Balancing = "balancing",
+        Groups = "groups",
+        Clusters = "clusters",
+        Versions = "versions",
+        Certificates = "certificates",
+    }
+}
+
+impl Rule {
+    pub const fn new(area: Area, severity: Severity) -> Self {
+        Self { severity: Some(severity), ..Self::at_switch(area) }
+    }
+
+    /// For what is no problem while the applications use the source.
+    pub const fn at_switch(area: Area) -> Self {
+        Self {
+            area,
+            severity: None,
+            is_noted: false,
+            has_sentences: false,
+            if_failed: Effect::None,
+            if_unknown: Effect::None,
+            in_failover: Effect::None,
+            is_rechecked: false,
+            needs: Needs::Nothing,
+            is_about_compaction: false,
+            risk: None,
+            check: "",
+            action: "warning",
+        }
+    }
+
+    pub const fn noted(self) -> Self {
+        Self { is_noted: true, ..self }
+    }
+
+    pub const fn rechecked(self) -> Self {
+        Self { is_rechecked: true, ..self }
+    }
+
+    pub const fn needs(self, needs: Needs) -> Self {
+        Self { needs, ..self }
+    }
+
+    pub const fn about_compaction(self) -> Self {
+        Self { is_about_compaction: true, ..self }
+    }
+
+    pub const fn with_sentences(self) -> Self {
+        Self { has_sentences: true, ..self }
+    }
+
+    pub const fn warns(self, check: &'static str) -> Self {
+        Self { check, if_failed: Effect::Warn, if_unknown: Effect::Warn, ..self }
+    }
+
+    pub const fn waits(self, check: &'static str) -> Self {
+        Self { check, if_failed: Effect::Wait, if_unknown: Effect::Wait, ..self }
+    }
+
+    /// The switch waits while the state is unknown.
+    pub const fn stops(self, check: &'static str, risk: Risk) -> Self {
+        Self { risk: Some(risk), ..self.refuses(check) }
+    }
+
+    /// Like `stops`, for what an operator cannot accept.
+    pub const fn refuses(self, check: &'static str) -> Self {
+        Self { if_failed: Effect::Stop, ..self.waits(check) }
+    }
+
+    pub const fn if_unknown(self, effect: Effect) -> Self {
+        Self { if_unknown: effect, ..self }
+    }
+
+    pub const fn action(self, action: &'static str) -> Self {
+        Self { action, ..self }
+    }
+
+    pub const fn in_failover(self, effect: Effect) -> Self {
+        Self { in_failover: effect, ..self }
+    }
+
+    pub fn effect(self, state: ConditionState) -> Effect {
+        match state {
+            ConditionState::Failed => self.if_failed,
+            ConditionState::Unknown => self.if_unknown,
+            ConditionState::Ok => Effect::None,
+        }
+    }
+
+    /// The risk, if there is something to accept in this state.
+    pub fn risk_in(self, state: ConditionState) -> Option<Risk> {
+        match self.effect(state) {
+            Effect::Stop | Effect::Wait => self.risk,
+            Effect::Warn | Effect::None => None,
+        }
+    }
+}

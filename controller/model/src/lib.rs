@@ -1,0 +1,25 @@
+//! The table of a fleet, and all decisions that need nothing else. Pure: values in, values out.
+//!
+//! It may use `common`, `proto` and `kafka/core`. It sends no request and reads no clock, so every controller that applies
+//! the same commands has the same table.
+//!
+//! ```text
+//!   table/          the replicated state, its commands, and its stored formats
+//!   planner/        which worker gets each partition
+//!   topology/       which routes read and write each topic
+//!   condition/      the codes of all findings, and what follows from each
+//!   coverage/       what the patterns of a route select
+//!   switch/         the state machine of a switch; `controller/server` executes its steps
+//!   command_log.rs  how the leader proposes commands; `controller/raft` implements it
+//! ```
+
+pub mod command_log;
+pub mod condition;
+pub mod coverage;
+pub mod name_matcher;
+pub mod pattern_syntax;
+pub mod planner;
+pub mod state_topics;
+pub mod switch;
+pub mod table;
+pub mod topology;

@@ -1,0 +1,178 @@
+//! The verdict of a switch on one condition, by the rule of its code and the operator's flags.
+
+use std::collections::BTreeSet;
+
+use common::plural::listed;
+use proto::v1::advance_switch_reply::Obstacle;
+use proto::v1::{self, CheckOutcome, RouteCheck};
+
+use crate::condition::{Area, Code, Condition, ConditionState, Effect, Rule, followed_by_names};
+use crate::table::{Risk, SwitchPlan};
+
+/// A line in the list of a switch.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Check {
+    pub check: String,
+    /// Empty from an older leader.
+    pub code: String,
+    pub result: Verdict,
+    pub detail: String,
+    /// The topics, groups, permissions or users that it is about.
+    pub names: Vec<String>,
+    risk: Option<Risk>,
+}
+
+common::named_enums! {
+    /// The most severe first.
+    Verdict {
+        /// The switch is refused, unless the risk is accepted.
+        Stop = "stop",
+        /// The switch waits until this has passed.
+        Wait = "wait",
+        /// One of the two above, with a flag against it.
+        Accepted = "accepted",
+        Warning = "warning",
+        Ok = "ok",
+    }
+}
+
+impl Check {
+    pub(super) fn judge(found: RouteCheck, plan: &SwitchPlan) -> Self {
+        let rule = rule_of(&found);
+        let state = match found.outcome() {
+            CheckOutcome::Passed => ConditionState::Ok,
+            CheckOutcome::Failed => ConditionState::Failed,
+            CheckOutcome::Unknown => ConditionState::Unknown,
+        };
+        let risk = rule.risk_in(state);
+        let is_accepted =
+            risk.is_some_and(|risk| plan.accepted.contains(&risk)) || (plan.now && rule.in_failover != Effect::Stop);
+        let result = match rule.effect(state) {
+            Effect::Stop | Effect::Wait if is_accepted => Verdict::Accepted,
+            Effect::Stop => Verdict::Stop,
+            Effect::Wait => Verdict::Wait,
+            Effect::Warn => Verdict::Warning,
+            Effect::None if plan.now && rule.in_failover == Effect::Warn => Verdict::Warning,
+            Effect::None => Verdict::Ok,
+        };
+        let RouteCheck { subject, code, summary, findings, remedy, .. } = found;
+        let summary = if state == ConditionState::Unknown { format!("unknown: {summary}") } else { summary };
+        let detail = if remedy.is_empty() { summary } else { format!("{summary}; {remedy}") };
+        Self { check: subject, code, result, detail, names: findings, risk }
+    }
+
+    pub fn is_obstacle(&self) -> bool {
+        matches!(self.result, Verdict::Stop | Verdict::Wait)
+    }
+
+    /// Whether it passes as soon as the applications have stopped.
+    pub fn is_traffic(&self) -> bool {
+        matches!(Code::parse(&self.code), Some(Code::RecordsInFlight | Code::GroupsBehind))
+    }
+
+    pub fn text(&self) -> String {
+        if self.names.is_empty() {
+            return self.detail.clone();
+        }
+        if !Code::parse(&self.code).is_some_and(|code| code.rule().has_sentences) {
+            return format!("{}: {}", listed(&self.names), self.detail);
+        }
+        let (summary, remedy) = self.detail.split_at(self.detail.find("; ").unwrap_or(self.detail.len()));
+        followed_by_names(summary, &self.names) + remedy
+    }
+}
+
+/// A leader of another release sends no code, or one that this release lacks. Its subject and its risk decide then.
+fn rule_of(found: &RouteCheck) -> Rule {
+    const KNOWN_BY_SUBJECT: [Code; 4] =
+        [Code::SourceReplaced, Code::TargetReplaced, Code::StrandedRecords, Code::SourceReaders];
+    let by_subject = KNOWN_BY_SUBJECT.into_iter().find(|code| code.rule().check == found.subject);
+    let other = Rule::at_switch(Area::Routes);
+    match Code::parse(&found.code).or(by_subject) {
+        Some(code) => code.rule(),
+        None if found.risk.is_empty() => Rule { if_failed: Effect::Warn, if_unknown: Effect::Warn, ..other },
+        None => Rule { if_failed: Effect::Stop, if_unknown: Effect::Wait, risk: Risk::parse(&found.risk), ..other },
+    }
+}
+
+/// Why the switch is refused. `None` if nothing stands in its way.
+pub fn refusal(checks: &[Check]) -> Option<String> {
+    /// The list above the message has all.
+    const NAMED_MAX: usize = 3;
+    let obstacles: Vec<&Check> = checks.iter().filter(|check| check.is_obstacle()).collect();
+    let mut texts: Vec<String> = obstacles.iter().take(NAMED_MAX).map(|check| check.text()).collect();
+    let risks: BTreeSet<&str> = obstacles.iter().filter_map(|check| check.risk).map(Risk::name).collect();
+    if !risks.is_empty() {
+        let names = Vec::from_iter(risks);
+        let is_about_schemas = names == [Risk::MissingSchemas.name()];
+        let harm = if is_about_schemas {
+            "applications can fail or misread records"
+        } else if names == [Risk::RepeatedRecords.name()] {
+            "records can be processed twice"
+        } else {
+            "records can be lost or skipped"
+        };
+        texts.push(format!("to switch although {harm}, add --accept {}", names.join(",")));
+    }
+    (!texts.is_empty()).then(|| texts.join("; "))
+}
+
+/// Why these conditions alone refuse a switch.
+pub fn refusal_by(conditions: &[Condition], plan: &SwitchPlan) -> Option<String> {
+    refusal(&judge_all(conditions, plan))
+}
+
+/// Like `refusal`, and tells whether waiting can help.
+pub(super) fn obstacle(checks: &[Check]) -> Option<Obstacle> {
+    let is_final = checks.iter().any(|check| check.result == Verdict::Stop);
+    refusal(checks).map(if is_final { Obstacle::Refusal } else { Obstacle::WaitingFor })
+}
+
+/// The same by these conditions alone.
+pub fn obstacle_by(conditions: &[Condition], plan: &SwitchPlan) -> Option<Obstacle> {
+    obstacle(&judge_all(conditions, plan))
+}
+
+fn judge_all(conditions: &[Condition], plan: &SwitchPlan) -> Vec<Check> {
+    conditions.iter().filter_map(Condition::check).map(|found| Check::judge(found, plan)).collect()
+}
+
+impl From<Check> for v1::SwitchCheck {
+    fn from(Check { check, code, result, detail, names, risk }: Check) -> Self {
+        let risk = risk.map(|risk| risk.to_string()).unwrap_or_default();
+        Self { check, code, result: result.to_string(), detail, names, risk }
+    }
+}
+
+impl From<v1::SwitchCheck> for Check {
+    fn from(v1::SwitchCheck { check, code, result, detail, names, risk }: v1::SwitchCheck) -> Self {
+        Self {
+            check,
+            code,
+            result: Verdict::parse(&result).unwrap_or(Verdict::Stop),
+            detail,
+            names,
+            risk: Risk::parse(&risk),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_for_schemas_has_the_summary_then_the_findings_then_the_remedy() {
+        let check = Check {
+            check: "schemas".to_owned(),
+            code: Code::SchemasMissing.to_string(),
+            result: Verdict::Stop,
+            detail: "2 schemas are absent; import them".to_owned(),
+            names: vec!["id 1 is missing".to_owned(), "id 2 is missing".to_owned()],
+            risk: Some(Risk::MissingSchemas),
+        };
+        let expected = "2 schemas are absent: id 1 is missing; id 2 is missing; import them; to switch although \
+                        applications can fail or misread records, add --accept missing-schemas";
+        assert_eq!(refusal(&[check]).as_deref(), Some(expected));
+    }
+}

@@ -1,0 +1,320 @@
+//! Decides the next step of a switch.
+//!
+//! ```text
+//!   draining ── copied and quiet? ── checks pass? ──> Pause
+//!   paused ──── workers stopped? ─── still copied? ── checks pass? ──> Complete
+//!                                      └── no ──> Drain
+//! ```
+//!
+//! The start of a rolling switch needs a low lag instead of a quiet source, and checks only before the pause. At its end,
+//! a topic is quiet if the route copies no record although it keeps up with the source.
+//!
+//! With `now`, only the check of the target counts. A new leader starts with a new machine, and repeats its waits.
+
+use std::time::{Duration, Instant};
+
+use common::backoff::Backoff;
+use common::bug::{self, Bug};
+use common::command;
+use common::plural::listed;
+use common::states::{GroupState, SwitchState};
+use proto::v1::advance_switch_reply::Obstacle;
+use proto::v1::{self, RouteCheck};
+
+use super::check::obstacle;
+use super::observation::{Observation, RollingTopics};
+use super::readiness::readiness;
+use crate::table::{Risk, SwitchPlan};
+
+/// For how long nothing may change before the producers count as stopped. Offsets are committed and read every few seconds.
+pub const QUIET: Duration = Duration::from_secs(6);
+/// A group sync must start this late in `QUIET` to show a running consumer: `auto.commit.interval.ms` defaults to 5 s.
+const LAST_SYNC_AFTER: Duration = Duration::from_millis(5_250);
+/// The wait for that sync extends the quiet time in these steps, up to this length. Then it is an obstacle.
+const QUIET_EXTENSION_MS: u64 = 100;
+const QUIET_MAX: Duration = Duration::from_secs(12);
+/// The clusters are checked so long before the end of `QUIET`, because applications stand still meanwhile.
+const EARLY_CHECKS_MS: u64 = 2_000;
+/// How long a failover waits for workers. Those that are alive finish their writes in less, but cannot confirm that
+/// without the source.
+const FAILOVER_RELEASE_WAIT: Duration = Duration::from_secs(3);
+/// For how long the responses of the clusters count.
+const CLUSTER_CHECKS_AGE_MAX: Duration = Duration::from_secs(30);
+/// The same if one of the checks is an obstacle.
+const CLUSTER_CHECKS_RETRY: Duration = Duration::from_secs(3);
+/// The longest pause of rolling topics, whose applications keep running. It outlasts a worker's lease and a release,
+/// and ends before the CLI gives up.
+const ROLLING_PAUSE_MAX: Duration = Duration::from_secs(45);
+/// How long they are copied before the next pause. A new owner must first find and commit the copies of a lost one.
+const ROLLING_RETRY: Backoff = Backoff::from_millis(3_000, 30_000);
+
+/// How far a switch has come.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stage {
+    Draining,
+    Paused,
+    /// Paused, with start offsets of the reverse route in the table.
+    CutOver,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub enum Step {
+    Stay(Obstacle),
+    /// Send `CheckRoute`, and give the response to `on_cluster_checks`.
+    CheckClusters,
+    Pause,
+    Drain,
+    /// Start the reverse route.
+    Complete,
+}
+
+/// A result of the leader that a switch requests, instead of waiting for the next regular one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refresh {
+    Groups,
+    Lag,
+}
+
+#[derive(Default)]
+pub struct Machine {
+    previous: Option<Observation>,
+    quiet_since: Option<Instant>,
+    paused_since: Option<Instant>,
+    cluster_checks: Vec<RouteCheck>,
+    clusters_checked_at: Option<Instant>,
+    /// Whether a step was decided with these checks. The first one is, however late it comes.
+    are_checks_used: bool,
+    /// Whether they began before the end of `QUIET`. They are then repeated unless they pass.
+    are_checks_early: bool,
+    /// The rolling topics when the quiet time began.
+    rolling_before_quiet: RollingTopics,
+    retry: Option<Retry>,
+}
+
+/// Why the last pause of a rolling switch was in vain.
+struct Retry {
+    obstacle: Obstacle,
+    not_before: Instant,
+    count: u32,
+}
+
+impl Machine {
+    /// What to refresh before `next`. A failover does not wait for the source.
+    pub fn refresh(&self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Option<Refresh> {
+        if plan.now || plan.rolling {
+            return None;
+        }
+        let is_copied = observed.topics.behind.is_empty();
+        if stage != Stage::Draining {
+            let rolling = &observed.rolling.names;
+            let is_unconfirmed =
+                !observed.topics.behind.is_subset(rolling) && observed.topics.paused.is_subset(rolling);
+            return (is_unconfirmed && !observed.has_workers).then_some(Refresh::Lag);
+        }
+        // The last commits of the consumers would otherwise appear later, and restart the quiet time.
+        let may_lack_commits = self.previous.is_none() && observed.groups.is_some();
+        let awaits_groups = is_copied && observed.groups_left().any(|group| group.state != GroupState::Failing);
+        let quiet_for = self.quiet_since.map_or(Duration::ZERO, |since| now - since);
+        let needs_last_sync =
+            quiet_for > LAST_SYNC_AFTER && !are_groups_read_within(observed, quiet_for - LAST_SYNC_AFTER);
+        (may_lack_commits || awaits_groups || needs_last_sync).then_some(Refresh::Groups)
+    }
+
+    pub fn next(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        if stage == Stage::Draining {
+            self.paused_since = None;
+            match &self.retry {
+                Some(retry) if now < retry.not_before && !plan.now => Step::Stay(retry.obstacle.clone()),
+                _ if plan.rolling => self.catch_up(plan, observed, now),
+                _ => self.drain(plan, observed, now),
+            }
+        } else {
+            self.quiet_since = None;
+            self.finish(stage, plan, observed, now)
+        }
+    }
+
+    pub fn on_cluster_checks(&mut self, checks: Vec<RouteCheck>, now: Instant) {
+        self.cluster_checks = checks;
+        self.clusters_checked_at = Some(now);
+        self.are_checks_used = false;
+    }
+
+    /// Delays the next pause, and shows the cause until then. The caller must execute `Step::Drain`.
+    pub fn retry_later(&mut self, obstacle: Obstacle, now: Instant) {
+        let count = self.retry.as_ref().map_or(0, |retry| retry.count.saturating_add(1));
+        self.retry = Some(Retry { obstacle, not_before: now + ROLLING_RETRY.delay(count), count });
+    }
+
+    /// The response after a step.
+    pub fn report(
+        &self,
+        state: SwitchState,
+        obstacle: Option<Obstacle>,
+        plan: &SwitchPlan,
+        observed: Observation,
+    ) -> v1::AdvanceSwitchReply {
+        // The pause and the lag that the start of a rolling switch causes are no findings.
+        let judged = if plan.rolling { self.previous.as_ref() } else { Some(&observed) };
+        let checks = judged.map(|judged| readiness(judged, &self.cluster_checks, plan)).unwrap_or_default();
+        let is_last = state == SwitchState::Done || matches!(obstacle, Some(Obstacle::Refusal(_)));
+        v1::AdvanceSwitchReply {
+            state: state.to_string(),
+            obstacle,
+            checks: checks.into_iter().map(Into::into).collect(),
+            lag_records: observed.lag.records(),
+            lag_state: observed.lag.state().to_owned(),
+            source_seen_ms: observed.source_seen_ms,
+            groups_left: if plan.rolling { 0 } else { observed.groups_left().count() as u32 },
+            partitions: if is_last { observed.positions } else { Vec::new() },
+            notes: Vec::new(),
+        }
+    }
+
+    /// Drains for the start of a rolling switch.
+    fn catch_up(&mut self, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        self.previous = Some(observed.clone());
+        match obstacle(&readiness(observed, &[], plan)) {
+            Some(obstacle) => Step::Stay(obstacle),
+            None => self.if_checks_pass(Step::Pause, plan, observed, now),
+        }
+    }
+
+    fn drain(&mut self, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        // The operator learns about such groups before the wait.
+        let splits_groups =
+            observed.groups().any(|group| !group.staying.is_empty()) && !plan.accepted.contains(&Risk::SplitGroups);
+        if !plan.now && !splits_groups {
+            let unquiet = self.watch_source(observed, now);
+            if let Some(obstacle) = paused_behind(observed).or(unquiet) {
+                self.are_checks_early = matches!(obstacle, Obstacle::QuietLeftMs(..=EARLY_CHECKS_MS));
+                if !self.are_checks_early {
+                    self.clusters_checked_at = None;
+                } else if self.clusters_checked_at.is_none() {
+                    return Step::CheckClusters;
+                }
+                return Step::Stay(obstacle);
+            }
+        }
+        self.if_checks_pass(Step::Pause, plan, observed, now)
+    }
+
+    /// `None` once everything is copied and nothing has changed for a while: no lag does not prove that producers have stopped.
+    fn watch_source(&mut self, observed: &Observation, now: Instant) -> Option<Obstacle> {
+        let obstacles = observed.obstacles(self.previous.as_ref().unwrap_or(observed));
+        self.previous = Some(observed.clone());
+        if !obstacles.is_empty() {
+            self.quiet_since = None;
+            return Some(Obstacle::WaitingFor(obstacles.join("; ")));
+        }
+        if self.quiet_since.is_none() {
+            self.rolling_before_quiet = observed.rolling.clone();
+        }
+        let quiet_since = *self.quiet_since.get_or_insert(now);
+        let quiet_for = now - quiet_since;
+        if quiet_for < QUIET {
+            return Some(Obstacle::QuietLeftMs((QUIET - quiet_for).as_millis() as u64));
+        }
+        let blocked = observed.rolling.behind_ends_of(&self.rolling_before_quiet);
+        if !blocked.is_empty() {
+            let why = format!("these topics have an open transaction at the source, or a backlog: {}", listed(blocked));
+            return Some(Obstacle::WaitingFor(why));
+        }
+        // Nothing changes either while the leader cannot read the clusters.
+        if !observed.may_lack_topics && are_groups_read_within(observed, quiet_for) {
+            if are_groups_read_within(observed, quiet_for - LAST_SYNC_AFTER) {
+                return None;
+            }
+            if quiet_for < QUIET_MAX {
+                return Some(Obstacle::QuietLeftMs(QUIET_EXTENSION_MS));
+            }
+        }
+        let route = &observed.route;
+        Some(Obstacle::WaitingFor(format!("the topics or groups of route {route} were not read before the timeout")))
+    }
+
+    fn finish(&mut self, stage: Stage, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        let paused_since = *self.paused_since.get_or_insert(now);
+        let route = &observed.route;
+        let rolling = &observed.rolling;
+        let is_only_rolling = observed.is_only_rolling(plan);
+        // Producers of one-way topics may have started at the target. Further copies would come behind their records.
+        let can_resume = is_only_rolling || stage == Stage::Paused && observed.topics.shared.is_empty();
+        let pauses_rolling_topics = is_only_rolling || !rolling.names.is_empty();
+        if pauses_rolling_topics && can_resume && now - paused_since > ROLLING_PAUSE_MAX {
+            let why = format!("route {route} was paused for {ROLLING_PAUSE_MAX:?} without a result, and copies again");
+            // With one-way topics, the caller reads the target and decides again.
+            if self.retry.as_ref().is_none_or(|retry| retry.not_before <= now) {
+                self.retry_later(Obstacle::WaitingFor(why), now);
+            }
+            return Step::Drain;
+        }
+        if observed.has_workers && (!plan.now || now - paused_since < FAILOVER_RELEASE_WAIT) {
+            return Step::Stay(Obstacle::WaitingFor(format!("not all workers have released route {route}")));
+        }
+        if plan.rolling || bug::is(Bug::SwitchUnconfirmed) {
+            return Step::Complete;
+        }
+        if !rolling.names.is_empty() && !rolling.are_confirmed {
+            let cause = rolling.read_error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+            return Step::Stay(Obstacle::WaitingFor(format!(
+                "the source has not confirmed that it gets only copies{cause}"
+            )));
+        }
+        if plan.now || observed.topics.behind.is_empty() {
+            return self.if_checks_pass(Step::Complete, plan, observed, now);
+        }
+        let late = &observed.topics.paused;
+        if late.is_empty() {
+            Step::Stay(Obstacle::WaitingFor("the source has not confirmed that all records are copied".to_owned()))
+        } else if can_resume {
+            if !rolling.names.is_empty() {
+                let why = format!("applications have written to these topics at the source: {}", listed(late));
+                self.retry = None;
+                self.retry_later(Obstacle::WaitingFor(why), now);
+            }
+            Step::Drain
+        } else {
+            Step::Stay(Obstacle::Refusal(format!(
+                "records have arrived in these topics since their pause: {}; to switch without them and recover them later, add --now",
+                listed(late)
+            )))
+        }
+    }
+
+    fn if_checks_pass(&mut self, step: Step, plan: &SwitchPlan, observed: &Observation, now: Instant) -> Step {
+        let obstacle = obstacle(&readiness(observed, &self.cluster_checks, plan));
+        let are_checks_early = std::mem::take(&mut self.are_checks_early);
+        if are_checks_early && obstacle.is_some() {
+            self.clusters_checked_at = None;
+        }
+        let age_max =
+            if obstacle.is_some() && self.are_checks_used { CLUSTER_CHECKS_RETRY } else { CLUSTER_CHECKS_AGE_MAX };
+        if self.clusters_checked_at.is_none_or(|checked_at| now - checked_at > age_max) {
+            return Step::CheckClusters;
+        }
+        self.are_checks_used = true;
+        obstacle.map_or(step, Step::Stay)
+    }
+}
+
+fn are_groups_read_within(observed: &Observation, age_max: Duration) -> bool {
+    observed.groups.iter().all(|groups| groups.unread.is_none() && groups.age.is_some_and(|age| age < age_max))
+}
+
+/// Refuses to wait for records that an operator's pause holds back.
+fn paused_behind(observed: &Observation) -> Option<Obstacle> {
+    let route = &observed.route;
+    let first = observed.topics.paused.first()?;
+    let topics = listed(&observed.topics.paused);
+    Some(Obstacle::Refusal(if observed.is_route_paused {
+        format!(
+            "route {route} is paused, and records of these topics are not at the target: {topics}; resume it first, or add --now"
+        )
+    } else {
+        format!(
+            "these topics are paused, and their records are not all at the target: {topics}; add --now, or resume each first: {}",
+            command!("replisome topic resume --route {} {}", route, first)
+        )
+    }))
+}

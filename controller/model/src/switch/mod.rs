@@ -1,0 +1,38 @@
+//! Decides whether and when the applications of a route can move to its target. Pure.
+//!
+//! ```text
+//!   request ── do both routes fit the plan?
+//!   Listing ──> Observation ──> readiness ──> checks ──> Machine ──> the next Step
+//!   Topology ──> Neighbours ──────┘
+//!   reverse ── the settings of the reverse route
+//!   rolling ── which routes and topics can be copied in both directions
+//! ```
+//!
+//! The leader executes the steps (`api/admin/switch/`), and the table has the state (`state/commands/switch_progress.rs`).
+//! The input is what the admin API lists. So `--dry-run` and the console come to the same result, and the CLI can execute
+//! the steps itself while a fleet lacks data format 12.
+
+mod check;
+mod groups;
+mod machine;
+#[cfg(test)]
+mod machine_test;
+mod neighbours;
+pub mod next_step;
+mod observation;
+mod own_topics;
+pub mod readiness;
+#[cfg(test)]
+mod readiness_test;
+pub mod request;
+pub mod reverse;
+pub mod rolling;
+#[cfg(test)]
+mod rolling_test;
+
+pub use check::{Check, Verdict, obstacle_by, refusal, refusal_by};
+pub use machine::{Machine, QUIET, Refresh, Stage, Step};
+pub use neighbours::Neighbours;
+pub use observation::{Listing, Observation, SourceWrites};
+pub use own_topics::OwnTopics;
+pub use readiness::readiness;

@@ -1,0 +1,195 @@
+//! What a switch would leave behind, as one list of checks.
+
+use common::failover::{UNCOUNTED, qualifier, rolling_lag};
+use common::plural::{counted_with, grouped};
+use common::states::OffsetsState;
+use proto::v1::{CheckOutcome, RouteCheck};
+
+use super::check::Check;
+use super::groups;
+use super::observation::Observation;
+use crate::condition::{Code, Condition};
+use crate::table::SwitchPlan;
+
+/// All checks. `clusters` is the response to `CheckRoute`.
+pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchPlan) -> Vec<Check> {
+    let conditions = if plan.rolling { of_rolling_start(observed) } else { of_switch(observed, clusters, plan) };
+    // What the clusters say about a subject is more recent than a good result from the lists.
+    let is_outdated = |listed: &RouteCheck| {
+        listed.outcome() == CheckOutcome::Passed && clusters.iter().any(|found| found.subject == listed.subject)
+    };
+    let of_lists = conditions.iter().filter_map(Condition::check).filter(|listed| !is_outdated(listed));
+    let preexisting = observed.preexisting_records().and_then(|text| Condition::ok(Code::OtherProducer, text).check());
+    of_lists.chain(preexisting).chain(clusters.iter().cloned()).map(|found| Check::judge(found, plan)).collect()
+}
+
+/// No group moves at the start, and the applications keep running.
+fn of_rolling_start(observed: &Observation) -> Vec<Condition> {
+    let topics = &observed.topics;
+    let findings = [
+        (topics.paused.clone(), Code::RollingRefused, "paused", "resume copying, or choose other topics with --topic"),
+        (
+            &topics.waiting - &topics.paused,
+            Code::CopyingWaits,
+            "not all partitions are being copied",
+            "see `replisome status`",
+        ),
+        (&topics.behind - &topics.waiting, Code::RecordsBehind, "the lag is high or unknown", "let the route catch up"),
+    ];
+    let found = findings.into_iter().filter(|(names, ..)| !names.is_empty());
+    let mut conditions =
+        Vec::from_iter(found.map(|(names, code, detail, remedy)| Condition::failed(code, detail, remedy).about(names)));
+    conditions.extend(unread_topics(observed));
+    conditions.extend(lost_copies(observed));
+    if conditions.is_empty() {
+        conditions.push(Condition::ok(Code::RecordsBehind, "all partitions are being copied, with a low lag"));
+    }
+    if observed.groups.is_none() {
+        let detail = "the route has no --groups, so consumers cannot take their offsets along";
+        conditions.push(Condition::failed(Code::GroupsLeftBehind, detail, ""));
+    }
+    conditions.push(writers(observed));
+    conditions.extend(filter(observed));
+    conditions
+}
+
+fn of_switch(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchPlan) -> Vec<Condition> {
+    let lacks_source = clusters.iter().any(|found| {
+        Code::parse(&found.code) == Some(Code::SourceReplaced) && found.outcome() == CheckOutcome::Unknown
+    });
+    // Unread copies that the target has deleted are counted by their offsets, with markers and other routes' records.
+    let is_shared = clusters.iter().any(|found| Code::parse(&found.code) == Some(Code::SharedTarget));
+    let unread_bound = if is_shared || !observed.topics.offsets.is_empty() { "at most " } else { "" };
+    let mut conditions = groups::split(observed);
+    conditions.extend(records(observed, plan));
+    conditions.extend(offsets(observed, plan));
+    conditions.extend(groups::conditions(observed, lacks_source, unread_bound));
+    conditions.push(writers(observed));
+    conditions.extend(filter(observed));
+    conditions.extend(streams(observed, plan));
+    let are_ids_checked = clusters.iter().any(|found| {
+        Code::parse(&found.code) == Some(Code::WrongSchemaIds) && found.outcome() != CheckOutcome::Unknown
+    });
+    if observed.translates_since_update && !are_ids_checked {
+        let detail = "copies from before --schemas translate or --translate-keys on have the ids of the source, so \
+                      consumers can misread them; the leader checks only samples, and `replisome verify` reads all";
+        conditions.push(Condition::failed(Code::SchemaIds, detail, ""));
+    }
+    conditions
+}
+
+/// A planned switch waits until records and group offsets have all arrived.
+fn streams(observed: &Observation, plan: &SwitchPlan) -> Option<Condition> {
+    let changelogs = &observed.topics.changelogs;
+    if !plan.now || changelogs.is_empty() {
+        return None;
+    }
+    let detail = "the state of Kafka Streams can be wrong, even with exactly-once: changelogs and group offsets are \
+                  copied separately, so records can count twice or not at all";
+    let remedy = "to rebuild it from the input, start the application with a new application.id; see \
+                  docs/disaster-recovery.md";
+    Some(Condition::failed(Code::StreamsState, detail, remedy).about(changelogs))
+}
+
+fn filter(observed: &Observation) -> Option<Condition> {
+    let cause = match (observed.filter.is_empty(), observed.had_filter) {
+        (true, false) => return None,
+        (true, true) => "an earlier filter".to_owned(),
+        (false, false) => observed.filter.to_string(),
+        (false, true) => format!("{} or an earlier filter", observed.filter),
+    };
+    let detail = format!(
+        "the target lacks the records that {cause} has dropped, and groups continue after them; a new reverse route \
+         has no filter"
+    );
+    Some(Condition::failed(Code::RecordsFiltered, detail, ""))
+}
+
+fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
+    let topics = &observed.topics;
+    let mut conditions = Vec::new();
+    if !topics.behind.is_empty() || observed.lag.records() > 0 && observed.rolling.names.is_empty() {
+        let may_lack_writes = plan.now || observed.lag.current().is_none();
+        let detail = match observed.lag.records() {
+            0 => "it is not known whether all records are at the target".to_owned(),
+            lag if observed.has_rolling_topics && may_lack_writes => {
+                format!("it is not known whether all records are at the target: {}", rolling_lag(lag))
+            }
+            missing => {
+                let bound = if observed.has_rolling_topics { "at most" } else { qualifier(missing) };
+                let known =
+                    format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]));
+                if may_lack_writes { format!("{known}, {UNCOUNTED}") } else { known }
+            }
+        };
+        let is_copying = observed.lag.current().is_some() && !observed.has_stalls && !observed.is_preparing;
+        let code = if is_copying { Code::RecordsInFlight } else { Code::RecordsBehind };
+        conditions.push(Condition::failed(code, detail, "").about(&topics.behind));
+    }
+    conditions.extend(unread_topics(observed));
+    // Without its source, each topic waits.
+    if !topics.waiting.is_empty() && !plan.now {
+        let waiting = Condition::failed(Code::CopyingWaits, "waiting or paused", "see `replisome topic list`");
+        conditions.push(waiting.about(&topics.waiting));
+    }
+    conditions.extend(lost_copies(observed));
+    if conditions.is_empty() {
+        let detail = if observed.rolling.names.is_empty() || observed.rolling.are_confirmed {
+            "all records are at the target"
+        } else {
+            "no topic is stalled; the switch waits until no application writes to the source"
+        };
+        conditions.push(Condition::ok(Code::RecordsBehind, detail));
+    }
+    conditions
+}
+
+fn unread_topics(observed: &Observation) -> Option<Condition> {
+    let unread = Condition::unknown(Code::InspectionFailed, "the topics of the source could not be read");
+    observed.may_lack_topics.then(|| unread.with_remedy("see `replisome status`"))
+}
+
+fn lost_copies(observed: &Observation) -> Option<Condition> {
+    let damaged = &observed.topics.damaged;
+    let detail = "the target has lost records, which are not copied again";
+    (!damaged.is_empty()).then(|| Condition::failed(Code::CopiesLost, detail, "see `replisome status`").about(damaged))
+}
+
+/// A partition that is prepared counts as not copied.
+fn offsets(observed: &Observation, plan: &SwitchPlan) -> Vec<Condition> {
+    let topics = &observed.topics.offsets;
+    let remedy = "use `replisome offset translate` for offsets outside Kafka";
+    let mut conditions = Vec::new();
+    if let Some(topics) = topics.get(&OffsetsState::Differ) {
+        conditions.push(Condition::failed(Code::OffsetsDiffer, "some offsets are not identical", remedy).about(topics));
+    }
+    if let Some(topics) = topics.get(&OffsetsState::Unknown) {
+        let unreported = Condition::unknown(Code::OffsetsDiffer, "no worker has reported the offsets");
+        conditions.push(unreported.with_remedy(remedy).about(topics));
+    }
+    // Even without a known lag, an application can have read records after the last response of the source.
+    if plan.now && !topics.is_empty() {
+        conditions.push(Condition::failed(
+            Code::OffsetsBeyondCopies,
+            "an offset outside Kafka can be beyond the last copy, and would skip new records",
+            "use `replisome offset translate` before producers start",
+        ));
+    }
+    if conditions.is_empty() && topics.contains_key(&OffsetsState::Identical) {
+        conditions.push(Condition::ok(Code::OffsetsDiffer, "the copied records have identical offsets"));
+    }
+    conditions
+}
+
+fn writers(observed: &Observation) -> Condition {
+    if observed.topics.shared.is_empty() {
+        let exception = if observed.has_rolling_topics { ", apart from the rolling topics" } else { "" };
+        let since = if observed.preexisting_records().is_some() { " since the route began" } else { "" };
+        return Condition::ok(
+            Code::OtherProducer,
+            format!("no other producer was seen at the target{since}{exception}"),
+        );
+    }
+    let detail = "other producers have written to the target; the reverse route may not copy those records";
+    Condition::failed(Code::OtherProducer, detail, "").about(&observed.topics.shared)
+}

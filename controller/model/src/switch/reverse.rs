@@ -1,0 +1,168 @@
+//! The name and the settings of a new reverse route.
+
+use std::collections::BTreeSet;
+
+use common::command;
+use common::config::RouteSettings;
+use common::ids::WorkerId;
+use common::plural::listed;
+use common::record_rules::RecordFilter;
+use common::route_options::{ReplicationFactor, RouteOptions, Schemas};
+use kafka_core::schema_names::{Contexts, NamePatterns};
+use proto::v1;
+
+use super::observation::Listing;
+use crate::table::SwitchPlan;
+
+pub fn default_name(route: &str) -> String {
+    route.strip_suffix("-back").map_or_else(|| format!("{route}-back"), str::to_owned)
+}
+
+/// The route in the opposite direction. Its patterns select no renamed topics: those are added by name.
+pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
+    let route = listing.route.clone();
+    let options = options(route.options.unwrap_or_default().into(), &listing.topics);
+    #[expect(deprecated, reason = "the field is deprecated only for clients")]
+    let mut request = v1::AddRouteRequest {
+        name: plan.back.to_string(),
+        way_back_of: route.name,
+        source: route.target,
+        target: route.source,
+        engine: route.engine,
+        pool: route.pool,
+        leave_topics: route.leave_topics,
+        accept_foreign_offsets: route.accept_foreign_offsets,
+        groups: route.groups,
+        exclude_groups: route.exclude_groups,
+        options: Some(options.into()),
+        ..v1::AddRouteRequest::default()
+    };
+    if plan.is_whole() && route.rename.is_empty() && !route.include.is_empty() {
+        request.include = route.include;
+        request.exclude = exclusions(route.exclude, &route.removed_topics, &listing.topics);
+    }
+    request
+}
+
+/// The options of the reverse of a route with these options and topics.
+pub fn options(options: RouteOptions, topics: &[v1::Topic]) -> RouteOptions {
+    // The first source has the originals, perhaps with records that were never copied.
+    let options = RouteOptions {
+        on_delete: RouteOptions::default().on_delete,
+        on_purge: RouteOptions::default().on_purge,
+        existing_copies: RouteOptions::default().existing_copies,
+        ..options
+    };
+    // With the filter, a switch back would lose records that were produced meanwhile.
+    let options = options.with_record_filter(RecordFilter::default());
+    // The other cluster has not assigned it, and an application may use it there.
+    let options = RouteOptions { group_id: String::new(), ..options };
+    // Both describe the other cluster.
+    let options =
+        RouteOptions { shorter_retention: Vec::new(), replication_factor: ReplicationFactor::Auto, ..options };
+    with_reversed_schemas(options, topics)
+}
+
+/// What a reverse route excludes from the patterns that it inherits.
+pub fn exclusions(exclude: Vec<String>, removed_topics: &[String], topics: &[v1::Topic]) -> Vec<String> {
+    let renamed = topics.iter().filter(|topic| topic.topic != topic.target_topic);
+    let names = renamed.flat_map(|topic| [&topic.topic, &topic.target_topic]).chain(removed_topics);
+    let patterns: BTreeSet<String> = names.map(|name| regex::escape(name)).chain(exclude).collect();
+    patterns.into_iter().collect()
+}
+
+/// Completes the request of an older client, which does not know the options for schemas. Without them, records would
+/// return with ids that mean nothing there.
+pub fn inherit_schemas(request: &mut v1::AddRouteRequest, switched: &RouteOptions) {
+    if switched.schemas == Schemas::None || request.options.as_ref().is_some_and(|options| options.schemas.is_some()) {
+        return;
+    }
+    let options = RouteOptions::from(request.options.take().unwrap_or_default());
+    request.options = Some(options.with_schemas_of(&with_reversed_schemas(switched.clone(), &[])).into());
+}
+
+/// For a reverse route that needs another mode than the route has.
+pub fn set_schemas(request: &mut v1::AddRouteRequest, schemas: Schemas) {
+    let options = RouteOptions::from(request.options.take().unwrap_or_default());
+    request.options = Some(RouteOptions { schemas, ..options }.into());
+}
+
+/// Tells an existing reverse route which topics have schemas, if the switched route knows that.
+///
+/// Its `older_workers` would ignore that, and must not prevent a failover. With any, this returns a note, and the route
+/// keeps the condition `schemas-assumed`.
+pub fn inherit_schema_topics(
+    known: &mut RouteSettings,
+    switched: &RouteSettings,
+    proposed: &v1::AddRouteRequest,
+    older_workers: &[WorkerId],
+) -> Option<String> {
+    if !switched.holds_ambiguous_ids || known.options.schemas != Schemas::Translate {
+        return None;
+    }
+    if !older_workers.is_empty() {
+        return Some(format!(
+            "route {} can change numbers that look like schema ids, because these workers have an older release: {}; \
+             upgrade them, then: {}",
+            proposed.name,
+            listed(older_workers),
+            command!("replisome route update {} --schema-topics REGEX", proposed.name)
+        ));
+    }
+    known.holds_ambiguous_ids = true;
+    for pattern in RouteOptions::from(proposed.options.clone().unwrap_or_default()).schema_topics {
+        if !known.options.schema_topics.contains(&pattern) {
+            known.options.schema_topics.push(pattern);
+        }
+    }
+    None
+}
+
+/// The options for schemas name contexts, ids and topics of the source.
+fn with_reversed_schemas(mut options: RouteOptions, topics: &[v1::Topic]) -> RouteOptions {
+    options.schema_context = Contexts::reversed(&options.schema_context);
+    if options.schemas == Schemas::Translate {
+        options.ignore_schema_id.clear();
+    }
+    add_target_names(&mut options.schema_topics, topics);
+    add_target_names(&mut options.schemaless_topics, topics);
+    options
+}
+
+/// Lets the patterns match the copy of each topic that they match.
+fn add_target_names(patterns: &mut Vec<String>, topics: &[v1::Topic]) {
+    let Ok(known) = NamePatterns::new(patterns) else { return };
+    let renamed = topics.iter().filter(|topic| known.matches(&topic.topic) && !known.matches(&topic.target_topic));
+    patterns.extend(renamed.map(|topic| regex::escape(&topic.target_topic)));
+}
+
+/// The note on a reverse route that is added for a whole route.
+pub fn note_on_patterns(request: &v1::AddRouteRequest) -> Option<String> {
+    request.include.is_empty().then(|| note_without_patterns(&request.name))
+}
+
+pub fn note_without_patterns(route: &str) -> String {
+    let update = command!("replisome route update {} --include REGEX --rename TEMPLATE", route);
+    format!("route {route} will have no patterns, so it finds no new topics; to change that: {update}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reverse_route_of_an_older_client_gets_the_options_for_schemas() {
+        let switched = RouteOptions { schemas: Schemas::Copy, schema_context: ".west".into(), ..Default::default() };
+        let mut request = v1::AddRouteRequest::default();
+        inherit_schemas(&mut request, &switched);
+        assert_eq!(
+            RouteOptions::from(request.options.unwrap()),
+            RouteOptions { schema_context: ".west:.".into(), ..switched }
+        );
+    }
+
+    #[test]
+    fn the_reverse_of_the_reverse_route_has_the_first_name() {
+        assert_eq!(["a", "a-back"].map(super::default_name), ["a-back", "a"]);
+    }
+}

@@ -1,0 +1,123 @@
+//! What a rolling switch needs of a route and of its topics. In such a switch, both routes copy, and each leaves out the
+//! batches of the other by their producer ids.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::config::{Engine, RouteSettings};
+use common::ids::{ClusterName, TopicId, TopicName};
+use common::route_options::Schemas;
+use common::states::TopicState;
+use kafka_core::client::admin::TopicDescription;
+use proto::v1;
+
+use crate::condition::{Code, Condition};
+use crate::state_topics::is_repartition;
+use crate::table::SwitchPlan;
+
+/// A producer keeps its order across its move only if it pauses for longer than the lag.
+const START_LAG_SECONDS_MAX: u32 = 10;
+
+/// The option that rules out a rolling switch, if the route has one.
+pub fn unsupported(settings: &RouteSettings) -> Option<String> {
+    let options = &settings.options;
+    let flags = [
+        (settings.engine == Engine::Records, "--engine records"),
+        (options.keeps_offsets(), "--offsets identical"),
+        (settings.has_provenance(), "--provenance header"),
+        (options.schemas == Schemas::Copy, "--schemas copy"),
+        (options.schemas == Schemas::Translate, "--schemas translate"),
+    ];
+    let flag = flags.into_iter().find_map(|(is_set, flag)| is_set.then(|| flag.to_owned()));
+    let filter = options.record_filter();
+    flag.or_else(|| (!filter.is_empty()).then(|| filter.to_string()))
+}
+
+/// A topic as one cluster describes it.
+#[derive(Clone, Debug)]
+pub struct ClusterTopic {
+    pub cluster: ClusterName,
+    pub description: TopicDescription,
+    pub is_compacted: bool,
+}
+
+/// The topics that begin to roll, and the findings about the others.
+#[derive(Debug, Default)]
+pub struct Selection {
+    pub topics: BTreeSet<TopicName>,
+    pub conditions: Vec<Condition>,
+}
+
+impl Selection {
+    /// `topics` has each one at the source and at the target.
+    pub fn of(plan: &SwitchPlan, topics: BTreeMap<TopicName, [ClusterTopic; 2]>) -> Self {
+        let mut selected = BTreeSet::new();
+        let mut findings = BTreeMap::<String, Condition>::new();
+        for (name, sides) in topics {
+            match one_way(plan, &name, &sides).or_else(|| obstacle(&sides)) {
+                Some(found) => findings.entry(found.detail.clone()).or_insert(found).scope.names.push(name.to_string()),
+                None => _ = selected.insert(name),
+            }
+        }
+        Self { topics: selected, conditions: findings.into_values().collect() }
+    }
+}
+
+fn one_way(plan: &SwitchPlan, name: &TopicName, sides: &[ClusterTopic; 2]) -> Option<Condition> {
+    let cause = if sides.iter().any(|side| side.is_compacted) {
+        "compacted, so two writers could leave the clusters with different values"
+    } else if is_repartition(name) {
+        "used by Kafka Streams, which purges what it has read"
+    } else {
+        return None;
+    };
+    Some(if plan.is_whole() {
+        let remedy = "such a topic stays one-way: stop its applications to switch it, with --topic or at the end";
+        Condition::failed(Code::OneWayTopics, cause, remedy)
+    } else {
+        Condition::failed(Code::RollingRefused, cause, "stop the applications, and switch without --rolling")
+    })
+}
+
+fn obstacle(sides: &[ClusterTopic; 2]) -> Option<Condition> {
+    let refused = |detail: String, remedy: &str| Some(Condition::failed(Code::RollingRefused, detail, remedy));
+    for ClusterTopic { cluster, description, .. } in sides {
+        if description.id == TopicId::NONE {
+            let remedy = "upgrade it to Kafka 2.8 or later, or switch without --rolling";
+            return refused(format!("cluster {cluster} has no topic ids"), remedy);
+        }
+        if !description.may_read || !description.may_write {
+            let operation = if description.may_read { "Write" } else { "Read" };
+            let remedy = "grant the fleet Read and Write on both clusters";
+            return refused(format!("cluster {cluster} denies {operation}"), remedy);
+        }
+    }
+    let [source, target] = sides;
+    if source.description.partitions == target.description.partitions {
+        return None;
+    }
+    let narrower = if source.description.partitions < target.description.partitions { source } else { target };
+    let detail = format!("cluster {} has fewer partitions, so it would not get all records", narrower.cluster);
+    refused(detail, "add the missing partitions")
+}
+
+/// Whether a lag is low enough for the start. The lag in time alone is too high for records with old timestamps.
+pub(super) fn is_low_lag(route: &v1::Route, records: u64) -> bool {
+    records <= route.records_per_second.unwrap_or(0).saturating_mul(START_LAG_SECONDS_MAX.into())
+        || route.lag_seconds.is_some_and(|seconds| seconds <= f64::from(START_LAG_SECONDS_MAX))
+}
+
+/// Whether a worker has claimed the partition, and copies it.
+fn is_copying(row: &v1::Assignment) -> bool {
+    !row.worker.is_empty() && row.reason.is_none() && row.next_offset.is_some()
+}
+
+/// The source topics of a route whose partitions are all being copied.
+pub fn copying_topics<'a>(topics: &'a [v1::Topic], partitions: &[v1::Assignment]) -> BTreeSet<&'a str> {
+    let stalled = partitions.iter().filter(|row| !is_copying(row)).filter_map(|row| row.partition.as_ref());
+    let stalled: BTreeSet<&String> = stalled.map(|partition| &partition.topic).collect();
+    let copying = topics.iter().filter(|topic| {
+        let is_active = TopicState::parse(&topic.state) == Some(TopicState::Replicating);
+        is_active && topic.partitions > 0 && !stalled.contains(&topic.topic)
+    });
+    copying.map(|topic| topic.topic.as_str()).collect()
+}

@@ -1,0 +1,184 @@
+//! The command that hands topics over to the route in the opposite direction. One log entry changes both routes, so an interruption
+//! loses no setting.
+//!
+//! ```text
+//!   route   orders ──────────> west.orders     switched: paused for good
+//!   back    orders <────────── west.orders     added, or running again
+//! ```
+//!
+//! For a topic of a rolling switch (`rolling.rs`), the reverse route runs already, and keeps its offsets and facts.
+
+use common::config::RouteSettings;
+use common::ids::{RouteName, TopicName};
+
+use crate::table::rows::State;
+use crate::table::types::command::SwitchCommand;
+use crate::table::types::event::{EventKind, NewEvent, Stamp};
+use crate::table::types::outcome::{Effect, Rejection};
+
+impl State {
+    pub(super) fn switch(&mut self, stamp: &Stamp, command: &SwitchCommand) -> Result<Effect, Rejection> {
+        let SwitchCommand { route, back, settings, topics, is_whole, .. } = command;
+        self.check_switch(command)?;
+        let is_missed = |name: &TopicName| self.rolling_role(route, name).is_some() && !topics.contains(name);
+        if *is_whole && self.topics_of(route).any(|(name, _)| is_missed(name)) {
+            return Err(Rejection::RouteChanged(route.clone()));
+        }
+        let homes = self.homes_after(command)?;
+        self.begin_handover(stamp, route, back, (!is_whole).then_some(topics));
+        let reason = format!("switched to cluster {}", settings.source);
+        self.start_reverse_route(stamp, command);
+        for name in topics {
+            if self.rolling_role(route, name).is_some() {
+                self.note_copied_back(route, back, name);
+                self.end_rolling_topic(stamp, route, name);
+            } else {
+                self.hand_over(command, name);
+            }
+            if !is_whole {
+                self.topics.set_switched(route, name, true);
+                self.events.record(stamp, NewEvent::paused(&format!("topic {name}"), &reason).on_topic(route, name));
+            }
+        }
+        if *is_whole {
+            self.routes.set_switched(route);
+            self.pause_left_over(stamp, (route, back));
+        }
+        self.record_failover_loss(stamp, route, topics);
+        self.drop_finished_switches(route);
+        let text = format!("route {route} {reason}; route {back} copies new records back");
+        self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(route));
+        for topic in &command.left_out {
+            self.leave_out(back, topic);
+        }
+        for topic in command.paused.intersection(topics) {
+            self.pause_on_reverse_route(stamp, route, back, topic);
+        }
+        self.set_homes(stamp, command, homes);
+        Ok(Effect::Done)
+    }
+
+    /// Pauses a topic that `route` has just handed over, before the patterns of `back` can find it.
+    fn pause_on_reverse_route(&mut self, stamp: &Stamp, route: &RouteName, back: &RouteName, name: &TopicName) {
+        let copy = self.topics[&(route.clone(), name.clone())].target.clone();
+        self.ensure_topic(back, &copy, name.clone());
+        self.topics.set_paused(back, &copy, None, true);
+        let cluster = &self.routes[back].settings.target;
+        let reason = format!("it also has records of other routes, which would reach cluster {cluster}");
+        self.events.record(stamp, NewEvent::paused(&format!("topic {copy}"), &reason).on_topic(back, &copy));
+    }
+
+    pub(super) fn check_switch(&self, command: &SwitchCommand) -> Result<(), Rejection> {
+        let SwitchCommand { route, back, settings, topics, is_whole, .. } = command;
+        self.check_rolling_pair(route, back)?;
+        let ours = self.routes.get(route).ok_or_else(|| Rejection::UnknownRoute(route.clone()))?;
+        let known = self.routes.get(back);
+        let is_opposite =
+            |other: &RouteSettings| other.source == ours.settings.target && other.target == ours.settings.source;
+        if let Some(retired) = self.retired.get(back) {
+            return Err(retired.pending(back));
+        }
+        if !is_opposite(settings) || known.is_some_and(|known| !is_opposite(&known.settings)) {
+            return Err(Rejection::RouteDiffers(back.clone()));
+        }
+        if known.is_some_and(|known| known.leaving) {
+            return Err(Rejection::RouteLeaving(back.clone()));
+        }
+        // Its other topics would start too.
+        if !is_whole && known.is_some_and(|known| known.paused && !known.switched) {
+            return Err(Rejection::RouteChanged(back.clone()));
+        }
+        for name in topics {
+            let topic = self.topic(route, name)?;
+            if ours.switched || topic.switched || topic.leaving || !ours.paused && !topic.paused {
+                return Err(Rejection::RouteChanged(route.clone()));
+            }
+            let theirs = self.topics.get(&(back.clone(), topic.target.clone()));
+            if theirs.is_some_and(|theirs| theirs.target != *name || theirs.leaving) {
+                return Err(Rejection::TopicDiffers { route: back.clone(), topic: topic.target.clone() });
+            }
+            if let Some(other) = known.and_then(|known| known.sources.get(name)).filter(|other| **other != topic.target)
+            {
+                return Err(Rejection::TargetTaken { target: name.clone(), other: other.clone() });
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the reverse route, or lets it run again without its switched topics.
+    pub(super) fn start_reverse_route(&mut self, stamp: &Stamp, command: &SwitchCommand) {
+        let SwitchCommand { route, back, .. } = command;
+        let was_switched = self.routes.get(back).is_some_and(|known| known.switched);
+        let mut settings = command.settings.clone();
+        settings.tags_copies |= self.routes.get(back).is_some_and(|known| known.settings.tags_copies);
+        if self.routes[route].rolling.is_some() {
+            settings.way_back_of = Some(route.clone());
+        }
+        // A switched route can have been resumed. Entries of earlier releases leave it switched.
+        let must_run_again = was_switched && settings.tags_copies;
+        match self.routes.get(back) {
+            None => self.routes.add(back.clone(), settings, stamp.revision),
+            Some(known) if known.settings == settings && !known.paused && !must_run_again => {}
+            Some(_) => {
+                self.leave_imports_for(back, &settings);
+                self.routes.update(back, settings, stamp.revision);
+                self.routes.run_again(back);
+            }
+        }
+        // The old source has copies in the other topics, which must not come back. A route that has not looked has made none.
+        if was_switched && self.routes[route].surveyed {
+            let all = Vec::from_iter(self.topics_of(back).map(|(name, _)| name.clone()));
+            all.iter().for_each(|name| self.topics.set_switched(back, name, true));
+            let copies = Vec::from_iter(self.topics_of(route).map(|(_, topic)| topic.target.clone()));
+            copies
+                .iter()
+                .filter(|copy| all.binary_search(copy).is_err())
+                .for_each(|copy| self.routes.exclude(back, copy));
+        }
+    }
+
+    /// Topics that the route no longer had cannot come back by a later switch. An operator must decide about them.
+    fn pause_left_over(&mut self, stamp: &Stamp, (route, back): (&RouteName, &RouteName)) {
+        let left = self.topics_of(back).filter(|(_, topic)| topic.switched).map(|(name, _)| name.clone());
+        for name in Vec::from_iter(left) {
+            self.topics.set_switched(back, &name, false);
+            self.topics.set_paused(back, &name, None, true);
+            let reason = format!("route {route} did not copy it at the switch; if resumed, its copies return");
+            self.events.record(stamp, NewEvent::paused(&format!("topic {name}"), &reason).on_topic(back, &name));
+        }
+    }
+
+    /// Lets the reverse route copy a topic from the offsets that the switch has committed.
+    pub(super) fn hand_over(&mut self, command: &SwitchCommand, name: &TopicName) {
+        let SwitchCommand { route, back, .. } = command;
+        let is_named = command.named.contains(name);
+        let ours = &self.topics[&(route.clone(), name.clone())];
+        let copy = ours.target.clone();
+        let ids = ours.facts.map(|facts| facts.ids());
+        self.routes.include(back, &copy);
+        let Some(theirs) = self.topics.get(&(back.clone(), copy.clone())) else {
+            if is_named {
+                self.ensure_topic(back, &copy, name.clone());
+                self.topics.add_by_name(back, &copy, None);
+            }
+            return;
+        };
+        // One of the topics may have been created again since. The next inspection decides as for a new reverse route.
+        let is_same = theirs.facts.map(|facts| (facts.target_topic_id, facts.source_topic_id)) == ids;
+        self.topics.set_switched(back, &copy, false);
+        self.clear_checkpoints(back, &copy);
+        self.topics.clear_offsets_since_switch(back, &copy);
+        if !is_same {
+            self.topics.clear_first_copies(back, &copy);
+            self.topics.set_schema_ids(back, &copy, Vec::new());
+        }
+        if command.is_whole || !is_same {
+            self.topics.forget_facts(back, &copy);
+            // Without its facts, a renamed topic would be taken for a copy.
+            if is_named {
+                self.topics.add_by_name(back, &copy, None);
+            }
+            self.drop_unwanted(back, &copy);
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Tells the two routes of a switch apart. After a switch back, each names the other as its `way_back_of`.
+
+use crate::table::rows::{Route, State};
+
+/// Further switches do not change it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Direction {
+    /// An operator has chosen its patterns for its source.
+    Forward,
+    /// It was added for an older route, so its patterns were meant for the topics of the other cluster.
+    Reverse,
+    /// The other route is removed. It was the newer one, or the fleet lacked format 15.
+    Unknown,
+}
+
+impl State {
+    pub fn direction(&self, route: &Route) -> Direction {
+        if route.has_outlived_original {
+            return Direction::Reverse;
+        }
+        let Some(other) = &route.settings.way_back_of else { return Direction::Forward };
+        match self.routes.get(other) {
+            Some(other) if other.offsets_since < route.offsets_since => Direction::Reverse,
+            Some(_) => Direction::Forward,
+            None => Direction::Unknown,
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The results of operators' requests by request id, so that an operator can safely repeat a request. A request id
+//! belongs to one command: another command with the same id is refused.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use common::ids::Revision;
+
+use crate::table::types::outcome::{Effect, Outcome, Rejection};
+use crate::table::types::request_id::RequestId;
+
+/// The limit on stored results. Clients repeat a request within seconds, not after ten thousand other commands.
+pub const REQUESTS_MAX: usize = 10_000;
+
+/// Distinguishes commands.
+pub type Fingerprint = u64;
+
+/// The result of a request that was applied.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RequestResult {
+    pub fingerprint: Fingerprint,
+    pub revision: Revision,
+    /// Whether nothing was changed.
+    pub existed: bool,
+}
+
+/// The stored results. A refused request is not stored, because it changed nothing and may be repeated.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct Requests {
+    pub(in crate::table) results: BTreeMap<RequestId, RequestResult>,
+    pub(in crate::table) oldest_first: VecDeque<RequestId>,
+}
+
+impl Requests {
+    /// The result of a repeated request; `None` if the request is new.
+    pub fn result(&self, request: RequestId, of_request: Fingerprint) -> Option<Result<Outcome, Rejection>> {
+        let RequestResult { fingerprint, revision, existed } = *self.results.get(&request)?;
+        let effect = if existed { Effect::Exists } else { Effect::Done };
+        Some(if fingerprint == of_request {
+            Ok(Outcome { revision, effect })
+        } else {
+            Err(Rejection::RequestReused(request))
+        })
+    }
+
+    /// The revision in which a request was applied.
+    pub fn change_of(&self, request: RequestId) -> Option<Revision> {
+        self.results.get(&request).map(|result| result.revision)
+    }
+
+    /// Stores a result and deletes the oldest ones beyond the limit.
+    pub fn remember(&mut self, request: RequestId, fingerprint: Fingerprint, outcome: &Outcome) {
+        let result =
+            RequestResult { fingerprint, revision: outcome.revision, existed: outcome.effect == Effect::Exists };
+        if self.results.insert(request, result).is_none() {
+            self.oldest_first.push_back(request);
+        }
+        while self.oldest_first.len() > REQUESTS_MAX {
+            if let Some(oldest) = self.oldest_first.pop_front() {
+                self.results.remove(&oldest);
+            }
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.results.len()
+    }
+}

@@ -1,0 +1,202 @@
+//! The whole table, and read access to its rows.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use common::config::ClusterConfig;
+use common::ids::{
+    ClusterName, ControllerEpoch, FleetId, FleetIncarnation, MemberName, PoolName, Revision, RouteName, RoutePartition,
+    SessionId, TopicName, WorkerId,
+};
+
+use super::requests::Requests;
+use super::{
+    Balance, Events, LeftImport, PartitionRow, ReassignmentDelay, Retired, Route, Rows, Session, Token, Topic,
+    UnknownRows, Worker,
+};
+use crate::table::types::checkpoint::Checkpoint;
+use crate::table::types::event::Event;
+use crate::table::types::format::{FAILOVER, TARGETS, TOPOLOGIES};
+use crate::table::types::request_id::RequestId;
+
+/// The fleet id of a table before the fleet is created.
+const UNFOUNDED: &str = "unfounded";
+
+/// The whole table.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct State {
+    pub(in crate::table) fleet: FleetId,
+    pub(in crate::table) incarnation: FleetIncarnation,
+    pub(in crate::table) controller_epoch: ControllerEpoch,
+    pub(in crate::table) revision: Revision,
+    /// The data format that the leader may write by itself. 0 if it may write none that an operator has not used.
+    pub(in crate::table) enabled_format: u8,
+    pub(in crate::table) clusters: BTreeMap<ClusterName, ClusterConfig>,
+    pub(in crate::table) routes: Rows<RouteName, Route>,
+    pub(in crate::table) topics: Rows<(RouteName, TopicName), Topic>,
+    pub(in crate::table) partitions: Rows<RoutePartition, PartitionRow>,
+    pub(in crate::table) retired: BTreeMap<RouteName, Retired>,
+    pub(in crate::table) left_imports: Vec<LeftImport>,
+    pub(in crate::table) sessions: Rows<SessionId, Session>,
+    /// The most recently ended sessions, oldest first, bounded. None of them can register again.
+    pub(in crate::table) ended_sessions: VecDeque<SessionId>,
+    pub(in crate::table) workers: Rows<WorkerId, Worker>,
+    pub(in crate::table) holds: BTreeMap<PoolName, ReassignmentDelay>,
+    pub(in crate::table) balance: Balance,
+    pub(in crate::table) tokens: BTreeMap<MemberName, Token>,
+    pub(in crate::table) requests: Requests,
+    pub(in crate::table) events: Events,
+    pub(in crate::table) later: UnknownRows,
+}
+
+impl State {
+    pub fn new(fleet: FleetId, incarnation: FleetIncarnation) -> Self {
+        Self {
+            fleet,
+            incarnation,
+            controller_epoch: ControllerEpoch::default(),
+            revision: Revision::default(),
+            enabled_format: 0,
+            clusters: BTreeMap::new(),
+            routes: Rows::default(),
+            topics: Rows::default(),
+            partitions: Rows::default(),
+            retired: BTreeMap::new(),
+            left_imports: Vec::new(),
+            sessions: Rows::default(),
+            ended_sessions: VecDeque::new(),
+            workers: Rows::default(),
+            holds: BTreeMap::new(),
+            balance: Balance::default(),
+            tokens: BTreeMap::new(),
+            requests: Requests::default(),
+            events: Events::default(),
+            later: UnknownRows::default(),
+        }
+    }
+
+    /// The empty table of a fleet without an id.
+    pub fn unfounded() -> Self {
+        Self::new(FleetId::new(UNFOUNDED).expect("legal"), FleetIncarnation::default())
+    }
+
+    /// Sets the id of a new fleet.
+    ///
+    /// # Panics
+    /// If a command was applied already: workers may know the old id.
+    pub fn found(&mut self, fleet: FleetId) {
+        assert_eq!(self.revision, Revision::default(), "fleet {} can't become {fleet}", self.fleet);
+        self.fleet = fleet;
+    }
+
+    pub fn fleet(&self) -> &FleetId {
+        &self.fleet
+    }
+
+    /// Grows each time the fleet is restored from a backup. Not a count: see `beyond`.
+    pub fn incarnation(&self) -> FleetIncarnation {
+        self.incarnation
+    }
+
+    /// The number of leaderships so far.
+    pub fn controller_epoch(&self) -> ControllerEpoch {
+        self.controller_epoch
+    }
+
+    /// The revision of the last change.
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    pub fn enabled_format(&self) -> u8 {
+        self.enabled_format
+    }
+
+    /// Whether the fleet is in its first leadership, and has no clusters yet.
+    pub fn is_new(&self) -> bool {
+        self.controller_epoch <= ControllerEpoch(1) && self.clusters().is_empty()
+    }
+
+    /// Whether the table keeps checkpoints and switches. In an upgraded fleet, an operator must allow that first.
+    pub fn keeps_failover_state(&self) -> bool {
+        self.enabled_format >= FAILOVER
+    }
+
+    /// Whether the leader may write what format 13 has added. In an upgraded fleet, an operator must allow that first.
+    pub fn keeps_topology_state(&self) -> bool {
+        self.enabled_format >= TOPOLOGIES
+    }
+
+    /// The same for format 15.
+    pub fn keeps_target_state(&self) -> bool {
+        self.enabled_format >= TARGETS
+    }
+
+    /// A checkpoint without what the enabled format cannot store.
+    pub fn storable(&self, mut checkpoint: Checkpoint) -> Checkpoint {
+        if let Some(offset_syncs) = &mut checkpoint.offset_syncs {
+            offset_syncs.hides_sequences &= self.keeps_topology_state();
+            if !self.keeps_target_state() {
+                offset_syncs.foreign_until = 0;
+            }
+        }
+        checkpoint
+    }
+
+    pub fn clusters(&self) -> &BTreeMap<ClusterName, ClusterConfig> {
+        &self.clusters
+    }
+
+    pub fn routes(&self) -> &BTreeMap<RouteName, Route> {
+        &self.routes
+    }
+
+    /// The topics by route and source topic name.
+    pub fn topics(&self) -> &BTreeMap<(RouteName, TopicName), Topic> {
+        &self.topics
+    }
+
+    pub fn partitions(&self) -> &BTreeMap<RoutePartition, PartitionRow> {
+        &self.partitions
+    }
+
+    pub fn sessions(&self) -> &BTreeMap<SessionId, Session> {
+        &self.sessions
+    }
+
+    /// All known workers: those with a session, and those without one that are still remembered.
+    pub fn workers(&self) -> &BTreeMap<WorkerId, Worker> {
+        &self.workers
+    }
+
+    /// The pools whose missing workers keep their partitions.
+    pub fn holds(&self) -> &BTreeMap<PoolName, ReassignmentDelay> {
+        &self.holds
+    }
+
+    pub fn balance(&self) -> Balance {
+        self.balance
+    }
+
+    pub fn tokens(&self) -> &BTreeMap<MemberName, Token> {
+        &self.tokens
+    }
+
+    /// Removed routes whose offsets are not deleted yet.
+    pub fn retired(&self) -> &BTreeMap<RouteName, Retired> {
+        &self.retired
+    }
+
+    pub fn left_imports(&self) -> &[LeftImport] {
+        &self.left_imports
+    }
+
+    /// The stored events, oldest first.
+    pub fn events(&self) -> Vec<&Event> {
+        self.events.list()
+    }
+
+    /// The revision in which a request was applied; `None` if the request is unknown or forgotten.
+    pub fn change_of(&self, request: RequestId) -> Option<Revision> {
+        self.requests.change_of(request)
+    }
+}

@@ -1,0 +1,290 @@
+//! The table as a `Table` message, written and read row by row. Each row is a message with the fields of its key and its
+//! content.
+
+use std::collections::BTreeMap;
+
+use common::config::ClusterConfig;
+use common::ids::RoutePartition;
+use prost::Message;
+use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
+use proto::store as m;
+
+use super::message::{Stored, choices, damaged, enumerations, messages, required};
+use super::{read, read_known};
+use crate::table::rows::requests::RequestResult;
+use crate::table::rows::{
+    Accept, Accepting, AssignmentState, Balance, Destination, HomeCause, Later, LeaderClaim, LeftImport, PartitionRow,
+    Presence, ReassignmentDelay, Retired, Rolling, Route, Run, Session, State, Switch, SwitchPause, Token, Topic,
+    UnassignedReason, UnknownRows, UntaggedCopies, Worker,
+};
+use crate::table::types::event::Event;
+use crate::table::types::format::Unreadable;
+use crate::table::types::two_way::{FirstRolling, TwoWayStart};
+
+messages! {
+    Route as Route {
+        settings, incarnation, offsets_since, paused, surveyed, removed_topics, sources, partitions as slots,
+        epoch_floor, leaving, keep_offsets, switched, source_seen, switches, handovers, recovers, synced,
+        has_outlived_original, settled, rolling, groups_at_target,
+    } + later;
+    Rolling as Rolling { back, topics, is_whole, started_ms, started_by };
+    Switch as SwitchInProgress { id, plan, started_ms, started_by, pause };
+    SwitchPause as SwitchPause { route, topics, start_offsets };
+    Topic as Topic {
+        target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting, switched,
+        tombstones, former_writers, first_copies, follows_deleted_topic, found_at, waiting_since, schema_ids,
+        untagged_copies, may_join_rolling, first_rolling, first_copies_since_switch, copied_back_until,
+    } + later;
+    FirstRolling as FirstRolling { source_topic_id, target_topic_id, starts };
+    TwoWayStart as TwoWayStart { source_offset, target_offset, producer };
+    UntaggedCopies as UntaggedCopies { origin, producers };
+    Accepting as Accepting { requested as asked, partitions };
+    PartitionRow as Slot {
+        epoch, assignment as life, start, noted_offset, destination, pin, accept, leader_claim, checkpoint,
+        checkpoint_epoch_min,
+    } + later;
+    Destination as Destination { session, cause, why };
+    Retired as RetiredRoute { incarnation, source, group };
+    LeftImport as LeftImport { route, settings, sources, changed };
+    Session as Session { worker, address, software, weight, pool, draining, registered, owed } + later;
+    Worker as Worker { session, presence, drained, pool, address, software, since } + later;
+    ReassignmentDelay as Hold { since, lost, registered, lasts };
+    Run as Rebalance { since, moves_max, moves };
+    RequestResult as Answer { fingerprint, revision, existed };
+    Event as Event { revision, time_ms, actor, event };
+    Token as Token { role, hash, expires_ms, created_ms, created_by };
+}
+
+enumerations! {
+    UnassignedReason as Vacancy { New, Released, Unclean, Lost }
+}
+
+enumerations! {
+    HomeCause { Moved, Stayed }
+    LeaderClaim { Begun, Ended }
+    Presence { Registered, Left, Lost }
+}
+
+choices! {
+    AssignmentState as Life { life: life::Life }
+    flags {}
+    values { Unassigned }
+    fields { Assigned as Assigned { session, epoch }, Releasing as Releasing { session, epoch, since } }
+}
+
+choices! {
+    Accept as Accept { accept: accept::Accept }
+    flags { Next }
+    values { Under }
+    fields {}
+}
+
+impl Stored<Option<m::Balance>> for Balance {
+    fn store(&self) -> Option<m::Balance> {
+        let state = match self {
+            Self::Idle => return None,
+            Self::Running(run) => m::balance::State::Running(run.store()),
+            Self::Frozen { since } => m::balance::State::Frozen(since.store()),
+        };
+        Some(m::Balance { state: Some(state) })
+    }
+
+    fn load(message: Option<m::Balance>) -> Result<Self, Unreadable> {
+        let Some(message) = message else { return Ok(Self::Idle) };
+        match message.state {
+            Some(m::balance::State::Running(run)) => Ok(Self::Running(Stored::load(run)?)),
+            Some(m::balance::State::Frozen(since)) => Ok(Self::Frozen { since: Stored::load(since)? }),
+            None => Err(Unreadable::Later("a state of balancing")),
+        }
+    }
+}
+
+/// The field numbers of `Table`.
+mod field {
+    pub const FLEET: u32 = 1;
+    pub const CLUSTER: u32 = 2;
+    pub const ROUTE: u32 = 3;
+    pub const TOPIC: u32 = 4;
+    pub const SLOT: u32 = 5;
+    pub const RETIRED_ROUTE: u32 = 6;
+    pub const SESSION: u32 = 7;
+    pub const ENDED_SESSION: u32 = 8;
+    pub const WORKER: u32 = 9;
+    pub const HOLD: u32 = 10;
+    pub const ANSWER: u32 = 11;
+    pub const EVENT: u32 = 12;
+    pub const TOKEN: u32 = 13;
+    pub const LEFT_IMPORT: u32 = 14;
+}
+
+/// Appends rows.
+struct Writer(Vec<u8>);
+
+impl Writer {
+    fn row(&mut self, field: u32, row: &impl Message) {
+        self.row_with(field, row, &Later::default());
+    }
+
+    fn row_with(&mut self, field: u32, row: &impl Message, later: &Later) {
+        let later = later.bytes();
+        encode_key(field, WireType::LengthDelimited, &mut self.0);
+        encode_varint((row.encoded_len() + later.len()) as u64, &mut self.0);
+        row.encode(&mut self.0).expect("a Vec accepts every write");
+        self.0.extend_from_slice(later);
+    }
+}
+
+/// Appends the table to `out`.
+pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
+    let mut out = Writer(out);
+    let fleet = m::Fleet {
+        id: state.fleet.store(),
+        incarnation: state.incarnation.store(),
+        controller_epoch: state.controller_epoch.store(),
+        revision: state.revision.store(),
+        balance: state.balance.store(),
+        enabled_format: state.enabled_format.store(),
+    };
+    out.row_with(field::FLEET, &fleet, &state.later.fleet);
+    for cluster in state.clusters.values() {
+        let cluster: m::Cluster = cluster.store();
+        out.row(field::CLUSTER, &cluster);
+    }
+    for (name, route) in &state.routes {
+        out.row_with(field::ROUTE, &m::Route { name: name.store(), ..route.store() }, &route.later);
+    }
+    for ((route, name), topic) in &state.topics {
+        let row = m::Topic { route: route.store(), name: name.store(), ..topic.store() };
+        out.row_with(field::TOPIC, &row, &topic.later);
+    }
+    for (id, partition_row) in &state.partitions {
+        out.row_with(field::SLOT, &m::Slot { id: id.store(), ..partition_row.store() }, &partition_row.later);
+    }
+    for (name, retired) in &state.retired {
+        out.row(field::RETIRED_ROUTE, &m::RetiredRoute { name: name.store(), ..retired.store() });
+    }
+    for (id, session) in &state.sessions {
+        out.row_with(field::SESSION, &m::Session { id: id.store(), ..session.store() }, &session.later);
+    }
+    for id in &state.ended_sessions {
+        out.row(field::ENDED_SESSION, &m::EndedSession { id: id.store() });
+    }
+    for (id, worker) in &state.workers {
+        out.row_with(field::WORKER, &m::Worker { id: id.store(), ..worker.store() }, &worker.later);
+    }
+    for (pool, hold) in &state.holds {
+        out.row(field::HOLD, &m::Hold { pool: pool.store(), ..hold.store() });
+    }
+    for request in &state.requests.oldest_first {
+        let result = &state.requests.results[request];
+        out.row(field::ANSWER, &m::Answer { request: request.store(), ..result.store() });
+    }
+    for event in state.events.by_kind.values().flatten() {
+        let event: m::Event = event.store();
+        out.row(field::EVENT, &event);
+    }
+    for (name, token) in &state.tokens {
+        out.row(field::TOKEN, &m::Token { name: name.store(), ..token.store() });
+    }
+    for left in &state.left_imports {
+        let left: m::LeftImport = left.store();
+        out.row(field::LEFT_IMPORT, &left);
+    }
+    let Writer(mut bytes) = out;
+    bytes.extend_from_slice(state.later.rows.bytes());
+    bytes
+}
+
+/// Decodes the output of `encode_table`.
+pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
+    let mut state = State::unfounded();
+    let mut partitions = Vec::new();
+    let mut unknown = Vec::new();
+    let mut rest = bytes;
+    while !rest.is_empty() {
+        let start = rest;
+        let (field, wire_type) = decode_key(&mut rest).map_err(damaged)?;
+        if wire_type != WireType::LengthDelimited {
+            return Err(Unreadable::Later("a row"));
+        }
+        let length = usize::try_from(decode_varint(&mut rest).map_err(damaged)?).map_err(damaged)?;
+        let (row, after) = rest.split_at_checked(length).ok_or_else(|| damaged("its end is missing"))?;
+        rest = after;
+        match field {
+            field::SLOT => {
+                let (row, later) = read::<m::Slot>(row)?;
+                let id: RoutePartition = Stored::load(row.id.clone())?;
+                partitions.push((id, PartitionRow { later, ..Stored::load(row)? }));
+            }
+            field if field <= field::LEFT_IMPORT => load_row(&mut state, field, row)?,
+            _ => unknown.extend_from_slice(&start[..start.len() - rest.len()]),
+        }
+    }
+    state.partitions = partitions.into_iter().collect::<BTreeMap<_, _>>().into();
+    state.later = UnknownRows { rows: Later::new(&unknown), ..state.later };
+    Ok(state)
+}
+
+/// Adds a row to the table.
+fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable> {
+    match field {
+        field::FLEET => {
+            let (fleet, later) = read::<m::Fleet>(row)?;
+            state.fleet = Stored::load(fleet.id)?;
+            state.incarnation = Stored::load(fleet.incarnation)?;
+            state.controller_epoch = Stored::load(fleet.controller_epoch)?;
+            state.revision = Stored::load(fleet.revision)?;
+            state.balance = Stored::load(fleet.balance)?;
+            state.enabled_format = Stored::load(fleet.enabled_format)?;
+            state.later.fleet = later;
+        }
+        field::CLUSTER => {
+            let cluster = ClusterConfig::load(read_known::<m::Cluster>(row)?)?;
+            state.clusters.insert(cluster.name.clone(), cluster);
+        }
+        field::ROUTE => {
+            let (row, later) = read::<m::Route>(row)?;
+            state.routes.load(Stored::load(row.name.clone())?, Route { later, ..Stored::load(row)? });
+        }
+        field::TOPIC => {
+            let (row, later) = read::<m::Topic>(row)?;
+            let key = (Stored::load(row.route.clone())?, Stored::load(row.name.clone())?);
+            state.topics.load(key, Topic { later, ..Stored::load(row)? });
+        }
+        field::RETIRED_ROUTE => {
+            let row = read_known::<m::RetiredRoute>(row)?;
+            state.retired.insert(Stored::load(row.name.clone())?, Stored::load(row)?);
+        }
+        field::SESSION => {
+            let (row, later) = read::<m::Session>(row)?;
+            state.sessions.load(Stored::load(row.id.clone())?, Session { later, ..Stored::load(row)? });
+        }
+        field::ENDED_SESSION => {
+            state.ended_sessions.push_back(Stored::load(read_known::<m::EndedSession>(row)?.id)?);
+        }
+        field::WORKER => {
+            let (row, later) = read::<m::Worker>(row)?;
+            state.workers.load(Stored::load(row.id.clone())?, Worker { later, ..Stored::load(row)? });
+        }
+        field::HOLD => {
+            let row = read_known::<m::Hold>(row)?;
+            state.holds.insert(Stored::load(row.pool.clone())?, Stored::load(row)?);
+        }
+        field::ANSWER => {
+            let row = read_known::<m::Answer>(row)?;
+            let request = Stored::load(row.request.clone())?;
+            state.requests.results.insert(request, Stored::load(row)?);
+            state.requests.oldest_first.push_back(request);
+        }
+        field::LEFT_IMPORT => state.left_imports.push(LeftImport::load(read_known::<m::LeftImport>(row)?)?),
+        field::TOKEN => {
+            let row = read_known::<m::Token>(row)?;
+            state.tokens.insert(Stored::load(row.name.clone())?, Stored::load(row)?);
+        }
+        _ => {
+            let event = Event::load(read_known::<m::Event>(row)?)?;
+            state.events.by_kind.entry(event.event.kind).or_default().push_back(event);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,295 @@
+//! Sends requests to peers. Each request names both stores, and a peer with another store refuses it.
+//!
+//! Each peer has two connections, so that heartbeats, votes and probes never wait behind a large request.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use openraft::error::{Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
+    VoteResponse,
+};
+use parking_lot::Mutex;
+use proto::MESSAGE_BYTES_MAX;
+use proto::v1::raft_client::RaftClient;
+use proto::v1::{ProbeReply, ProbeRequest, RaftRequest};
+use proto::wire::{self, CONNECT_TIMEOUT, Wire};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status};
+use tracing::{info, warn};
+
+use super::append;
+use super::followers::{Follower, Followers};
+use crate::storage::store_id::StoreId;
+use crate::types::{FORMAT, Member, Metrics, Types};
+
+/// The timeout of a request without entries, including a new connection.
+pub(crate) const REQUEST_TIMEOUT: Duration = CONNECT_TIMEOUT.saturating_add(Duration::from_secs(1));
+/// The timeout of a request with entries or a chunk of a snapshot. The peer may have to sync a whole snapshot.
+pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Larger requests use the bulk connection. This much fits into TCP's initial window (RFC 6928).
+const CONTROL_BYTES_MAX: usize = 14_000;
+/// A connection without a response for this time is replaced. TCP alone would keep using it for minutes after a network
+/// failure.
+const KEEPALIVE: Duration = Duration::from_secs(2);
+/// A peer that fails for longer than this is logged.
+const SILENT_AFTER: Duration = Duration::from_secs(1);
+
+pub(crate) type RpcResult<T, E = Infallible> = Result<T, RPCError<u64, Member, RaftError<u64, E>>>;
+type Clients = BTreeMap<(String, Connection), RaftClient<Channel>>;
+
+/// The connections to peers. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct Network {
+    /// Runs the connections, whichever task first needs one.
+    pub runtime: Handle,
+    own: Arc<StoreId>,
+    wire: Arc<dyn Wire>,
+    clients: Arc<Mutex<Clients>>,
+    failing: Arc<Mutex<BTreeMap<u64, Failing>>>,
+    followers: watch::Sender<Followers>,
+    is_muted: Arc<AtomicBool>,
+    /// Set once openraft runs.
+    metrics: Arc<OnceLock<watch::Receiver<Metrics>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Connection {
+    Control,
+    Bulk,
+}
+
+/// When a peer started to fail, and whether this was logged.
+#[derive(Debug)]
+struct Failing {
+    since: Instant,
+    said: bool,
+}
+
+impl Network {
+    pub fn new(own: Arc<StoreId>, wire: Arc<dyn Wire>) -> Self {
+        Self {
+            runtime: Handle::current(),
+            own,
+            wire,
+            clients: Arc::default(),
+            failing: Arc::default(),
+            followers: watch::Sender::default(),
+            is_muted: Arc::default(),
+            metrics: Arc::default(),
+        }
+    }
+
+    /// Supplies the membership. No append request is sent before this call.
+    pub fn watch_metrics(&self, metrics: watch::Receiver<Metrics>) {
+        self.metrics.set(metrics).expect("a network belongs to one node");
+    }
+
+    pub fn set_muted(&self, is_muted: bool) {
+        self.is_muted.store(is_muted, Ordering::Relaxed);
+    }
+
+    pub fn target(&self, id: u64, member: &Member) -> Target {
+        Target { network: self.clone(), id, member: member.clone() }
+    }
+
+    pub fn followers(&self) -> watch::Receiver<Followers> {
+        self.followers.subscribe()
+    }
+
+    /// Requests the status of the controller at an address, and waits for at most `limit`.
+    pub async fn probe(&self, address: &str, request: ProbeRequest, limit: Duration) -> Result<ProbeReply, Status> {
+        let mut client = self.client(address, Connection::Control)?;
+        // A channel connects only while a request waits. If that takes too long for this probe, the next one profits.
+        let task = tokio::spawn(async move { timeout(REQUEST_TIMEOUT, client.probe(request)).await });
+        match timeout(limit, task).await {
+            Ok(Ok(Ok(reply))) => Ok(reply?.into_inner()),
+            _ => Err(timed_out(limit)),
+        }
+    }
+
+    /// Drops the connections to an address. An unused channel keeps its last attempt to connect, and fails the next
+    /// request with the timeout of that attempt.
+    pub fn disconnect(&self, address: &str) {
+        self.clients.lock().retain(|(known, _), _| known != address);
+    }
+
+    fn client(&self, address: &str, connection: Connection) -> Result<RaftClient<Channel>, Status> {
+        let key = (address.to_owned(), connection);
+        let mut clients = self.clients.lock();
+        if let Some(client) = clients.get(&key) {
+            return Ok(client.clone());
+        }
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .map_err(|error| Status::unavailable(format!("{address} is not a valid address: {error}")))?;
+        let endpoint = endpoint
+            .tcp_nodelay(true)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .http2_keep_alive_interval(KEEPALIVE)
+            .keep_alive_timeout(KEEPALIVE)
+            .keep_alive_while_idle(true);
+        let _entered = self.runtime.enter();
+        let client = RaftClient::new(wire::channel(&self.wire, &endpoint))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        clients.insert(key, client.clone());
+        Ok(client)
+    }
+
+    /// Logs once when a peer stops responding, and once when it responds again.
+    fn note(&self, id: u64, address: &str, sent_at: Instant, failure: Option<&str>) {
+        let mut failing = self.failing.lock();
+        let Some(error) = failure else {
+            if failing.remove(&id).is_some_and(|failing| failing.said) {
+                info!(controller = id, address, "controller responds again");
+            }
+            return;
+        };
+        let entry = failing.entry(id).or_insert(Failing { since: sent_at, said: false });
+        if !entry.said && entry.since.elapsed() >= SILENT_AFTER {
+            entry.said = true;
+            warn!(controller = id, address, error, "controller does not respond");
+        }
+    }
+}
+
+/// The receiver of requests: a peer, as stored in the membership.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    network: Network,
+    pub id: u64,
+    member: Member,
+}
+
+/// The requests that carry a message of openraft.
+#[derive(Clone, Copy, Debug)]
+enum Rpc {
+    Heartbeat,
+    Append,
+    Vote,
+    InstallSnapshot,
+}
+
+impl Target {
+    pub fn follower(&self) -> Follower {
+        self.network.followers.borrow().get(&self.member)
+    }
+
+    /// Whether the entry that added this peer is committed. Until then an election can drop that entry, so the peer
+    /// must stay empty: a controller with a log or a vote cannot be added again.
+    fn is_admitted(&self) -> bool {
+        if self.follower().has_acked() {
+            return true;
+        }
+        let Some(metrics) = self.network.metrics.get() else { return false };
+        let metrics = metrics.borrow();
+        let membership = metrics.membership_config.membership();
+        let is_member = membership.get_node(&self.id) == Some(&self.member);
+        let is_voter = membership.voter_ids().any(|voter| voter == self.id);
+        let is_committed = *metrics.membership_config.log_id() <= metrics.last_applied;
+        is_member && (is_voter || is_committed)
+    }
+
+    pub async fn append(self, request: AppendEntriesRequest<Types>) -> RpcResult<AppendEntriesResponse<u64>> {
+        if !self.is_admitted() {
+            let status = Status::unavailable("its admission to the fleet is not committed yet");
+            return Err(RPCError::Unreachable(Unreachable::new(&status)));
+        }
+        let sent_at = Instant::now();
+        let rpc = if request.entries.is_empty() { Rpc::Heartbeat } else { Rpc::Append };
+        if matches!(rpc, Rpc::Heartbeat) {
+            self.update(|follower| follower.heartbeat_sent_at = Some(sent_at));
+        }
+        let response = self.call(rpc, append::encode(&request)).await?;
+        match response {
+            AppendEntriesResponse::HigherVote(vote) => self.update(|follower| follower.higher_vote = Some(vote)),
+            // A follower that reports a conflict has accepted the leader, too.
+            _ => self.update(|follower| follower.record_ack(request.vote.leader_id.term, sent_at)),
+        }
+        Ok(response)
+    }
+
+    pub async fn install_snapshot(
+        &self,
+        request: InstallSnapshotRequest<Types>,
+    ) -> RpcResult<InstallSnapshotResponse<u64>, InstallSnapshotError> {
+        // The first part begins with the format of the table.
+        let format = if request.offset == 0 { request.data.first().copied().unwrap_or(FORMAT) } else { FORMAT };
+        let response = self.call(Rpc::InstallSnapshot, (format, payload(&request))).await?;
+        let received = if request.done { 0 } else { request.offset + request.data.len() as u64 };
+        self.update(|follower| follower.snapshot_bytes = received);
+        Ok(response)
+    }
+
+    pub async fn vote(self, request: VoteRequest<u64>) -> RpcResult<VoteResponse<u64>> {
+        self.call(Rpc::Vote, (FORMAT, payload(&request))).await
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Follower)) {
+        self.network.followers.send_modify(|followers| change(followers.get_mut(&self.member)));
+    }
+
+    async fn call<A, E>(&self, rpc: Rpc, request: (u8, Vec<u8>)) -> RpcResult<A, E>
+    where
+        A: DeserializeOwned,
+        E: Error + DeserializeOwned,
+    {
+        if self.network.is_muted.load(Ordering::Relaxed) {
+            return Err(RPCError::Unreachable(Unreachable::new(&Status::unavailable("this controller is muted"))));
+        }
+        let sent_at = Instant::now();
+        let has_data = matches!(rpc, Rpc::Append | Rpc::InstallSnapshot);
+        let limit = if has_data { TRANSFER_TIMEOUT } else { REQUEST_TIMEOUT };
+        let result = timeout(limit, self.send(rpc, request)).await.unwrap_or_else(|_| Err(timed_out(limit)));
+        self.network.note(self.id, &self.member.address, sent_at, result.as_ref().err().map(Status::message));
+        if has_data {
+            let is_refused = result.as_ref().is_err_and(|status| status.code() == Code::FailedPrecondition);
+            self.update(|follower| follower.refuses_data = is_refused);
+        }
+        let payload = result.map_err(|status| match status.code() {
+            // The peer is unreachable, or is another store: do not repeat the request at once.
+            Code::Unavailable | Code::FailedPrecondition => RPCError::Unreachable(Unreachable::new(&status)),
+            _ => RPCError::Network(NetworkError::new(&status)),
+        })?;
+        let response: Result<A, RaftError<u64, E>> =
+            postcard::from_bytes(&payload).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
+    }
+
+    async fn send(&self, rpc: Rpc, (format, payload): (u8, Vec<u8>)) -> Result<Vec<u8>, Status> {
+        let own = &self.network.own;
+        let connection = if payload.len() > CONTROL_BYTES_MAX { Connection::Bulk } else { Connection::Control };
+        let request = RaftRequest {
+            format: format.into(),
+            from_node: own.node,
+            from_store: own.store.clone(),
+            to_node: self.id,
+            to_store: self.member.store.clone(),
+            payload,
+        };
+        let mut client = self.network.client(&self.member.address, connection)?;
+        let reply = match rpc {
+            Rpc::Heartbeat | Rpc::Append => client.append(request).await,
+            Rpc::Vote => client.vote(request).await,
+            Rpc::InstallSnapshot => client.install_snapshot(request).await,
+        };
+        Ok(reply?.into_inner().payload)
+    }
+}
+
+fn timed_out(limit: Duration) -> Status {
+    Status::unavailable(format!("no response within {} s", limit.as_secs()))
+}
+
+fn payload(request: &impl Serialize) -> Vec<u8> {
+    postcard::to_stdvec(request).expect("openraft's requests without commands can be encoded")
+}

@@ -1,0 +1,44 @@
+//! Moves and pins assignments.
+
+use common::ids::{RoutePartition, WorkerId};
+use leader::base::errors::RequestError;
+use model::table::Command;
+use proto::{Malformed, v1};
+
+use crate::base::{Server, parse};
+
+/// Gives one partition to another worker.
+pub async fn change_owner(
+    server: &Server,
+    request: v1::MoveAssignmentRequest,
+) -> Result<v1::ChangeReply, RequestError> {
+    let command = Command::MovePartition { partition: named(request.partition)?, to: parse::name(&request.worker)? };
+    server.change(parse::context(request.context)?, command, Vec::new()).await
+}
+
+/// Has a partition be with one worker whenever that takes work.
+pub async fn pin(server: &Server, request: v1::PinAssignmentRequest) -> Result<v1::ChangeReply, RequestError> {
+    let context = parse::context(request.context)?;
+    let to = parse::name::<WorkerId>(&request.worker)?;
+    let command = Command::PinPartition { partition: named(request.partition)?, to: to.clone() };
+    let notes = {
+        let leading = server.leading().await?;
+        let state = leading.handle.state();
+        let absent = || format!("worker {to} takes no work now: the partition goes there once it does");
+        let frozen = || "moves for balance are frozen: the partition goes there once that ends".to_owned();
+        let frozen = state.balance().is_frozen().then(frozen);
+        (!state.takes_work(&to)).then(absent).into_iter().chain(frozen).collect()
+    };
+    server.change(context, command, notes).await
+}
+
+/// Ends that.
+pub async fn unpin(server: &Server, request: v1::UnpinAssignmentRequest) -> Result<v1::ChangeReply, RequestError> {
+    let command = Command::UnpinPartition { partition: named(request.partition)? };
+    server.change(parse::context(request.context)?, command, Vec::new()).await
+}
+
+/// The partition that a request must name.
+fn named(partition: Option<v1::RoutePartition>) -> Result<RoutePartition, RequestError> {
+    Ok(partition.ok_or_else(|| Malformed::missing("partition"))?.try_into()?)
+}

@@ -1,0 +1,78 @@
+//! What a leader remembers between the steps of switches. The next leader starts without it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::config::ClusterConfig;
+use common::ids::Revision;
+use kafka_core::client::reader::Reader;
+use leader::routes::schemas::subjects::LastPass;
+use logs::last_copy::Searches;
+use model::switch::Machine;
+use model::table::State;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// A switch without a request for this long is interrupted. The CLI sends two in a second.
+const INTERRUPTED_AFTER: Duration = Duration::from_secs(3);
+
+/// By the id of the switch. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct SwitchRuns(Arc<Mutex<BTreeMap<Revision, Arc<SwitchRun>>>>);
+
+#[derive(Default)]
+pub struct SwitchRun {
+    /// Locked for a whole step, so that neither a second step nor a cancellation overtakes it.
+    pub work: tokio::sync::Mutex<SwitchWork>,
+    /// When the last request of a client has ended.
+    requested_at: Mutex<Option<Instant>>,
+    /// Why the last step was refused or has failed.
+    failure: Mutex<Option<String>>,
+}
+
+#[derive(Default)]
+pub struct SwitchWork {
+    pub machine: Machine,
+    pub searches: OpenSearches,
+    /// Set once the last pass over the schemas has begun.
+    pub schemas: Option<LastPass>,
+}
+
+/// The searches of the target that the last step has not finished.
+#[derive(Default)]
+pub struct OpenSearches {
+    pub searches: Searches,
+    /// Their connections, and the configuration of these. The mutex only makes the reader `Sync`.
+    pub reader: Option<(ClusterConfig, Mutex<Reader>)>,
+}
+
+impl SwitchRuns {
+    /// Also forgets the switches that have left the table.
+    pub fn of(&self, state: &State, id: Revision) -> Arc<SwitchRun> {
+        let switches = state.routes().values().flat_map(|route| &route.switches);
+        let ids: BTreeSet<Revision> = switches.map(|switch| switch.id).collect();
+        let mut runs = self.0.lock();
+        runs.retain(|id, _| ids.contains(id));
+        runs.entry(id).or_default().clone()
+    }
+}
+
+impl SwitchRun {
+    pub fn end_request(&self) {
+        *self.requested_at.lock() = Some(Instant::now());
+    }
+
+    pub fn set_failure(&self, failure: Option<String>) {
+        *self.failure.lock() = failure;
+    }
+
+    pub fn failure(&self) -> Option<String> {
+        self.failure.lock().clone()
+    }
+
+    pub fn is_interrupted(&self) -> bool {
+        let is_idle = self.work.try_lock().is_ok();
+        is_idle && self.requested_at.lock().is_none_or(|at| at.elapsed() > INTERRUPTED_AFTER)
+    }
+}

@@ -1,0 +1,41 @@
+//! The notes of `route add` and `route update`: the failed conditions that the plan of this change would show.
+
+use std::time::Duration;
+
+use common::command;
+use common::ids::RouteName;
+use leader::Checker;
+use leader::routes::topics::acls::{Access, compare};
+use leader::routes::topics::preview::{Planned, preview};
+use model::condition::{Code, Condition, ConditionState, merge_topics};
+use model::table::Command;
+use tokio::time::timeout;
+
+/// Earlier CLIs wait ten seconds for the response to a change, which has other checks too.
+const DURATION_MAX: Duration = Duration::from_secs(5);
+/// For a cluster that has stopped responding.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+pub async fn notes(checker: &Checker, route: &RouteName, command: Command) -> Vec<String> {
+    let name = route.clone();
+    let Ok(preview) = checker.look(move |handle| preview(&handle.state(), &name, command)).await else {
+        // The route is switched, or the table will reject the command.
+        return Vec::new();
+    };
+    let settings = preview.view.settings.clone();
+    let clusters = (preview.view.source.clone(), preview.view.target.clone());
+    let planning =
+        checker.probes.send_to_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target));
+    let (planned, access) = tokio::join!(
+        timeout(DURATION_MAX, planning),
+        timeout(DURATION_MAX, Access::of_both(&checker.probes, &settings, clusters))
+    );
+    let (Ok(Ok(Planned { mut conditions, topics, .. })), Ok(access)) = (planned, access) else {
+        let plan = command!("replisome route plan {}", route);
+        return vec![format!("the target is not compared with the source yet; to do that: {plan}")];
+    };
+    conditions.extend(compare(&settings, &topics, &access));
+    let is_mended_by_route = |condition: &Condition| settings.options.acls && condition.code == Code::AclsMissing;
+    conditions.retain(|condition| condition.state == ConditionState::Failed && !is_mended_by_route(condition));
+    merge_topics(conditions).iter().map(Condition::note).collect()
+}

@@ -1,0 +1,35 @@
+//! Whether two names lead to one Kafka cluster.
+
+use common::config::ClusterConfig;
+use common::ids::ClusterName;
+use kafka_core::error::Error;
+use kafka_core::properties::bootstrap;
+use kafka_core::same_cluster::ClusterIdentity;
+use leader::clusters::probes::{Probes, TIMEOUT};
+
+/// What the clusters say of themselves, compared.
+pub enum Comparison {
+    /// They are two: the source, the target.
+    Two(ClusterIdentity, ClusterIdentity),
+    /// They are one.
+    One,
+    /// These did not respond.
+    NoResponse(Vec<(ClusterName, Error)>),
+}
+
+/// Probes both at once.
+pub async fn compare(probes: &Probes, source: ClusterConfig, target: ClusterConfig) -> Comparison {
+    let names = (source.name.clone(), target.name.clone());
+    let look = |cluster: ClusterConfig| {
+        let bootstrap = bootstrap(&cluster.properties);
+        probes.send(cluster, TIMEOUT, move |admin| ClusterIdentity::of(admin, &bootstrap))
+    };
+    match tokio::join!(look(source), look(target)) {
+        (Ok(source), Ok(target)) if source.is_same(&target) => Comparison::One,
+        (Ok(source), Ok(target)) => Comparison::Two(source, target),
+        (source, target) => {
+            let failed = [(names.0, source.err()), (names.1, target.err())];
+            Comparison::NoResponse(failed.into_iter().filter_map(|(name, error)| Some((name, error?))).collect())
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! Checks with both clusters of a route whether applications can move. Without a response, a condition is unknown.
+
+mod batch_headers;
+pub(crate) mod own_topics;
+pub(crate) mod producer_ids;
+mod reverse_access;
+pub(crate) mod rolling_start;
+pub(crate) mod source_writes;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::command;
+use common::config::ClusterConfig;
+use common::ids::{RouteName, TopicId, TopicName};
+use common::plural::counted;
+use futures_util::FutureExt;
+use kafka_core::client::admin::ClusterAdmin;
+use kafka_core::error::Error;
+use leader::Checker;
+use leader::base::errors::RequestError;
+use leader::clusters::probes::TIMEOUT;
+use leader::routes::groups::{self, unselected};
+use leader::routes::schemas::{self, ids};
+use leader::routes::topics::acls::{Access, compare};
+use leader::routes::topics::copied::CopiedTopics;
+use leader::routes::topics::selection::{Described, describe};
+use leader::routes::topics::{markers, settings};
+use leader::routes::{checks, coverage, filters, open_transactions, stranded, tombstones};
+use model::condition::{Code, Condition, ConditionState, Needs, merge_topics, refresh};
+use model::switch::{Neighbours, reverse};
+use model::table::SwitchPlan;
+use model::topology::Topology;
+use proto::v1;
+
+use crate::base::{Server, parse};
+use producer_ids::ScratchTopic;
+
+/// `CheckRoute`, for dry runs. It adds what a switch finds out at its start, or after its pause.
+pub async fn check(server: &Server, request: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, RequestError> {
+    let route: RouteName = parse::name(&request.name)?;
+    let back = parse::filter(&request.back)?.or_else(|| reverse::default_name(&request.name).parse().ok());
+    let plan = SwitchPlan {
+        topics: parse::names(&request.topics)?,
+        back: back.unwrap_or_else(|| route.clone()),
+        now: false,
+        accepted: BTreeSet::new(),
+        detached: false,
+        rolling: request.rolling,
+    };
+    let of_dry_run = async {
+        if plan.rolling {
+            producer_ids::check(server, &route, ScratchTopic::Forbidden).await
+        } else {
+            source_writes::check(server, &route, &plan.topics).await.map(Vec::from_iter)
+        }
+    };
+    let (mut fresh, of_dry_run) = tokio::try_join!(check_all(server, &route, &plan), of_dry_run)?;
+    fresh.extend(of_dry_run);
+    Ok(v1::CheckRouteReply { checks: with_earlier(server, route, &plan, fresh).await? })
+}
+
+/// The checks for a step of a switch.
+pub async fn for_step(
+    server: &Server,
+    route: &RouteName,
+    plan: &SwitchPlan,
+) -> Result<Vec<v1::RouteCheck>, RequestError> {
+    let fresh = check_all(server, route, plan).await?;
+    with_earlier(server, route.clone(), plan, fresh).await
+}
+
+async fn check_all(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
+    let checker = &server.checker().await?;
+    let (of_clusters, of_records, of_topics, of_plan, of_groups, of_coverage, of_reverse, ()) = tokio::try_join!(
+        check_clusters(checker, route),
+        check_records(checker, route, &plan.topics),
+        check_topics(server, checker, route, &plan.topics),
+        check_plan(server, route, plan),
+        unselected::check(checker, route, plan),
+        coverage::for_switch(checker, route, plan),
+        reverse_access::check(server, route, plan),
+        filters::refresh(checker, route).map(Ok)
+    )?;
+    Ok([of_clusters, of_coverage, of_topics, of_records, of_plan, of_groups, of_reverse].concat())
+}
+
+/// Adds what the leader's tasks have found.
+async fn with_earlier(
+    server: &Server,
+    route: RouteName,
+    plan: &SwitchPlan,
+    mut fresh: Vec<Condition>,
+) -> Result<Vec<v1::RouteCheck>, RequestError> {
+    explain_outage_once(&mut fresh);
+    let of_tasks = server.look(move |leading| {
+        let syncs = leading.handle.groups();
+        let state = leading.handle.state();
+        let mut conditions = leading.handle.conditions_for_switch(&state, &route);
+        conditions.extend(groups::for_switch(&state, &syncs, &route));
+        conditions
+    });
+    let mut earlier = of_tasks.await?;
+    earlier.retain(|condition| condition.covers_any(&plan.topics));
+    let mut conditions = refresh(earlier, fresh);
+    if plan.rolling {
+        conditions.retain(|condition| !condition.code.rule().is_about_compaction);
+    }
+    Ok(merge_topics(conditions).iter().filter_map(Condition::check).collect())
+}
+
+/// Whether the route and its neighbours allow this kind of switch.
+pub async fn check_plan(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
+    Ok(if plan.rolling {
+        rolling_start::select(server, route, plan).await?.conditions
+    } else {
+        neighbours(server, route, &plan.topics).await?.conditions()
+    })
+}
+
+/// Whether they are still the same clusters, and let the same applications in.
+async fn check_clusters(checker: &Checker, route: &RouteName) -> Result<Vec<Condition>, RequestError> {
+    let name = route.clone();
+    let CopiedTopics { settings, clusters, topics, source_ids, target_ids } =
+        checker.look(move |handle| CopiedTopics::of(&handle.state(), &name)).await?;
+    let (source, target, access) = tokio::join!(
+        identity(checker, route, Code::SourceReplaced, clusters.0.clone(), source_ids),
+        identity(checker, route, Code::TargetReplaced, clusters.1.clone(), target_ids),
+        Access::of_both(&checker.probes, &settings, clusters)
+    );
+    let of_access = compare(&settings, &topics, &access);
+    checks::remember_access(&checker.handle, route, of_access.clone());
+    Ok([source, target].into_iter().chain(of_access).collect())
+}
+
+/// Whether consumers get the same records at the target.
+async fn check_records(
+    checker: &Checker,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<Vec<Condition>, RequestError> {
+    let (stranded, deleted, transactions, tombstones, schema_ids) = tokio::try_join!(
+        stranded::check(checker, route),
+        checks::check_deleted_records(checker, route, moving),
+        open_transactions::check(checker, route, moving),
+        tombstones::check(checker, route, moving).map(Ok),
+        ids::check(checker, route, moving).map(Ok)
+    )?;
+    Ok(stranded.into_iter().chain(deleted).chain(transactions).chain(tombstones).chain(schema_ids).collect())
+}
+
+/// What else is different about the topics of the target.
+async fn check_topics(
+    server: &Server,
+    checker: &Checker,
+    route: &RouteName,
+    moving: &BTreeSet<TopicName>,
+) -> Result<Vec<Condition>, RequestError> {
+    let (markers, settings, schemas, own) = tokio::try_join!(
+        markers::check(checker, route, moving).map(Ok),
+        settings::check(checker, route, moving),
+        schemas::check(checker, route, moving).map(Ok),
+        own_topics::check(server, route, moving.is_empty())
+    )?;
+    let mut conditions = Vec::from_iter(markers.into_iter().chain(settings).chain(schemas).chain(own));
+    if conditions.iter().all(|condition| condition.code != Code::TargetWider) {
+        conditions.push(Condition::cleared(Code::TargetWider));
+    }
+    Ok(conditions)
+}
+
+/// The check of a cluster names the cause, and stops the switch. The target alone can show that it has deleted copies.
+fn explain_outage_once(conditions: &mut Vec<Condition>) {
+    let is_ok = |code: Code| conditions.iter().any(|one| one.code == code && one.state == ConditionState::Ok);
+    let has_target = is_ok(Code::TargetReplaced);
+    let has_both = has_target && is_ok(Code::SourceReplaced);
+    conditions.retain(|condition| match condition.code.rule().needs {
+        _ if condition.state != ConditionState::Unknown => true,
+        Needs::Nothing => true,
+        Needs::Target => has_target,
+        Needs::BothClusters => has_both,
+    });
+}
+
+/// The other routes that a switch of these topics affects. `topics` is empty for the whole route.
+pub async fn neighbours(
+    server: &Server,
+    route: &RouteName,
+    topics: &BTreeSet<TopicName>,
+) -> Result<Neighbours, RequestError> {
+    let route = route.clone();
+    let topics = topics.clone();
+    server.look(move |leading| Neighbours::of(&Topology::of(&leading.handle.state()), &route, &topics)).await
+}
+
+/// Whether a cluster still has the topics with these ids. The id of the cluster proves nothing: a rebuilt one can have the old id.
+async fn identity(
+    checker: &Checker,
+    route: &RouteName,
+    code: Code,
+    cluster: ClusterConfig,
+    known: BTreeMap<TopicName, TopicId>,
+) -> Condition {
+    let name = cluster.name.clone();
+    let topics = known.clone();
+    // The id is only requested so that a cluster without topics has to respond, too.
+    let request = move |admin: &dyn ClusterAdmin| admin.cluster_id().and_then(|_| describe(admin, topics.keys()));
+    let found = checker.probes.send(cluster, TIMEOUT, request).await.and_then(|(found, _)| replaced(&known, found));
+    let findings = match found {
+        Ok(findings) => findings,
+        Err(error) => {
+            let error = if known.is_empty() { error } else { error.without_advice_on_settings() };
+            return Condition::unknown(code, format_args!("cluster {name} cannot be checked: {error}"));
+        }
+    };
+    let summary = match findings.len() {
+        0 if known.values().any(|id| *id == TopicId::NONE) => {
+            return Condition::ok(
+                code,
+                format_args!("cluster {name} has the route's topics, by their names: it has no topic ids"),
+            );
+        }
+        0 => return Condition::ok(code, format_args!("cluster {name} has the topics that the route knew")),
+        count if count == known.len() => {
+            format!("cluster {name} has none of the topics that the route knew: it may have been rebuilt")
+        }
+        count => format!("cluster {name} has lost {} that the route knew", counted(count, "topic")),
+    };
+    let remedy =
+        format!("each of these topics names its remedy: {}", command!("replisome topic list --route {}", route));
+    Condition::failed(code, summary, remedy).about(findings)
+}
+
+/// The known topics that are missing or have another id.
+fn replaced(known: &BTreeMap<TopicName, TopicId>, found: BTreeMap<TopicName, Described>) -> Result<Vec<String>, Error> {
+    let mut findings = Vec::new();
+    for (topic, found) in found {
+        match found? {
+            None => findings.push(format!("topic {topic} does not exist")),
+            Some(found) if found.id.contradicts(known[&topic]) => {
+                findings.push(format!("topic {topic} was created again"))
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_source_is_explained_once() {
+        let unknown_codes = |source: Condition| {
+            let mut conditions = vec![source, Condition::ok(Code::TargetReplaced, "the same")];
+            conditions.extend([Code::TargetKeepsLess, Code::StaleKeys].map(|code| Condition::unknown(code, "timeout")));
+            explain_outage_once(&mut conditions);
+            conditions.retain(|one| one.state == ConditionState::Unknown);
+            Vec::from_iter(conditions.into_iter().map(|one| one.code))
+        };
+        assert_eq!(unknown_codes(Condition::unknown(Code::SourceReplaced, "timeout")), [Code::SourceReplaced]);
+        assert_eq!(
+            unknown_codes(Condition::ok(Code::SourceReplaced, "the same")),
+            [Code::TargetKeepsLess, Code::StaleKeys]
+        );
+    }
+}

@@ -1,0 +1,52 @@
+//! Whether the reverse route of a planned switch may copy. The owner of a source often grants only `Read`.
+
+use common::config::ClusterConfig;
+use common::ids::{RouteName, TopicName};
+use kafka_core::client::admin::TopicDescription;
+use leader::base::errors::RequestError;
+use leader::clusters::probes::TIMEOUT;
+use leader::routes::topics::copied::CopiedTopics;
+use leader::routes::topics::selection::describe_with_permissions;
+use model::condition::{Code, Condition};
+use model::table::SwitchPlan;
+
+use crate::base::Server;
+
+/// The start of a rolling switch has a check of its own, which refuses.
+pub async fn check(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<Condition>, RequestError> {
+    if plan.now || plan.rolling {
+        return Ok(Vec::new());
+    }
+    let name = route.clone();
+    let CopiedTopics { clusters: (source, target), mut topics, .. } =
+        server.look(move |leading| CopiedTopics::of(&leading.handle.state(), &name)).await??;
+    topics.retain(|topic, _| plan.covers(topic));
+    let (of_source, of_target) = tokio::join!(
+        denial(server, source, topics.keys().cloned().collect(), "Write", |topic| topic.may_write),
+        denial(server, target, topics.values().cloned().collect(), "Read", |topic| topic.may_read)
+    );
+    Ok(of_source.into_iter().chain(of_target).collect())
+}
+
+async fn denial(
+    server: &Server,
+    cluster: ClusterConfig,
+    topics: Vec<TopicName>,
+    operation: &str,
+    is_allowed: fn(&TopicDescription) -> bool,
+) -> Option<Condition> {
+    let name = cluster.name.clone();
+    let response =
+        server.probes.send(cluster, TIMEOUT, move |admin| describe_with_permissions(admin, topics.iter())).await;
+    let mut denied = match response {
+        Ok(described) => described,
+        Err(error) => {
+            let detail = format!("cluster {name} may deny {operation} to the reverse route: {error}");
+            return Some(Condition::unknown(Code::ReverseDenied, detail));
+        }
+    };
+    denied.retain(|_, described| matches!(described, Ok(Some(topic)) if !is_allowed(topic)));
+    let detail = format!("cluster {name} denies {operation}, so the reverse route cannot copy new records back");
+    let remedy = format!("for a failback, grant {operation} on these topics; otherwise remove that route afterwards");
+    (!denied.is_empty()).then(|| Condition::failed(Code::ReverseDenied, detail, remedy).about(denied.keys()))
+}

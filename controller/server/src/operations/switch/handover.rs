@@ -1,0 +1,387 @@
+//! The last step of every switch: the command that hands paused topics over to the reverse route.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::command;
+use common::config::{ClusterConfig, Engine, RouteSettings};
+use common::ids::{PoolName, RouteName, TopicName, WorkerId};
+use common::plural::listed;
+use common::route_options::{Offsets, RouteOptions, Schemas};
+use leader::LeaderHandle;
+use leader::base::errors::RequestError;
+use leader::base::lookup;
+use leader::routes::schemas;
+use model::switch::{Observation, OwnTopics, reverse};
+use model::table::{Command, State, SwitchCommand, SwitchPlan};
+use proto::{Malformed, v1};
+
+use crate::base::{Server, parse};
+use crate::operations::routes::{self, deprecated, record_options, settings, start};
+use crate::operations::switch::checks::own_topics;
+
+/// The reverse route's start offsets must be committed before `command` is proposed.
+pub struct Handover {
+    pub command: SwitchCommand,
+    pub notes: Vec<String>,
+    /// The source and the settings of the reverse route.
+    pub source: ClusterConfig,
+    pub settings: RouteSettings,
+    /// The topics that the reverse route does not copy yet, with their target names.
+    pub topics: BTreeMap<TopicName, TopicName>,
+}
+
+impl Handover {
+    /// Lets the route continue, and starts the reverse route for only these source topics.
+    pub fn start_rolling(&mut self, selected: &BTreeSet<TopicName>) {
+        self.command.rolling = true;
+        self.command.topics.retain(|topic| selected.contains(topic));
+        self.command.named.retain(|topic| selected.contains(topic));
+        self.topics.retain(|topic, _| selected.contains(topic));
+    }
+
+    /// Makes the target the home of the switch's groups, except for those that stay.
+    pub fn move_groups(&mut self, state: &State, observed: &Observation, plan: &SwitchPlan) {
+        if !plan.now && state.keeps_target_state() {
+            self.command.staying_groups = observed.staying_groups();
+        }
+        if let Some(back) = state.routes().get(&plan.back) {
+            let returning = observed.group_names().filter(|group| back.groups_at_target.contains_key(*group));
+            self.command.returning_groups = returning.cloned().collect();
+        }
+    }
+
+    /// Keeps the reverse route from copying into these source topics, whose target topics have further writers.
+    pub fn start_paused(&mut self, topics: BTreeSet<TopicName>) {
+        let back = &self.command.back;
+        let copies: Vec<&TopicName> = topics.iter().filter_map(|topic| self.topics.get(topic)).collect();
+        let Some(first) = copies.first() else { return };
+        self.notes.push(format!(
+            "these topics are paused on route {back}, because it would also copy the records of other routes to cluster \
+             {}: {}; if you want that, resume each: {}",
+            self.settings.target,
+            listed(&copies),
+            command!("replisome topic resume --route {} {}", back, first)
+        ));
+        self.command.paused = topics;
+    }
+}
+
+/// The deprecated `SwitchRoute`: its caller has checked that everything is copied.
+pub async fn unchecked(server: &Server, request: v1::SwitchRouteRequest) -> Result<v1::ChangeReply, RequestError> {
+    let context = parse::context(request.context)?;
+    // The start offsets must not be committed again when the reverse route runs.
+    if let Some(reply) = server.repeated(&context).await? {
+        return Ok(reply);
+    }
+    let proposed = request.back.ok_or_else(|| Malformed::missing("back"))?;
+    let route: RouteName = parse::name(&request.name)?;
+    let topics: BTreeSet<TopicName> = parse::names(&request.topics)?;
+    let back: RouteName = parse::name(&proposed.name)?;
+    check_not_rolling(&server.confirmed().await?.handle.state(), &route, &topics)?;
+    let own = own_topics::find(server, &route, Some(&back), topics.is_empty()).await?;
+    let own = own.map_err(|error| RequestError::Conflict(error.to_string()))?;
+    let handover = prepare(server, &route, &topics, proposed, own).await?;
+    check_released(&server.leading().await?.handle.state(), &route, &handover)?;
+    start::at_ends(server, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
+    let reply = server.change(context.clone(), Command::Switch(handover.command), handover.notes).await?;
+    deprecated::record_warning(server, context, "SwitchRoute", &route).await;
+    Ok(reply)
+}
+
+/// `named` is empty for the whole route. `proposed` is the reverse route, in case it does not exist.
+pub async fn prepare(
+    server: &Server,
+    route: &RouteName,
+    named: &BTreeSet<TopicName>,
+    mut proposed: v1::AddRouteRequest,
+    own_topics: BTreeSet<TopicName>,
+) -> Result<Handover, RequestError> {
+    let back: RouteName = parse::name(&proposed.name)?;
+    let is_whole = named.is_empty();
+    let leading = server.confirmed().await?;
+    if has_synced_all_groups(&leading.handle.state(), &back) {
+        proposed.groups.clear();
+    }
+    let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
+    let (mut settings, mut notes) = match known {
+        Some((mut known, is_paused)) => {
+            let has_translated = known.options.schemas == Schemas::Translate;
+            let mut notes = add_needs(&back, &mut known, is_paused, &proposed)?;
+            let older = workers_that_assume_schemas(&leading.handle, &known.pool);
+            let switched = lookup::route(&leading.handle.state(), route)?.settings.clone();
+            if known.assumes_schemas() && !has_translated && switched.options.schemas == Schemas::Copy {
+                known.holds_ambiguous_ids = schemas::can_hold_ambiguous_ids(&leading.handle);
+            }
+            notes.extend(reverse::inherit_schema_topics(&mut known, &switched, &proposed, &older));
+            (continued(route, known, is_paused, proposed, is_whole), notes)
+        }
+        None => {
+            start::wait_for_deletion(server, &back).await?;
+            let note = if is_whole { reverse::note_on_patterns(&proposed) } else { None };
+            #[expect(deprecated, reason = "the field is deprecated only for clients")]
+            let request = v1::AddRouteRequest { way_back_of: route.to_string(), ..proposed };
+            let routes::NewRoute { settings, mut notes, .. } = routes::check_new(server, &back, request).await?;
+            if server.probes.has_lost_cluster() {
+                // They would only repeat that it could not be checked.
+                notes.clear();
+            }
+            (settings, note.into_iter().chain(notes).collect())
+        }
+    };
+    notes.extend(OwnTopics::note(back.as_str(), &own_topics));
+    let mut left_out = BTreeSet::new();
+    if OwnTopics::are_too_many(&own_topics) {
+        settings.filter.include.clear();
+        notes.push(reverse::note_without_patterns(back.as_str()));
+    } else if leading.handle.state().keeps_target_state() {
+        left_out = own_topics;
+    } else {
+        settings.filter.exclude.extend(own_topics.iter().map(|topic| regex::escape(topic.as_str())));
+    }
+    let matcher = parse::matcher(&settings.filter)?;
+    let state = leading.handle.state();
+    if lookup::route(&state, route)?.settings.target != settings.source {
+        return Err(RequestError::Conflict(format!(
+            "route {back} does not copy in the opposite direction of route {route}"
+        )));
+    }
+    let mut topics = paused_topics(&state, route, named)?;
+    // Patterns leave renamed copies alone, unless they have selected them before.
+    let is_found = |topic: &TopicName, copy: &TopicName| {
+        let was_selected = state.topics().get(&(back.clone(), copy.clone())).is_some_and(|row| !row.by_name);
+        (was_selected || topic == copy && settings.rename.is_none()) && matcher.matches(copy)
+    };
+    let command = SwitchCommand {
+        named: topics.iter().filter(|(topic, copy)| !is_found(topic, copy)).map(|(topic, _)| topic.clone()).collect(),
+        topics: topics.keys().cloned().collect(),
+        route: route.clone(),
+        back,
+        settings: settings.clone(),
+        is_whole,
+        paused: BTreeSet::new(),
+        left_out,
+        rolling: false,
+        staying_groups: BTreeSet::new(),
+        returning_groups: BTreeSet::new(),
+    };
+    topics.retain(|topic, _| state.rolling_role(route, topic).is_none());
+    Ok(Handover { command, notes, source: lookup::cluster(&state, &settings.source)?, settings, topics })
+}
+
+/// Whether it is the forward route of a rolling switch, without switched topics. The patterns of the other route are then
+/// only a copy from the start, and a cancel must not bring back one that was removed since.
+fn has_synced_all_groups(state: &State, route: &RouteName) -> bool {
+    state.routes().get(route).is_some_and(|route| route.rolling.is_some())
+        && state.topics_of(route).all(|(_, topic)| !topic.switched)
+}
+
+fn workers_that_assume_schemas(handle: &LeaderHandle, pool: &PoolName) -> Vec<WorkerId> {
+    let mut older = handle.workers_without(|worker| worker.holds_ambiguous_ids);
+    let state = handle.state();
+    older.retain(|worker| state.sessions().values().any(|session| session.worker == *worker && session.pool == *pool));
+    older
+}
+
+/// `topics` is empty for the whole route.
+fn check_not_rolling(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Result<(), RequestError> {
+    let mut covered =
+        state.topics_of(route).map(|(name, _)| name).filter(|name| topics.is_empty() || topics.contains(*name));
+    match covered.find(|name| state.rolling_role(route, name).is_some()) {
+        Some(topic) => Err(RequestError::Conflict(format!(
+            "topic {topic} of route {route} is in a rolling switch, which SwitchRoute cannot end: use StartSwitch, or \
+             upgrade the CLI"
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), RequestError> {
+    let has_owner =
+        |topic: &&TopicName| state.partitions_of(route, topic).any(|(_, row)| row.assignment.owner().is_some());
+    handover.topics.keys().find(has_owner).map_or(Ok(()), |topic| Err(still_copied(route, topic)))
+}
+
+fn still_copied(route: &RouteName, topic: &TopicName) -> RequestError {
+    RequestError::Conflict(format!("route {route} still copies topic {topic}: pause it first"))
+}
+
+/// The settings of a reverse route that exists. It keeps them, except for what a whole switch needs.
+fn continued(
+    route: &RouteName,
+    mut known: RouteSettings,
+    is_paused: bool,
+    proposed: v1::AddRouteRequest,
+    is_whole: bool,
+) -> RouteSettings {
+    // A reverse route gets a `--group-id` only by being added before the switch.
+    if known.filter.include.is_empty() && !known.options.group_id.is_empty() {
+        known.way_back_of.get_or_insert_with(|| route.clone());
+    }
+    if is_whole && known.filter.include.is_empty() && known.way_back_of.is_some() {
+        known.filter.include = proposed.include;
+        known.filter.exclude = proposed.exclude;
+    }
+    if is_whole || is_paused {
+        known.way_back_of = Some(route.clone());
+    }
+    known
+}
+
+/// Gives an existing reverse route what the applications need to return. Returns notes about the changes.
+fn add_needs(
+    back: &RouteName,
+    known: &mut RouteSettings,
+    is_paused: bool,
+    proposed: &v1::AddRouteRequest,
+) -> Result<Vec<String>, RequestError> {
+    // The engine of a paused route must not prevent a failover.
+    if is_paused && known.engine == Engine::Records && !proposed.groups.is_empty() {
+        return Ok(vec![format!("route {back} copies no groups: update it with --engine batches and --groups")]);
+    }
+    let mut notes = add_groups(back, known, proposed)?;
+    notes.extend(add_schemas(back, known, proposed));
+    if !is_paused {
+        notes.extend(add_identical_offsets(back, known, proposed));
+        settings::check_engine(back, known)?;
+        record_options::check(&known.options)?;
+    }
+    Ok(notes)
+}
+
+/// Gives a reverse route the groups that the route has got since the last switch. Otherwise their committed offsets
+/// would not return. Returns notes about the changes.
+fn add_groups(
+    back: &RouteName,
+    known: &mut RouteSettings,
+    proposed: &v1::AddRouteRequest,
+) -> Result<Vec<String>, RequestError> {
+    let mut notes = Vec::new();
+    let mut add = |flag: &str, patterns: &mut Vec<String>, needed: &[String]| {
+        let before = patterns.len();
+        for pattern in needed {
+            if !patterns.contains(pattern) {
+                patterns.push(pattern.clone());
+                notes.push(format!("route {back} gets {flag} {pattern}"));
+            }
+        }
+        patterns.len() > before
+    };
+    let mut groups = known.groups.clone().unwrap_or_default();
+    if add("--groups", &mut groups.include, &proposed.groups) {
+        add("--exclude-groups", &mut groups.exclude, &proposed.exclude_groups);
+        parse::matcher(&groups)?;
+        known.groups = Some(groups);
+    }
+    Ok(notes)
+}
+
+/// Gives a running reverse route identical offsets if the route has got them since the last switch of a topic. Returns
+/// a note about the change.
+fn add_identical_offsets(
+    back: &RouteName,
+    known: &mut RouteSettings,
+    proposed: &v1::AddRouteRequest,
+) -> Option<String> {
+    let is_needed = proposed.options.as_ref().is_some_and(|options| options.identical_offsets());
+    if !is_needed || known.options.keeps_offsets() {
+        return None;
+    }
+    known.options.offsets = Offsets::Identical;
+    Some(format!("route {back} gets --offsets identical"))
+}
+
+/// Gives a reverse route the options for schemas if the route has got them since the last switch. Otherwise records
+/// would return with ids that mean nothing there. Returns a note about the change.
+fn add_schemas(back: &RouteName, known: &mut RouteSettings, proposed: &v1::AddRouteRequest) -> Option<String> {
+    let needed: RouteOptions = proposed.options.clone()?.into();
+    let flag = match (known.options.schemas, needed.schemas) {
+        (Schemas::None | Schemas::Check, Schemas::Copy) => "--schemas copy",
+        (Schemas::None | Schemas::Check | Schemas::Copy, Schemas::Translate) => "--schemas translate",
+        (Schemas::Translate, Schemas::Translate) if needed.translate_keys && !known.options.translate_keys => {
+            "--translate-keys on"
+        }
+        (Schemas::Copy, Schemas::Copy) if needed.schema_context != known.options.schema_context => {
+            "the new --schema-context"
+        }
+        _ => return None,
+    };
+    // The ignored ids are those of its own source.
+    let needed = RouteOptions { ignore_schema_id: known.options.ignore_schema_id.clone(), ..needed };
+    let changed = RouteSettings { options: known.options.clone().with_schemas_of(&needed), ..known.clone() };
+    // A contradiction must not prevent a failover.
+    match settings::check_engine(back, &changed).and_then(|()| settings::checked(changed)) {
+        Ok(changed) => *known = changed,
+        Err(error) => return Some(format!("route {back} needs {flag}, but cannot get it: {error}")),
+    }
+    Some(format!("route {back} gets {flag}"))
+}
+
+/// The topics to switch with their target names: the named ones, or all.
+fn paused_topics(
+    state: &State,
+    route: &RouteName,
+    named: &BTreeSet<TopicName>,
+) -> Result<BTreeMap<TopicName, TopicName>, RequestError> {
+    let row = lookup::route(state, route)?;
+    if row.switched || named.is_empty() && !row.paused {
+        return Err(RequestError::Conflict(format!("route {route} is not paused, or was switched before")));
+    }
+    let open = state.switchable_topics(route).filter(|(name, _)| named.is_empty() || named.contains(*name));
+    let mut topics = BTreeMap::new();
+    for (name, topic) in open {
+        if !row.paused && !topic.paused {
+            return Err(still_copied(route, name));
+        }
+        topics.insert(name.clone(), topic.target.clone());
+    }
+    match named.iter().find(|name| !topics.contains_key(*name)) {
+        Some(name) => {
+            Err(RequestError::Conflict(format!("route {route} does not copy topic {name}, or has switched it before")))
+        }
+        None => Ok(topics),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leader::fixtures::settings;
+
+    fn add_billing(reverse_route: &mut RouteSettings, is_paused: bool) -> Result<Vec<String>, RequestError> {
+        let name: RouteName = "back".parse().unwrap();
+        let proposed = v1::AddRouteRequest { groups: vec!["billing".to_owned()], ..Default::default() };
+        add_needs(&name, reverse_route, is_paused, &proposed)
+    }
+
+    #[test]
+    fn a_reverse_route_holds_ambiguous_ids_only_if_its_workers_can() {
+        let mut known = settings();
+        known.options.schemas = Schemas::Translate;
+        let switched = RouteSettings { holds_ambiguous_ids: true, ..known.clone() };
+        let proposed = v1::AddRouteRequest::default();
+        let older = [WorkerId::new("w-old").unwrap()];
+        let note = reverse::inherit_schema_topics(&mut known, &switched, &proposed, &older).unwrap();
+        assert!(note.contains("w-old") && known.assumes_schemas(), "{note}");
+        assert_eq!(reverse::inherit_schema_topics(&mut known, &switched, &proposed, &[]), None);
+        assert!(known.holds_ambiguous_ids);
+    }
+
+    #[test]
+    fn the_engine_records_gives_a_note_for_a_paused_reverse_route_and_an_error_for_a_running_one() {
+        let mut reverse_route = RouteSettings { engine: Engine::Records, ..settings() };
+        let notes = add_billing(&mut reverse_route, true).unwrap();
+        assert_eq!(notes, ["route back copies no groups: update it with --engine batches and --groups"]);
+        assert_eq!(reverse_route.groups, None);
+
+        let error = add_billing(&mut reverse_route, false).unwrap_err();
+        assert!(matches!(error, RequestError::Conflict(_)), "{error}");
+    }
+
+    #[test]
+    fn a_paused_reverse_route_with_the_engine_batches_gets_the_groups() {
+        let mut reverse_route = RouteSettings { engine: Engine::Batches, ..settings() };
+        let notes = add_billing(&mut reverse_route, true).unwrap();
+        assert_eq!(notes, ["route back gets --groups billing"]);
+        assert_eq!(reverse_route.groups.unwrap().include, ["billing"]);
+    }
+}

@@ -1,0 +1,173 @@
+//! Starts, advances and cancels switches. `model::switch` decides each step, and this folder executes it.
+//!
+//! ```text
+//!   AdvanceSwitch, or `detached` ──> step ──> pause, drain ──────────────────> table
+//!                                      └────> cutover: reads the target ─────> table
+//!                                      └────> handover: commits the offsets ─> table
+//!                                      └────> rolling: both, for the start of a rolling switch
+//! ```
+//!
+//! Nothing switches behind a script's back: unless a switch is detached, each step needs a request. The exception is
+//! the pause at the start of a rolling switch, which the leader ends by itself.
+
+pub(crate) mod checks;
+mod cutover;
+mod detached;
+mod handover;
+mod rolling;
+mod step;
+
+use std::collections::BTreeSet;
+
+use common::ids::{RouteName, TopicName};
+use common::plural::listed;
+use common::states::SwitchState;
+use leader::base::errors::RequestError;
+use leader::base::lookup;
+use leader::routes::coverage;
+use model::condition::{Code, Condition, ConditionState};
+use model::switch::request::{self, Mismatch, Validity};
+use model::switch::{obstacle_by, reverse};
+use model::table::stored::FAILOVER;
+use model::table::{Command, Rejection, Risk, SwitchPlan};
+use proto::v1;
+use proto::v1::advance_switch_reply::Obstacle;
+
+use crate::base::{Server, parse};
+use checks::producer_ids::{self, ScratchTopic};
+use step::StepRequest;
+
+pub use detached::advance_detached;
+pub use handover::unchecked;
+
+pub async fn start(server: &Server, request: v1::StartSwitchRequest) -> Result<v1::StartSwitchReply, RequestError> {
+    let route: RouteName = parse::name(&request.name)?;
+    let mut plan = parse_plan(&request)?;
+    let context = parse::context(request.context)?;
+    let server = &server.confirmed_once().await?.with_shared_admins();
+    let leading = server.confirmed().await?;
+    if request.back.is_empty()
+        && let Some(partner) = leading.handle.state().rolling_partner(&route)
+    {
+        plan.back = partner.clone();
+    }
+    // A client takes this error as the signal to switch by itself. A rolling switch is refused below.
+    if !leading.handle.state().keeps_failover_state() && !plan.rolling {
+        return Err(RequestError::NotEnabled(Rejection::FormatNotEnabled(FAILOVER).to_string()));
+    }
+    super::routes::recover::check_not_recovery(&leading.handle.state(), &route)?;
+    let forward = step::route_rows(server, &route).await?;
+    let has_reverse = leading.handle.state().routes().get(&plan.back).is_some_and(|back| !back.leaving);
+    let reverse = if has_reverse { Some(step::route_rows(server, &plan.back).await?) } else { None };
+    let reply = |state: SwitchState| v1::StartSwitchReply {
+        state: state.to_string(),
+        rolling: request.rolling,
+        notes: Vec::new(),
+    };
+    match request::check(&plan, &forward, reverse.as_ref()) {
+        Ok(Validity::Open) => {}
+        Ok(Validity::Done) if plan.rolling => return Ok(reply(SwitchState::Rolling)),
+        Ok(Validity::Done) => return Ok(reply(SwitchState::Done)),
+        Err(Mismatch::NotFound(text)) => return Err(RequestError::NotFound(text)),
+        Err(Mismatch::Conflict(text)) => return Err(RequestError::Conflict(text)),
+    }
+    let topics = plan.topics.clone();
+    let notes = check_before_wait(server, &route, &plan).await?;
+    server.change(context, Command::StartSwitch { route: route.clone(), plan }, Vec::new()).await?;
+    let state = leading.handle.state();
+    let Some(switch) = lookup::route(&state, &route)?.switch_of(&topics) else {
+        return Err(Rejection::RouteChanged(route).into());
+    };
+    let run = leading.switches.of(&state, switch.id);
+    run.set_failure(None);
+    run.end_request();
+    Ok(v1::StartSwitchReply { notes, ..reply(switch.state()) })
+}
+
+/// Refuses what no wait can mend. For example, a source that another route feeds never gets quiet.
+/// Returns notes on what the checks have left behind.
+async fn check_before_wait(server: &Server, route: &RouteName, plan: &SwitchPlan) -> Result<Vec<String>, RequestError> {
+    let judge = |conditions: &[Condition]| {
+        let left = conditions.iter().filter(|condition| condition.code == Code::ScratchTopicLeft);
+        let notes = Vec::from_iter(left.map(Condition::note));
+        let Some(Obstacle::Refusal(why)) = obstacle_by(conditions, plan) else { return Ok(notes) };
+        let effect = if notes.is_empty() { "nothing was changed".to_owned() } else { notes.join("; ") };
+        let is_cause = |one: &&Condition| {
+            one.state == ConditionState::Failed && matches!(one.code, Code::TopicsUnmatched | Code::PatternComma)
+        };
+        let causes = String::from_iter(conditions.iter().filter(is_cause).map(|one| one.note() + "; "));
+        Err(RequestError::Conflict(format!("{causes}{why}; {effect}")))
+    };
+    judge(&coverage::before_switch(&server.checker().await?, route, plan).await?)?;
+    let mut notes = judge(&checks::check_plan(server, route, plan).await?)?;
+    if plan.rolling {
+        notes.extend(judge(&producer_ids::check(server, route, ScratchTopic::Allowed).await?)?);
+    }
+    Ok(notes)
+}
+
+pub async fn advance(
+    server: &Server,
+    request: v1::AdvanceSwitchRequest,
+) -> Result<v1::AdvanceSwitchReply, RequestError> {
+    let request = StepRequest {
+        context: parse::context(request.context)?,
+        route: parse::name(&request.name)?,
+        topics: parse::names(&request.topics)?,
+        keep_draining: request.keep_draining,
+        starts_rolling: request.rolling,
+        is_from_leader: false,
+    };
+    step::run(server, request).await
+}
+
+pub async fn cancel(server: &Server, request: v1::CancelSwitchRequest) -> Result<v1::ChangeReply, RequestError> {
+    let context = parse::context(request.context)?;
+    let route: RouteName = parse::name(&request.name)?;
+    let topics: BTreeSet<TopicName> = parse::names(&request.topics)?;
+    let leading = server.confirmed().await?;
+    let runs: Vec<_> = {
+        let state = leading.handle.state();
+        if !state.keeps_failover_state() {
+            return Err(RequestError::Conflict(format!(
+                "without data format {FAILOVER}, the fleet does not know its switches; to end an interrupted one, resume what it \
+                 has paused: `replisome route resume {route}`, or `replisome topic resume --route {route} TOPIC`"
+            )));
+        }
+        let switches = lookup::route(&state, &route)?.switches.iter().filter(|switch| switch.plan.overlaps(&topics));
+        switches.map(|switch| leading.switches.of(&state, switch.id)).collect()
+    };
+    let mut locks = Vec::new();
+    for run in &runs {
+        locks.push(run.work.lock().await);
+    }
+    let reply = server
+        .change(context, Command::CancelSwitch { route: route.clone(), topics: topics.clone() }, Vec::new())
+        .await?;
+    if reply.existed && step::is_switched(&leading.handle.state(), &route, &topics) {
+        return Err(RequestError::Conflict(format!(
+            "the switch of route {route} is done and cannot be cancelled; to return, switch its reverse route"
+        )));
+    }
+    Ok(reply)
+}
+
+fn parse_plan(request: &v1::StartSwitchRequest) -> Result<SwitchPlan, RequestError> {
+    if request.rolling && request.now {
+        return Err(RequestError::Invalid("rolling: it needs both clusters, so leave out either it or now".to_owned()));
+    }
+    let back = if request.back.is_empty() { reverse::default_name(&request.name) } else { request.back.clone() };
+    let risk = |name: &String| {
+        let unknown =
+            || RequestError::Invalid(format!("accept: {name:?} is unknown; use one of: {}", listed(Risk::ALL)));
+        Risk::parse(name).ok_or_else(unknown)
+    };
+    Ok(SwitchPlan {
+        topics: parse::names(&request.topics)?,
+        back: parse::name(&back)?,
+        now: request.now,
+        accepted: request.accept.iter().map(risk).collect::<Result<_, _>>()?,
+        detached: request.detach,
+        rolling: request.rolling,
+    })
+}

@@ -1,0 +1,229 @@
+//! The last steps of the start of a rolling switch. The applications keep running, so each failure resumes the route.
+//!
+//! Invariant: the reverse route knows each producer id with which the route can still write. For that, all owners must
+//! have released cleanly, and no copy may follow their last commits.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::command;
+use common::identity::CommittedOffset;
+use common::ids::{RouteName, TopicName};
+use common::plural::listed;
+use common::reason::Reason;
+use common::states::SwitchState;
+use kafka_core::error::Error;
+use leader::LeaderHandle;
+use leader::base::errors::RequestError;
+use leader::base::lookup;
+use leader::clusters::probes::TIMEOUT;
+use model::switch::rolling::{Selection, copying_topics};
+use model::switch::{Listing, Observation, obstacle_by, reverse};
+use model::table::{Command, State, SwitchChange};
+use proto::v1;
+use proto::v1::advance_switch_reply::Obstacle;
+use tokio::time::Instant;
+
+use super::cutover::{self, Scope};
+use super::handover;
+use super::step::{Execution, StepRequest};
+use crate::base::Server;
+use crate::operations::switch::checks::{own_topics, rolling_start};
+use crate::views::{assignments, topics};
+
+/// The result of a step.
+enum Progress {
+    /// A further step follows, perhaps after a wait for this.
+    Paused(Option<String>),
+    /// The route must copy again before the next attempt.
+    Failed(Obstacle),
+    Started {
+        notes: Vec<String>,
+    },
+}
+
+impl Execution<'_> {
+    pub async fn start_rolling(
+        mut self,
+        listing: &Listing,
+        observed: Observation,
+    ) -> Result<v1::AdvanceSwitchReply, RequestError> {
+        let progress = match self.try_start_rolling(listing).await {
+            Err(RequestError::Conflict(why) | RequestError::Invalid(why)) => Progress::Failed(Obstacle::Refusal(why)),
+            other => other?,
+        };
+        let plan = &self.switch.plan;
+        Ok(match progress {
+            Progress::Paused(why) => {
+                self.work.machine.report(SwitchState::Paused, why.map(Obstacle::WaitingFor), plan, observed)
+            }
+            Progress::Failed(obstacle) => {
+                self.change(SwitchChange::Drain).await?;
+                self.work.machine.retry_later(obstacle.clone(), Instant::now().into_std());
+                self.work.machine.report(SwitchState::Draining, Some(obstacle), plan, observed)
+            }
+            Progress::Started { mut notes } => {
+                notes.extend(observed.preexisting_records());
+                let obstacle = ended(self.server, &self.leading.handle, self.request).await?.obstacle;
+                v1::AdvanceSwitchReply {
+                    notes,
+                    ..self.work.machine.report(SwitchState::Rolling, obstacle, plan, observed)
+                }
+            }
+        })
+    }
+
+    /// Stores the missing cutovers. If there is none, starts the reverse route at them.
+    async fn try_start_rolling(&mut self, listing: &Listing) -> Result<Progress, RequestError> {
+        let handle = &self.leading.handle;
+        let route = &self.request.route;
+        let plan = &self.switch.plan;
+        let Selection { topics, conditions } = rolling_start::select(self.server, route, plan).await?;
+        if let Some(obstacle) =
+            obstacle_by(&conditions, plan).or_else(|| unclean_release(&handle.state(), route, &topics))
+        {
+            return Ok(Progress::Failed(obstacle));
+        }
+        let scope = match read_commits(self.server, handle, route, &topics).await? {
+            Ok(scope) => scope,
+            Err(error) => return Ok(Progress::Failed(Obstacle::WaitingFor(error.to_string()))),
+        };
+        let found = cutover::find(self.server, handle, route, &self.switch, scope, &mut self.work.searches).await?;
+        if !found.unsynced.is_empty() {
+            return Ok(Progress::Failed(Obstacle::WaitingFor(format!(
+                "the target has copies that route {route} has not committed, as after an interrupted write, or those of a mirror: {}",
+                listed(&found.unsynced)
+            ))));
+        }
+        if !found.entries.is_empty() || found.waiting_for.is_some() {
+            self.note_cutovers(found.entries).await?;
+            return Ok(Progress::Paused(found.waiting_for));
+        }
+        self.start_reverse_route(listing, &topics).await
+    }
+
+    async fn start_reverse_route(
+        &self,
+        listing: &Listing,
+        topics: &BTreeSet<TopicName>,
+    ) -> Result<Progress, RequestError> {
+        let route = &self.request.route;
+        let plan = &self.switch.plan;
+        if plan.is_whole() {
+            self.forget_deleted_topics().await?;
+        }
+        let own_topics = match own_topics::find(self.server, route, Some(&plan.back), plan.is_whole()).await? {
+            Ok(topics) => topics,
+            Err(error) => return Ok(Progress::Failed(Obstacle::WaitingFor(error.to_string()))),
+        };
+        let mut handover =
+            handover::prepare(self.server, route, &plan.topics, reverse::request(listing, plan), own_topics).await?;
+        handover.start_rolling(topics);
+        handover.notes.extend(cutover::note_on_ends(&self.leading.handle.state(), &self.switch));
+        if let Some(why) = cutover::commit(self.server, &self.switch, &handover).await? {
+            return Ok(Progress::Paused(Some(why)));
+        }
+        let reply =
+            self.server.change(self.request.context.clone(), Command::Switch(handover.command), handover.notes).await?;
+        Ok(Progress::Started { notes: reply.notes })
+    }
+}
+
+/// The next owner's claim fences the last one.
+fn unclean_release(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Option<Obstacle> {
+    let mut partitions = topics.iter().flat_map(|topic| state.partitions_of(route, topic));
+    let (id, _) = partitions.find(|(_, row)| row.assignment.was_left_open() || row.assignment.owner().is_some())?;
+    Some(Obstacle::WaitingFor(format!(
+        "{id} was not released cleanly, so a worker must copy it before the next attempt"
+    )))
+}
+
+/// The inner error is that of the source.
+async fn read_commits(
+    server: &Server,
+    handle: &LeaderHandle,
+    route: &RouteName,
+    topics: &BTreeSet<TopicName>,
+) -> Result<Result<Scope, Error>, RequestError> {
+    let settings = lookup::route(&handle.state(), route)?.settings.clone();
+    let source = lookup::cluster(&handle.state(), &settings.source)?;
+    let mut commits = BTreeMap::from_iter(topics.iter().map(|topic| (topic.clone(), BTreeMap::new())));
+    let response = server.probes.send(source, TIMEOUT, move |admin| {
+        for (partition, offset) in admin.group_offsets(&settings.group)? {
+            if let Some(of_topic) = commits.get_mut(&partition.topic) {
+                let commit = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+                of_topic.insert(partition.partition, commit);
+            }
+        }
+        Ok(Scope::Committed(commits))
+    });
+    Ok(response.await.map_err(|error| error.context(format_args!("reading the committed offsets of route {route}"))))
+}
+
+/// The response for a start that has left the table. It has an obstacle until both routes copy.
+pub async fn ended(
+    server: &Server,
+    handle: &LeaderHandle,
+    request: &StepRequest,
+) -> Result<v1::AdvanceSwitchReply, RequestError> {
+    let Some(directions) = directions(&handle.state(), request)? else {
+        return Ok(v1::AdvanceSwitchReply { state: SwitchState::Cancelled.to_string(), ..Default::default() });
+    };
+    let mut reply = v1::AdvanceSwitchReply { state: SwitchState::Rolling.to_string(), ..Default::default() };
+    if let Some(why) = directions.iter().find_map(|direction| why_stopped(&handle.state(), direction)) {
+        reply.obstacle = Some(Obstacle::Refusal(why));
+        return Ok(reply);
+    }
+    for (route, mut names) in directions {
+        let rows =
+            topics::list(server, v1::ListTopicsRequest { route: route.to_string(), ..Default::default() }).await?;
+        let partitions =
+            assignments::list(server, v1::ListAssignmentsRequest { route: route.to_string(), ..Default::default() })
+                .await?;
+        let copying = copying_topics(&rows.topics, &partitions.assignments);
+        names.retain(|name| !copying.contains(name.as_str()));
+        if !names.is_empty() {
+            reply.obstacle =
+                Some(Obstacle::WaitingFor(format!("route {route} does not copy these topics yet: {}", listed(names))));
+            break;
+        }
+    }
+    Ok(reply)
+}
+
+/// A route with source topics.
+type Direction = (RouteName, Vec<TopicName>);
+
+/// Why it will not copy all its topics until an operator acts.
+fn why_stopped(state: &State, (route, names): &Direction) -> Option<String> {
+    if state.routes().get(route)?.paused {
+        return Some(format!("route {route} is paused; resume it: {}", command!("replisome route resume {}", route)));
+    }
+    names.iter().find_map(|name| {
+        let topic = state.topics().get(&(route.clone(), name.clone()))?;
+        if let Some(reason) = &topic.waiting
+            && (matches!(reason, Reason::TopicMissing { .. }) || reason.stop_cause().is_some())
+        {
+            return Some(format!("route {route} cannot copy topic {name}: {reason}; see `replisome status`"));
+        }
+        let resume = command!("replisome topic resume --route {} {}", route, name);
+        if topic.paused {
+            return Some(format!("topic {name} is paused in route {route}; resume it: {resume}"));
+        }
+        let partition = topic.paused_partitions.first()?;
+        let resume = resume.with("--partition", [partition]);
+        Some(format!("partition {partition} of topic {name} is paused in route {route}; resume it: {resume}"))
+    })
+}
+
+/// `None` unless all that was requested is rolling.
+fn directions(
+    state: &State,
+    StepRequest { route, topics, .. }: &StepRequest,
+) -> Result<Option<[Direction; 2]>, RequestError> {
+    let Some(rolling) = &lookup::route(state, route)?.rolling else { return Ok(None) };
+    let is_started = if topics.is_empty() { rolling.is_whole } else { topics.is_subset(&rolling.topics) };
+    let requested = if topics.is_empty() { &rolling.topics } else { topics };
+    let rows = state.topics_of(route).filter(|(name, _)| requested.contains(*name));
+    let (sources, targets): (Vec<_>, Vec<_>) = rows.map(|(name, topic)| (name.clone(), topic.target.clone())).unzip();
+    Ok(is_started.then(|| [(rolling.back.clone(), targets), (route.clone(), sources)]))
+}

@@ -1,0 +1,171 @@
+//! The status of the fleet. Every controller responds, but only the leader knows all of it.
+
+pub(crate) mod delivery;
+mod format;
+pub(crate) mod leader_metrics;
+#[cfg(test)]
+mod leader_metrics_test;
+mod members;
+mod outages;
+#[cfg(test)]
+mod problems_test;
+mod quotas;
+pub(crate) mod reachability_task;
+mod rolling;
+pub(crate) mod stalls;
+pub(crate) mod switches;
+#[cfg(test)]
+mod tasks_test;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
+
+use common::clock::now_ms;
+use common::config::ClusterConfig;
+use common::ids::{ClusterName, PoolName, RouteName, TopicName};
+use kafka_core::error::Error;
+use leader::routes::schemas;
+use model::condition::{self, Area, Condition};
+use model::table::DesiredState;
+use proto::v1;
+use tls::Role;
+
+use crate::base::{Caller, Leadership, Server};
+use crate::views::partitions::{NEVER_SEEN, Observed, PartitionState, Sum};
+use crate::views::standing::{self, Standing};
+use crate::views::{clusters, controllers, identical, rebalance, routes, workers};
+use outages::{CopyingRoutes, Outages};
+use quotas::{Quotas, of_rate_limits};
+use stalls::Stall;
+
+/// What the leader knows without a request. The page, the metrics and the history are made from it.
+#[derive(Default)]
+pub struct Survey {
+    /// Without controllers and problems.
+    pub page: v1::GetStatusReply,
+    /// Those of one severity are shown in this order.
+    pub conditions: Vec<Condition>,
+    pub topics: BTreeMap<(RouteName, TopicName), Sum>,
+    /// The clusters whose quotas cause lag.
+    pub throttled: BTreeSet<ClusterName>,
+    /// The clusters that no route uses. The problems of the others are among their routes'.
+    pub unused: Vec<ClusterConfig>,
+}
+
+/// The page.
+pub async fn get(server: &Server) -> v1::GetStatusReply {
+    let led = server.look(|leading| (survey(leading), Some(leading.onsets.clone())));
+    let (controllers, led) = tokio::join!(controllers::all(server), led);
+    let (Survey { mut page, conditions, unused, .. }, onsets) =
+        led.unwrap_or_else(|_| (Survey { page: unled(server), ..Survey::default() }, None));
+    let misconfigured = clusters::misconfigured(server, unused).await;
+    let mut conditions = all_conditions(server, &page, conditions, &controllers, misconfigured);
+    if let Some(onsets) = onsets {
+        onsets.lock().update(&mut conditions, Area::ALL, now_ms());
+    }
+    page.problems = condition::problems(&conditions);
+    page.controllers = controllers;
+    if let Some(Caller { member, .. }) = &server.caller {
+        page.caller = member.to_string();
+        page.read_only = member.role != Role::Operator;
+    }
+    page
+}
+
+/// The conditions of a survey, and those that the responses of controllers and clusters show.
+pub fn all_conditions(
+    server: &Server,
+    page: &v1::GetStatusReply,
+    surveyed: Vec<Condition>,
+    controllers: &[v1::Controller],
+    misconfigured: Vec<Error>,
+) -> Vec<Condition> {
+    let mut conditions = members::of_controllers(controllers, &server.raft_status(), server.node, page.led);
+    conditions.extend(surveyed);
+    conditions.extend(members::of_clusters(misconfigured));
+    conditions.extend(members::of_old_versions(controllers, &page.workers));
+    conditions.extend(server.certificates.conditions(SystemTime::now()));
+    conditions
+}
+
+/// Visits each partition of the table.
+pub fn survey(leading: &Leadership) -> Survey {
+    let observed = Observed::of(&leading.handle);
+    let errors = leading.handle.topic_errors();
+    let state = leading.handle.state();
+    let mut unassigned = BTreeMap::<PoolName, u32>::new();
+    let notes = leading.handle.topic_notes();
+    let mut stalls: Vec<Stall> = stalls::standing_topics(&state, &notes).collect();
+    let mut quotas = Quotas::default();
+    let mut offsets = identical::Findings::default();
+    let mut copying = CopyingRoutes::default();
+    let mut slow = rolling::SlowTopics::default();
+    leading.handle.prune_reached(&state);
+    let sums = observed.sums(&state, |row| {
+        row.progress.iter().for_each(|progress| quotas.note(progress));
+        offsets.note(&row);
+        copying.note(&row);
+        slow.note(&row);
+        if row.condition == PartitionState::Unassigned && state.desired_state_in(row.topic, row.id) == DesiredState::Run
+        {
+            *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
+        }
+        stalls.extend(row.standstill().map(|reason| Stall::of_partition(row.id, reason)));
+    });
+    let workers = workers::all(&state, &observed);
+    let Standing { mut of_targets, mut of_requests } = standing::all(&leading.handle, &state);
+    of_targets.extend(offsets.conditions());
+    let mut routes = routes::all(&state, &observed, &sums, &errors);
+    condition::add_outlook(&mut routes, &of_targets);
+    let is_there = |session| observed.liveness.get(&session).is_some_and(|liveness| liveness.connected);
+    let throttled = quotas.clusters(&state);
+    let reachability = leading.responses.borrow().clusters.clone();
+    let outages = Outages::new(&reachability, &routes, &copying);
+    of_requests.retain(|condition| !outages.explains_request(condition));
+    stalls.retain(|stall| !outages.explains(stall) && !rolling::explains(&state, stall));
+    of_targets.retain(|condition| !rolling::replaces(&state, condition));
+    let mut conditions = outages.conditions();
+    conditions.extend(members::of_pools(&state, &unassigned, &workers));
+    conditions.extend(members::of_releases(&state, is_there, leading.handle.overdue_releases()));
+    conditions.extend(members::of_flapping(leading.handle.flapping()));
+    conditions.extend(members::of_foreign_workers(&state, &leading.handle.foreign_workers()));
+    conditions.extend(switches::conditions(&state, &leading.switches));
+    conditions.extend(of_requests);
+    conditions
+        .extend(stalls::of_stalls(stalls).into_iter().map(|held| schemas::without_repeated_remedy(held, &of_targets)));
+    conditions.extend(condition::merge_topics(of_targets));
+    conditions.extend(delivery::conditions(&routes));
+    conditions.extend(quotas.conditions(&state));
+    conditions.extend(of_rate_limits(&routes, &leading.handle.rate_limited()));
+    conditions.extend(members::of_balance(state.balance()));
+    conditions.extend(rolling::lost_topics(&state));
+    rolling::add_lags(&state, &slow, &mut conditions);
+    let count =
+        |condition: PartitionState| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
+    let page = v1::GetStatusReply {
+        fleet: state.fleet().to_string(),
+        led: true,
+        revision: state.revision().0,
+        controller_epoch: state.controller_epoch().0,
+        workers,
+        routes,
+        partitions: PartitionState::ALL.map(count).into_iter().chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
+        rebalance: Some(rebalance::state(&state)),
+        notes: format::note(&state).into_iter().chain(condition::notes(&conditions)).collect(),
+        ..v1::GetStatusReply::default()
+    };
+    Survey { page, conditions, topics: sums, throttled, unused: clusters::unused(&state) }
+}
+
+/// What any controller knows: its own table, which may be old.
+fn unled(server: &Server) -> v1::GetStatusReply {
+    let log = server.raft.log();
+    let state = log.read();
+    let fleet = if server.raft_status().initialized { state.fleet().to_string() } else { String::new() };
+    v1::GetStatusReply {
+        fleet,
+        revision: state.revision().0,
+        controller_epoch: state.controller_epoch().0,
+        ..v1::GetStatusReply::default()
+    }
+}

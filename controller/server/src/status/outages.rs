@@ -1,0 +1,217 @@
+//! Clusters of which the leader reaches no broker. Each is one problem, which replaces those that follow from it. Pure.
+//!
+//! | case | advice |
+//! | --- | --- |
+//! | no route has a partition there | check its properties |
+//! | workers still reach it | check the leader's network |
+//! | it is a source | what a failover would lose, and the command |
+//! | it is a target, or its routes are switched | wait for it |
+//!
+//! A cluster that refuses the login, or has invalid properties, has no outage. Its routes report that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::command;
+use common::ids::{ClusterName, RouteName};
+use common::lag::{Basis, Lag};
+use common::plural::listed_up_to;
+use common::reason::{Reason, Side};
+use kafka_core::error::Error;
+use model::condition::{Code, Condition};
+use proto::v1::Route;
+
+use super::stalls::Stall;
+use crate::base::reachability::Reachability;
+use crate::views::partitions::{PartitionState, Row};
+
+const RUNBOOK: &str = "docs/disaster-recovery.md";
+/// How many routes one sentence names.
+const NAMES_MAX: usize = 5;
+
+/// The routes with a partition whose worker is connected, is not stalled, and gets responses from the source.
+#[derive(Default)]
+pub struct CopyingRoutes(BTreeSet<RouteName>);
+
+pub struct Outages<'a> {
+    /// By cluster.
+    outages: BTreeMap<&'a str, Outage<'a>>,
+}
+
+struct Outage<'a> {
+    cluster: &'a str,
+    error: &'a Error,
+    /// The routes from and to the cluster.
+    routes: Vec<&'a Route>,
+    is_reached_by_workers: bool,
+}
+
+impl CopyingRoutes {
+    pub fn note(&mut self, row: &Row<'_>) {
+        let is_running = row.condition == PartitionState::Assigned && row.reason.is_none();
+        if is_running && row.progress.as_ref().is_some_and(|progress| progress.lag().current().is_some()) {
+            self.0.insert(row.id.route.clone());
+        }
+    }
+
+    /// Whether the workers of a route reach one of its clusters. Only an acknowledged record proves that for a target.
+    fn reaches(&self, route: &Route, cluster: &str) -> bool {
+        let is_copying = self.0.iter().any(|name| name.as_str() == route.name);
+        is_copying && (route.source == cluster || route.records_per_second.is_some_and(|rate| rate > 0))
+    }
+}
+
+impl<'a> Outages<'a> {
+    pub fn new(
+        clusters: &'a BTreeMap<ClusterName, Reachability>,
+        routes: &'a [Route],
+        copying: &CopyingRoutes,
+    ) -> Self {
+        let mut outages = BTreeMap::new();
+        for (cluster, reachability) in clusters {
+            let Some(error) = reachability.error().filter(|error| error.is_outage()) else {
+                continue;
+            };
+            let cluster = cluster.as_str();
+            let uses = |route: &Route| route.source == cluster || (route.target == cluster && !route.switched);
+            let routes = Vec::from_iter(routes.iter().filter(|route| uses(route) && !route.is_leaving()));
+            if !routes.is_empty() {
+                let is_reached_by_workers = routes.iter().any(|route| copying.reaches(route, cluster));
+                outages.insert(cluster, Outage { cluster, error, routes, is_reached_by_workers });
+            }
+        }
+        Self { outages }
+    }
+
+    /// Whether a failed request of a task follows from an outage.
+    pub fn explains_request(&self, condition: &Condition) -> bool {
+        let mut routes = self.outages.values().flat_map(|outage| &outage.routes);
+        let has_outage = routes.any(|route| condition.scope.route.as_ref() == Some(&route.name));
+        has_outage && condition.request_error.as_ref().is_some_and(Error::is_retryable)
+    }
+
+    /// Whether a stall follows from an outage. If other workers reach the cluster, it has a cause of its own.
+    pub fn explains(&self, stall: &Stall) -> bool {
+        let Reason::Unreachable { side, .. } = stall.reason else { return false };
+        self.outages.values().any(|outage| !outage.is_reached_by_workers && outage.side_of(&stall.route) == Some(side))
+    }
+
+    pub fn conditions(&self) -> Vec<Condition> {
+        let problem = |outage: &Outage<'_>| {
+            let mut problem = if outage.routes.iter().all(|route| route.partitions == 0) {
+                outage.before_first_use()
+            } else if outage.is_reached_by_workers {
+                outage.of_leader_only()
+            } else {
+                self.of_lost(outage)
+            };
+            problem.scope.unreachable_cluster = Some(outage.cluster.to_owned());
+            problem.affecting(outage.routes.iter().map(|route| &route.name))
+        };
+        self.outages.values().map(problem).collect()
+    }
+
+    /// A cluster that has worked, and that nobody is known to reach.
+    fn of_lost(&self, outage: &Outage<'_>) -> Condition {
+        let cluster = outage.cluster;
+        let mut by_target = BTreeMap::<&str, Vec<&Route>>::new();
+        let mut switched = Vec::new();
+        let mut incoming = Vec::new();
+        for &route in &outage.routes {
+            if route.switched {
+                switched.push(route);
+            } else if route.source == cluster {
+                by_target.entry(&route.target).or_default().push(route);
+            } else {
+                incoming.push(route);
+            }
+        }
+
+        let mut what = vec![format!("cluster {cluster} does not respond")];
+        let mut remedy = vec![format!("check its brokers and the network ({})", outage.cause())];
+        for (target, routes) in &by_target {
+            let losses =
+                routes.iter().filter(|route| !route.copies_nothing()).filter_map(|route| route.failover_loss());
+            // A route without topics has no RPO, which must not hide that of the others.
+            let total = losses.reduce(|sum, loss| sum + loss).or_else(|| routes[0].failover_loss());
+            let mut loss = total.expect("these routes are neither switched nor leaving");
+            // The lag stays current until the next request for it has timed out.
+            loss.lag = loss.lag + Lag::new(0, Basis::LastKnown);
+            what.push(format!("a failover of {} to cluster {target} would lose {loss}", named(routes)));
+            remedy.push(if self.outages.contains_key(target) {
+                format!("cluster {target} does not respond either, so the leader itself may be cut off")
+            } else {
+                let switch = command!("replisome route switch --from {} --to {} --now", cluster, target);
+                let is_rolling = routes.iter().any(|route| !route.rolling_with.is_empty());
+                let effect = if is_rolling { ", which ends the rolling switch there" } else { "" };
+                format!("if it is lost, fail over to cluster {target}{effect}: {switch}")
+            });
+        }
+        if !switched.is_empty() {
+            let verb = if switched.len() == 1 { "is" } else { "are" };
+            what.push(format!("{} {verb} already switched away from it", named(&switched)));
+        }
+        if !incoming.is_empty() {
+            let lag: Lag = incoming.iter().filter_map(|route| route.failover_loss()).map(|loss| loss.lag).sum();
+            what.push(format!("it is the target of {} (lag: {lag})", named(&incoming)));
+            remedy.push("records for it wait at their source until it returns, or their retention ends".to_owned());
+        }
+        if by_target.is_empty() {
+            remedy.push("no route needs a failover".to_owned());
+        }
+        remedy.push(format!("see {RUNBOOK}"));
+        let is_needed = !by_target.is_empty() || !incoming.is_empty();
+        let code = if is_needed { Code::ClusterLost } else { Code::ClusterUnreachable };
+        Condition::failed(code, what.join("; "), remedy.join("; "))
+    }
+}
+
+impl Outage<'_> {
+    fn before_first_use(&self) -> Condition {
+        let Self { cluster, routes, error, .. } = self;
+        Condition::failed(
+            Code::ClusterUnreachable,
+            format!("cluster {cluster} does not respond, so {} cannot begin to copy: {error}", named(routes)),
+            format!(
+                "check that the controllers can reach its brokers, and its client properties: {}",
+                command!("replisome cluster describe {}", cluster)
+            ),
+        )
+    }
+
+    fn of_leader_only(&self) -> Condition {
+        Condition::failed(
+            Code::ClusterUnreachable,
+            format!(
+                "cluster {} does not respond to the leader, but workers have reached it within the last seconds; new \
+                 topics, settings and consumer groups of {} are not copied",
+                self.cluster,
+                named(&self.routes)
+            ),
+            format!(
+                "check the network between the leader and its brokers ({}); while workers reach it, no route needs a \
+                 failover",
+                self.cause()
+            ),
+        )
+    }
+
+    fn cause(&self) -> Error {
+        self.error.without_advice_on_settings()
+    }
+
+    /// `None` if the route does not use the cluster.
+    fn side_of(&self, route: &RouteName) -> Option<Side> {
+        let route = self.routes.iter().find(|known| known.name == route.as_str())?;
+        Some(if route.source == self.cluster { Side::Source } else { Side::Target })
+    }
+}
+
+/// `route a`, or `routes a, b`.
+fn named(routes: &[&Route]) -> String {
+    let noun = if routes.len() == 1 { "route" } else { "routes" };
+    format!("{noun} {}", listed_up_to(NAMES_MAX, routes.iter().map(|route| &route.name)))
+}
+
+#[cfg(test)]
+#[path = "outages_test.rs"]
+mod tests;

@@ -1,0 +1,114 @@
+//! Shows what is left to move from the source of a route. Only the clients of groups are requested from a cluster; the
+//! leader knows the rest.
+
+mod groups;
+mod topics;
+
+use std::collections::BTreeSet;
+
+use common::config::ClusterConfig;
+use common::ids::RouteName;
+use common::states::MigrationStage;
+use leader::LeaderHandle;
+use leader::base::errors::RequestError;
+use leader::base::lookup;
+use model::switch::next_step::{RouteFacts, next_step};
+use model::switch::rolling;
+use model::table::{HomeCause, Route, State};
+use model::topology::{Relation, Topology};
+use proto::v1;
+
+use crate::base::{Server, parse};
+use crate::views::partitions::Observed;
+
+pub async fn get(server: &Server, request: v1::GetMigrationRequest) -> Result<v1::GetMigrationReply, RequestError> {
+    let name: RouteName = parse::name(&request.route)?;
+    let Some(mut view) = server.look(move |leading| View::of(&leading.handle, &name)).await?? else {
+        return Ok(v1::GetMigrationReply::default());
+    };
+    groups::add(server, &mut view).await?;
+    let next_step = next_step(&view.migration, &view.facts);
+    Ok(v1::GetMigrationReply { migration: Some(v1::Migration { next_step, ..view.migration }) })
+}
+
+struct View {
+    migration: v1::Migration,
+    facts: RouteFacts,
+    stage: MigrationStage,
+    source: ClusterConfig,
+    /// Those of the route and of its reverse routes that sync groups.
+    group_routes: Vec<RouteName>,
+    /// The groups that a switch of the reverse route has left at the target. Some may be deleted by now.
+    stayed_groups: BTreeSet<String>,
+}
+
+impl View {
+    fn of(handle: &LeaderHandle, requested: &RouteName) -> Result<Option<Self>, RequestError> {
+        let errors = handle.topic_errors();
+        let observed = Observed::of(handle);
+        let state = handle.state();
+        let name = state.rolling_of(requested).map_or(requested, |(forward, _)| forward);
+        let route = lookup::route(&state, name)?;
+        if route.leaving || route.recovers.is_some() || route.settings.has_provenance() {
+            return Ok(None);
+        }
+        let reverses = reverse_routes(&state, name, route);
+        let all = [name].into_iter().chain(reverses.iter().copied()).map(|name| (name, &state.routes()[name]));
+        let active = Vec::from_iter(all.filter(|(_, route)| !route.switched));
+        let syncing = active.iter().filter(|(_, route)| route.settings.groups.is_some());
+        let group_routes = Vec::from_iter(syncing.map(|&(name, _)| name.clone()));
+        let facts = RouteFacts {
+            is_switching: active.iter().any(|(_, route)| !route.switches.is_empty()),
+            is_failing: active.iter().any(|&(name, _)| errors.contains_key(name)),
+            paused_route: active.iter().find(|(_, route)| route.paused).map(|(name, _)| name.to_string()),
+            needs_format: !state.keeps_target_state(),
+            refuses_rolling: rolling::unsupported(&route.settings).is_some()
+                || has_other_writers(&state, name, &reverses),
+            selects_groups: !group_routes.is_empty(),
+            stayed_group: None,
+        };
+        let stage = stage(&state, name, route);
+        let migration = v1::Migration {
+            route: name.to_string(),
+            source: route.settings.source.to_string(),
+            target: route.settings.target.to_string(),
+            stage: stage.to_string(),
+            topics: topics::Topics { handle, observed: &observed, state: &state }.rows(name, &reverses),
+            ..Default::default()
+        };
+        let stayed = route.groups_at_target.iter().filter(|(_, cause)| **cause == HomeCause::Stayed);
+        let stayed_groups = stayed.map(|(group, _)| group.clone()).collect();
+        let source = lookup::cluster(&state, &route.settings.source)?;
+        Ok(Some(Self { migration, facts, stage, source, group_routes, stayed_groups }))
+    }
+}
+
+/// The routes that copy topics of this one back. Switches of single topics can have named different ones.
+fn reverse_routes<'a>(state: &'a State, name: &RouteName, route: &Route) -> Vec<&'a RouteName> {
+    let is_reverse = |(other_name, other): &(&RouteName, &Route)| {
+        let has_taken_over = route.handovers.iter().any(|handover| handover.reverse == **other_name);
+        (has_taken_over || other.settings.way_back_of.as_ref() == Some(name)) && !other.switched && !other.leaving
+    };
+    state.routes().iter().filter(is_reverse).map(|(name, _)| name).collect()
+}
+
+fn has_other_writers(state: &State, name: &RouteName, reverses: &[&RouteName]) -> bool {
+    let topology = Topology::of(state);
+    let mut links = [Relation::WritesSource, Relation::WritesTarget]
+        .into_iter()
+        .flat_map(|relation| topology.links(name, relation));
+    links.any(|link| link.own.can_continue() && link.other.can_continue() && !reverses.contains(&&link.other.route))
+}
+
+fn stage(state: &State, name: &RouteName, route: &Route) -> MigrationStage {
+    let has_moved_groups = route.groups_at_target.values().any(|cause| *cause == HomeCause::Moved);
+    if route.switched {
+        MigrationStage::Switched
+    } else if route.rolling.is_some() {
+        MigrationStage::Rolling
+    } else if has_moved_groups || state.topics_of(name).any(|(_, topic)| topic.switched) {
+        MigrationStage::Moving
+    } else {
+        MigrationStage::Standby
+    }
+}

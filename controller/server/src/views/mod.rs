@@ -1,0 +1,19 @@
+//! What operators see of the fleet: the table and the leader's observations as rows, with one file for each list.
+//!
+//! They change nothing. The API returns them, and the switch and the metrics read them too.
+pub(crate) mod assignments;
+pub(crate) mod clusters;
+pub(crate) mod controllers;
+mod failover_loss;
+pub(crate) mod groups;
+pub(crate) mod identical;
+pub(crate) mod migration;
+pub(crate) mod partitions;
+mod pauses;
+pub(crate) mod rebalance;
+pub(crate) mod routes;
+pub(crate) mod standing;
+pub(crate) mod tokens;
+pub(crate) mod topics;
+pub(crate) mod topology;
+pub(crate) mod workers;

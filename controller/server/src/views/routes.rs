@@ -1,0 +1,186 @@
+//! Lists the routes, with their lag and throughput.
+
+use std::collections::BTreeMap;
+
+use common::config::Engine;
+use common::ids::{RouteName, TopicName};
+use common::states::{RouteState, SwitchState};
+use kafka_core::error::Error;
+use leader::base::errors::RequestError;
+use leader::base::lookup;
+use model::condition::add_outlook;
+use model::table::{Rolling, Route, State, Switch};
+use proto::v1;
+use tokio::time::Instant;
+
+use crate::base::{Server, parse};
+use crate::views::partitions::{Observed, PartitionState, Sum};
+use crate::views::pauses::Pauses;
+use crate::views::{failover_loss, identical, standing};
+
+/// Sends no request to a cluster.
+pub async fn list(server: &Server, request: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, RequestError> {
+    let only: Option<RouteName> = parse::filter(&request.name)?;
+    let listed = server.look(move |leading| {
+        let observed = Observed::of(&leading.handle);
+        let errors = leading.handle.topic_errors();
+        let state = leading.handle.state();
+        if let Some(only) = &only {
+            lookup::route(&state, only)?;
+        }
+        let mut offsets = identical::Findings::default();
+        let mut sums = BTreeMap::new();
+        for route in state.routes().keys().filter(|route| only.as_ref().is_none_or(|only| only == *route)) {
+            for (name, topic) in state.topics_of(route) {
+                let sum = observed.sum_of(&state, (route, name), topic, |row| offsets.note(&row));
+                sums.insert((route.clone(), name.clone()), sum);
+            }
+        }
+        let mut routes = all(&state, &observed, &sums, &errors);
+        add_outlook(&mut routes, &standing::all(&leading.handle, &state).of_targets);
+        add_outlook(&mut routes, &offsets.conditions());
+        routes.retain(|route| only.as_ref().is_none_or(|only| route.name == only.as_str()));
+        Ok::<_, RequestError>(routes)
+    });
+    Ok(v1::ListRoutesReply { routes: listed.await?? })
+}
+
+/// Lag and throughput of routes during the last hour.
+pub async fn history(server: &Server, request: v1::GetHistoryRequest) -> Result<v1::GetHistoryReply, RequestError> {
+    let only: Option<RouteName> = parse::filter(&request.route)?;
+    server
+        .look(move |leading| {
+            let state = leading.handle.state();
+            if let Some(only) = &only {
+                lookup::route(&state, only)?;
+            }
+            let routes = state.routes().keys().filter(|route| only.as_ref().is_none_or(|only| only == *route));
+            Ok(v1::GetHistoryReply { routes: routes.map(|route| leading.history.of(route.as_str())).collect() })
+        })
+        .await?
+}
+
+/// All routes, by name.
+pub fn all(
+    state: &State,
+    observed: &Observed,
+    sums: &BTreeMap<(RouteName, TopicName), Sum>,
+    errors: &BTreeMap<RouteName, Error>,
+) -> Vec<v1::Route> {
+    let mut by_route = BTreeMap::<&RouteName, (u32, Sum)>::new();
+    for ((route, _), sum) in sums {
+        let (topics, total) = by_route.entry(route).or_default();
+        *topics += 1;
+        total.add(*sum);
+    }
+    let pauses = Pauses::of(state);
+    let groups = observed.groups();
+    let with_hidden_sequences = observed.routes_with_hidden_sequences(state);
+    let row = |(name, route): (&RouteName, &Route)| {
+        let (topics, mut sum) = by_route.get(name).copied().unwrap_or_default();
+        sum.lag = sum.lag + observed.lag_of_new_topics(state, name);
+        let copied = observed.throughput(name, sum);
+        let lag_time = observed.lag_time(name, sum);
+        let rpo = if sum.partitions == 0 { None } else { failover_loss::rpo(sum.lag, lag_time, route.source_seen) };
+        let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
+        let switched = state.topics_of(name).filter(|(_, topic)| route.switched || topic.switched);
+        let switched = switched.filter_map(|(topic, _)| sums.get(&(name.clone(), topic.clone())));
+        let filtered = observed.filter_counts(state, name);
+        let at_source = failover_loss::GroupsAtSource::of(state, &groups, name);
+        v1::Route {
+            left_out,
+            rolling_with: state.rolling_partner(name).map(ToString::to_string).unwrap_or_default(),
+            stalled_partitions: sum.count(PartitionState::Waiting) + sum.count(PartitionState::Failed),
+            kept_records: filtered.map(|counts| counts.kept),
+            dropped_records: filtered.map(|counts| counts.dropped),
+            dropped_is_exact: filtered.is_some_and(|counts| counts.dropped == 0),
+            switched_partitions: switched.map(|sum| sum.count(PartitionState::Paused)).sum(),
+            delivery: match route.settings.engine {
+                Engine::Batches if !with_hidden_sequences.contains(name) => v1::Delivery::ExactlyOnce.into(),
+                Engine::Batches | Engine::Records => v1::Delivery::AtLeastOnce.into(),
+            },
+            bytes_per_second: copied.map(|copied| copied.bytes),
+            records_per_second: copied.map(|copied| copied.records),
+            lag_seconds: lag_time.map(|time| time.as_secs_f64()),
+            rpo_seconds: rpo.map(|time| time.as_secs_f64()),
+            group_age_seconds: at_source.age_max(Instant::now()).map(|age| age.as_secs_f64()),
+            groups_not_current: at_source.not_current(sum.lag),
+            pause_reason: pauses.reason(name, None, None),
+            source_seen_ms: observed.source_seen_ms(state, name),
+            ..row(name, route, topics, sum, errors.get(name))
+        }
+    };
+    state.routes().iter().map(row).collect()
+}
+
+/// The addresses of a route with partitions have worked, so advice to correct them would mislead in an outage.
+fn error_text(route: &Route, error: &Error) -> String {
+    if route.partitions == 0 { error.to_string() } else { error.without_advice_on_settings().to_string() }
+}
+
+fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, error: Option<&Error>) -> v1::Route {
+    let settings = route.settings.clone();
+    let state = match error {
+        _ if route.leaving => RouteState::Leaving,
+        _ if route.paused => RouteState::Paused,
+        Some(_) => RouteState::Failing,
+        None if !route.surveyed => RouteState::Starting,
+        None => RouteState::Running,
+    };
+    v1::Route {
+        name: name.to_string(),
+        source: settings.source.into(),
+        target: settings.target.into(),
+        engine: v1::Engine::from(settings.engine).into(),
+        state: state.to_string(),
+        topics,
+        partitions: sum.partitions,
+        lag: sum.lag.certain(),
+        lag_records: sum.lag.records(),
+        lag_state: sum.lag.state().to_owned(),
+        trouble: error.map(|error| error_text(route, error)).unwrap_or_default(),
+        pool: settings.pool.into(),
+        group: settings.group,
+        include: settings.filter.include,
+        exclude: settings.filter.exclude,
+        start: Some(settings.start.into()),
+        leave_topics: !settings.manage_topics,
+        incarnation: route.incarnation.0,
+        groups: settings.groups.as_ref().map(|groups| groups.include.clone()).unwrap_or_default(),
+        exclude_groups: settings.groups.map(|groups| groups.exclude).unwrap_or_default(),
+        rename: settings.rename.unwrap_or_default(),
+        accept_foreign_offsets: settings.accept_foreign_offsets,
+        removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
+        options: Some(settings.options.into()),
+        had_record_filter: settings.had_record_filter,
+        translates_since_update: settings.translates_since_update,
+        switched: route.switched,
+        recovers: route.recovers.as_ref().map(|recovers| recovers.route.to_string()).unwrap_or_default(),
+        switches: route.switches.iter().map(switch_row).chain(route.rolling.iter().map(rolling_row)).collect(),
+        way_back_of: settings.way_back_of.map(String::from).unwrap_or_default(),
+        ..v1::Route::default()
+    }
+}
+
+fn switch_row(switch: &Switch) -> v1::SwitchInProgress {
+    v1::SwitchInProgress {
+        state: switch.state().to_string(),
+        topics: switch.plan.topics.iter().map(ToString::to_string).collect(),
+        back: switch.plan.back.to_string(),
+        started_ms: switch.started_ms,
+        started_by: switch.started_by.clone(),
+        detached: switch.plan.detached,
+        starts_rolling: switch.plan.rolling,
+    }
+}
+
+fn rolling_row(rolling: &Rolling) -> v1::SwitchInProgress {
+    v1::SwitchInProgress {
+        state: SwitchState::Rolling.to_string(),
+        topics: if rolling.is_whole { Vec::new() } else { rolling.topics.iter().map(ToString::to_string).collect() },
+        back: rolling.back.to_string(),
+        started_ms: rolling.started_ms,
+        started_by: rolling.started_by.clone(),
+        ..v1::SwitchInProgress::default()
+    }
+}
