@@ -10,6 +10,7 @@ pub mod backoff;
 pub mod batch_filter;
 pub mod blocking;
 pub mod bug;
+pub mod by_side;
 pub mod clock;
 pub mod config;
 pub mod continuation;

@@ -19,6 +19,8 @@ pub enum Side {
 }
 
 impl Side {
+    pub const BOTH: [Self; 2] = [Self::Source, Self::Target];
+
     #[must_use]
     pub fn other(self) -> Self {
         match self {
