@@ -5,4 +5,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-REPLISOME_COMMIT=$(tools/commit.sh) exec cargo "$1" --locked --workspace --features replisome/crash-points,replisome/bugs "${@:2}"
+# librdkafka ignores cargo's profile, and its own -O2 takes twice as long to compile. Only make reads this variable: a change
+# of CFLAGS would rebuild all C libraries after each plain cargo command.
+export GNUMAKEFLAGS=--eval=CFLAGS+=-Og
+
+REPLISOME_COMMIT=$(tools/commit.sh) exec cargo "$1" --locked --workspace --no-default-features \
+  --features replisome/crash-points,replisome/bugs "${@:2}"

@@ -1,5 +1,6 @@
 //! The binary `replisome`. Its code is a library, so that the fuzz targets can call it.
 
+#[cfg(feature = "jemalloc")]
 common::use_jemalloc!();
 
 fn main() -> std::process::ExitCode {
