@@ -192,7 +192,7 @@ one() { # NAME [REPEAT]
   fi
   mapfile -t binaries < <(tools/test-binaries.sh "$1")
   if [ "${#binaries[@]}" -gt 0 ]; then
-    build_section "build ${binaries[*]}" build_tests "${binaries[@]}"
+    build_section "build" build_tests "${binaries[@]}"
     tests=$(run -q "${binaries[@]}" -- --list "$1" | sed -n '/: test$/p')
   fi
   if [ -z "$tests" ]; then

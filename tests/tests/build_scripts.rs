@@ -56,7 +56,6 @@ fn the_name_of_a_test_selects_only_its_binary() {
         ("selects_only_its_binary", "--test=build_scripts\n"),
         ("kafka_permissions::the_documented", "--test=faults\n"),
         ("downgraded_member_by_member_timed::rec", "--test=long\n"),
-        ("no_metric_of_an_earlier", "--lib\n"),
         ("no_test_has_this_name", ""),
         (".*", ""),
     ] {
@@ -64,6 +63,17 @@ fn the_name_of_a_test_selects_only_its_binary() {
         assert!(output.status.success(), "{output:?}");
         assert_eq!(String::from_utf8_lossy(&output.stdout), binaries, "{name}");
     }
+}
+
+#[test]
+fn the_name_of_a_unit_test_excludes_the_other_libraries() {
+    let output = Command::new(format!("{ROOT}/tools/test-binaries.sh")).arg("no_metric_of_an_earlier").output();
+    let arguments = String::from_utf8(output.expect("it runs").stdout).expect("UTF-8");
+    let arguments = Vec::from_iter(arguments.lines());
+    assert_eq!(arguments[0], "--lib");
+    assert!(arguments[1..].iter().all(|argument| argument.starts_with("--exclude=")), "{arguments:?}");
+    assert!(arguments.contains(&"--exclude=replisome-controller-leader"), "{arguments:?}");
+    assert!(!arguments.contains(&"--exclude=replisome"), "{arguments:?}");
 }
 
 impl Project {
