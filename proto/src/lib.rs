@@ -21,7 +21,7 @@ pub mod v1 {
     tonic::include_proto!("replisome.v1");
 }
 
-/// The generated messages of the controllers' data format: see `controller::state::stored`.
+/// The generated messages of the controllers' data format: see `model::table::stored`.
 #[allow(clippy::all)]
 pub mod store {
     tonic::include_proto!("replisome.store.v1");

@@ -9,8 +9,8 @@ use std::sync::OnceLock;
 
 /// The islands: no clock, randomness, I/O or async; only ordered maps and integers.
 const ISLANDS: &[&str] = &[
-    "controller/src/state/",
-    "controller/src/planner/",
+    "controller/model/src/table/",
+    "controller/model/src/planner/",
     "worker/src/supervisor/plan.rs",
     "worker/src/records/in_flight.rs",
 ];
@@ -32,32 +32,32 @@ const NOT_IN_ISLANDS: &[&str] = &[
 /// Further pure modules. They get the time as a value, and return what to send and to log.
 const PURE: &[&str] = &[
     "common/src/continuation.rs",
-    "controller/src/condition/",
-    "controller/src/coverage/",
-    "controller/src/leader/groups/age.rs",
-    "controller/src/leader/groups/commits.rs",
-    "controller/src/leader/translation/log_index.rs",
-    "controller/src/leader/groups/memory.rs",
-    "controller/src/leader/groups/moves.rs",
-    "controller/src/leader/last_copy/search.rs",
-    "controller/src/leader/schema_ids/sample.rs",
-    "controller/src/leader/schema_ids/topic.rs",
-    "controller/src/leader/tombstones/topic.rs",
-    "controller/src/leader/tombstones/window.rs",
-    "controller/src/switch/",
-    "controller/src/topology/",
-    "kafka/src/auth/kerberos/schedule.rs",
-    "kafka/src/registry/canonical.rs",
-    "kafka/src/registry/descriptor.rs",
-    "kafka/src/registry/contexts.rs",
-    "kafka/src/registry/names.rs",
-    "kafka/src/registry/plan.rs",
-    "kafka/src/registry/rate.rs",
-    "kafka/src/registry/report.rs",
-    "kafka/src/registry/response.rs",
-    "kafka/src/registry/schema.rs",
-    "kafka/src/registry/settings.rs",
-    "kafka/src/transform/",
+    "controller/model/src/condition/",
+    "controller/model/src/coverage/",
+    "controller/leader/src/routes/groups/age.rs",
+    "controller/leader/src/routes/groups/commits.rs",
+    "controller/logs/src/translation/log_index.rs",
+    "controller/leader/src/routes/groups/memory.rs",
+    "controller/leader/src/routes/groups/moves.rs",
+    "controller/logs/src/last_copy/search.rs",
+    "controller/leader/src/routes/schemas/ids/sample.rs",
+    "controller/leader/src/routes/schemas/ids/topic.rs",
+    "controller/leader/src/routes/tombstones/topic.rs",
+    "controller/leader/src/routes/tombstones/window.rs",
+    "controller/model/src/switch/",
+    "controller/model/src/topology/",
+    "kafka/net/src/auth/kerberos/schedule.rs",
+    "kafka/registry/src/canonical.rs",
+    "kafka/registry/src/descriptor.rs",
+    "kafka/registry/src/contexts.rs",
+    "kafka/core/src/schema_names.rs",
+    "kafka/registry/src/plan.rs",
+    "kafka/net/src/registry_http/rate.rs",
+    "kafka/registry/src/report.rs",
+    "kafka/core/src/client/registry_response.rs",
+    "kafka/registry/src/schema.rs",
+    "kafka/registry/src/settings.rs",
+    "kafka/core/src/transform/",
     "worker/src/batches/",
     "worker/src/engine/layout.rs",
     "worker/src/lane/claim.rs",
@@ -91,9 +91,9 @@ const NOT_IN_PURE: &[&str] = &[
 const GRPC_PLACES: &[&str] = &[
     "proto/",
     "tls/",
-    "controller/src/api/",
-    "controller/src/node/",
-    "controller/src/raft/",
+    "controller/server/src/api/",
+    "controller/server/src/node/",
+    "controller/raft/src/",
     "worker/src/dial.rs",
     "cli/src/client/",
     "cli/src/commands/",
@@ -103,13 +103,14 @@ const GRPC_PLACES: &[&str] = &[
     "tests/sim/src/wire.rs",
 ];
 const UNSAFE_PLACES: &[&str] = &[
-    "kafka/src/librdkafka/ffi/",
-    "kafka/src/auth/kerberos/gssapi.rs",
-    "kafka/src/auth/tls/pkcs12.rs",
+    "kafka/net/src/librdkafka/ffi/",
+    "kafka/net/src/auth/kerberos/gssapi.rs",
+    "kafka/net/src/auth/tls/pkcs12.rs",
     "tests/src/child.rs",
     "tests/src/network/tun.rs",
     "common/src/allocator.rs",
 ];
+const TOPICS: &str = "controller/leader/src/routes/topics/";
 /// This file contains the banned words itself.
 const OWN_PATH: &str = "tests/tests/tidy.rs";
 
@@ -125,16 +126,16 @@ impl RustFile {
         places.iter().any(|place| self.path.starts_with(place))
     }
 
-    /// The path of its module, such as `worker`, `src`, `lane`, `claim`.
+    /// The path of its module, such as `worker`, `src`, `lane`, `claim`. `None` for test programs.
     fn module(&self) -> Option<Vec<&str>> {
         let path = self.path.strip_suffix(".rs")?;
         let parts: Vec<&str> =
             path.strip_suffix("/mod").or(path.strip_suffix("/lib")).unwrap_or(path).split('/').collect();
-        (parts.get(1) == Some(&"src")).then_some(parts)
+        (parts.get(1) == Some(&"src") || parts[0] != "tests" && parts.get(2) == Some(&"src")).then_some(parts)
     }
 
     fn is_test(&self) -> bool {
-        self.path.starts_with("tests/") || self.path.contains("/tests/") || self.path.ends_with("_test.rs")
+        self.path.starts_with("tests/") || self.path.contains("/tests/") || self.path.ends_with("_test.rs") || self.path.ends_with("/fixtures.rs")
     }
 
     /// The lines outside `#[cfg(test)] mod … { … }`, with their numbers.
@@ -165,15 +166,13 @@ impl RustFile {
 #[test]
 fn libraries_are_used_only_in_their_folders() {
     check(
-        "is in the wrong folder: use rdkafka and openssl only in kafka/, openraft and sled in controller/src/raft/, rustls in tls/, tonic in GRPC_PLACES",
+        "is in the wrong folder: use rdkafka and openssl only in kafka/net/, openraft and sled in controller/raft/, rustls in tls/, tonic in GRPC_PLACES",
         |file| {
             let mut banned = Vec::new();
-            if !file.is_in(&["kafka/", "tests/"]) {
+            if !file.is_in(&["kafka/net/", "tests/"]) {
                 banned.extend(["openssl", "openssl_sys", "rdkafka", "rdkafka_sys"]);
             }
-            if !file.is_in(&["controller/src/raft/", "controller/src/raft.rs"])
-                && !file.path.starts_with("controller/tests/")
-            {
+            if !file.is_in(&["controller/raft/"]) {
                 banned.extend(["openraft", "sled"]);
             }
             if !file.is_in(&["tls/"]) {
@@ -226,7 +225,7 @@ fn pure_modules_take_no_lock_even_through_another_type() {
 /// Otherwise a file would escape its rule when it is renamed.
 #[test]
 fn each_path_in_a_rule_exists() {
-    for path in [ISLANDS, PURE, LOCKING, GRPC_PLACES, UNSAFE_PLACES].concat() {
+    for path in [ISLANDS, PURE, LOCKING, GRPC_PLACES, UNSAFE_PLACES, &[TOPICS]].concat() {
         assert!(root().join(path).exists(), "{path} is gone; update it in {OWN_PATH}");
     }
 }
@@ -294,7 +293,8 @@ fn find_locks<'a>(
     found
 }
 
-/// The modules of one parent are compared with all that they contain. A cycle of single files is allowed.
+/// The modules of one parent are compared with all that they contain. A cycle of single files is allowed, except in
+/// `TOPICS`, which has too many of them.
 #[test]
 fn folders_do_not_import_each_other_in_a_cycle() {
     let mut imports = BTreeSet::new();
@@ -313,7 +313,7 @@ fn folders_do_not_import_each_other_in_a_cycle() {
         reached.contains(start)
     };
     let folders: BTreeSet<&String> =
-        imports.iter().map(|(from, _)| from).filter(|from| root().join(from).is_dir()).collect();
+        imports.iter().map(|(from, _)| from).filter(|from| from.starts_with(TOPICS) || root().join(from).is_dir()).collect();
     assert!(folders.len() > 20, "{folders:?}");
     let cyclic: Vec<&String> = folders.into_iter().filter(|folder| is_in_cycle(folder)).collect();
     assert!(cyclic.is_empty(), "these folders import themselves through their siblings: {cyclic:?}");
@@ -324,7 +324,7 @@ fn between_siblings(module: &[&str], path: &str) -> Option<(String, String)> {
     let mut target = module.to_vec();
     for part in path.split("::").filter(|_| path.starts_with("crate::") || path.starts_with("super::")) {
         match part {
-            "crate" => target.truncate(2),
+            "crate" => target.truncate(module.iter().position(|part| *part == "src")? + 1),
             "super" => target.truncate(target.len() - 1),
             name => target.push(name),
         }

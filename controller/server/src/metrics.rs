@@ -1,5 +1,5 @@
 //! The names and descriptions of the controller's metrics. Those that always exist go through the recorder, which the caller
-//! installs. The families at the end exist only on the leader, and `api/leader_metrics.rs` writes them.
+//! installs. The families at the end exist only on the leader, and `status/leader_metrics.rs` writes them.
 
 use metrics::describe_gauge;
 

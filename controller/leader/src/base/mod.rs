@@ -1,4 +1,5 @@
-//! What the tasks of a leader are built on: the log, the connections of workers, and the rules for spawning and blocking.
+//! What all parts of a leader are built on: the log, the connections of workers, the errors of requests, and the rules
+//! for spawning and blocking.
 
 pub(crate) mod call_queue;
 pub(crate) mod catch_panic;

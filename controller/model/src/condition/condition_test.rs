@@ -163,7 +163,7 @@ fn names_are_unique_and_each_risk_has_a_code() {
 
 #[test]
 fn the_reference_page_has_the_table_of_codes() {
-    const MARK: &str = "<!-- The rest of this page is generated from controller/src/condition/codes.rs. -->\n";
+    const MARK: &str = "<!-- The rest of this page is generated from controller/model/src/condition/codes.rs. -->\n";
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/conditions.md");
     let page = std::fs::read_to_string(path).unwrap();
     let mut expected = format!("{}{MARK}", page.split_once(MARK).unwrap().0);

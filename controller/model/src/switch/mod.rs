@@ -8,7 +8,7 @@
 //!   rolling ── which routes and topics can be copied in both directions
 //! ```
 //!
-//! The leader executes the steps (`api/admin/switch/`), and the table has the state (`state/commands/switch_progress.rs`).
+//! `operations/switch/` in `controller/server` executes the steps, and `table/commands/switch_progress.rs` has the state.
 //! The input is what the admin API lists. So `--dry-run` and the console come to the same result, and the CLI can execute
 //! the steps itself while a fleet lacks data format 12.
 

@@ -77,7 +77,7 @@ impl Topology<'_> {
     }
 
     /// Describes what would go wrong because the records of a topic take other ways than the patterns of the routes suggest: see
-    /// `state/queries/provenance_paths.rs`.
+    /// `table/queries/provenance_paths.rs`.
     fn wrong_way(&self, flow: &Flow) -> Option<String> {
         let Flow { route, source, target, .. } = flow;
         let left_out = self.state.left_out(route)?;

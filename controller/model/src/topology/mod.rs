@@ -11,7 +11,7 @@
 //! names can mean one Kafka cluster.
 //!
 //! The model borrows the table and uses its ordered maps as the index. So it is always current, and no query reads
-//! a partition. The paths of records with a provenance header are in `state/queries/provenance_paths.rs`, because the
+//! a partition. The paths of records with a provenance header are in `table/queries/provenance_paths.rs`, because the
 //! table needs them to apply commands.
 
 mod conflicts;

@@ -87,7 +87,7 @@ pub struct Member {
 }
 
 /// The format of openraft's own values and of requests between controllers. Only log entries, and the table within a
-/// snapshot, can also have a newer format: see `state::stored`.
+/// snapshot, can also have a newer format: see `model::table::stored`.
 pub(crate) const FORMAT: u8 = stored::OLDEST;
 
 /// Encodes a value of openraft: the format, then postcard.

@@ -1,5 +1,5 @@
 //! Copies stored offsets to the table at a low rate, because Kafka expires an offset that is not committed again for a
-//! week. See `state::offsets`.
+//! week. See `table/commands/offsets.rs` in `controller/model`.
 //!
 //! Each round notes the offsets that changed since the last one, some thousand at a time with pauses between. All at
 //! once, the offsets of a large fleet would fill the log and the memory of all controllers. A round starts a minute

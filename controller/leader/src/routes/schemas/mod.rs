@@ -1,12 +1,11 @@
-//! What operators see of schemas. The leader's task in `leader/schemas` does the work.
+//! All that the controller does about schemas. `kafka/registry` sends the requests.
 //!
 //! ```text
-//!   admission   refuses routes and cluster updates that cannot work; the rows of a plan
-//!   status      problems and metrics
-//!   switch      the checks of a switch, and its last pass
-//!   summary     the findings of a pass as conditions, for all three
-//!   keys        the same for topics whose keys have other ids at the target
-//!   reverse_mode   what the reverse route does about schemas
+//!   subjects/     the task that copies or compares subjects, and the conditions of its passes
+//!   ids/          the task that finds copies with wrong schema ids
+//!   admission     refuses routes and cluster updates that cannot work; the rows of a plan
+//!   switch        the checks of a switch, and its last pass
+//!   reverse_mode  what the reverse route does about schemas
 //! ```
 
 mod admission;

@@ -6,6 +6,16 @@
 //!   view (the table) --> inspect: observe, plan, apply --> loops: compare with the other routes --> report (to the table)
 //! ```
 //!
+//! | folder | subject |
+//! | --- | --- |
+//! | `inspection/` | the steps of one round; `preview/` foresees them for `route plan` |
+//! | `targets/` | creating, growing and deleting target topics |
+//! | `settings/` | their settings |
+//! | `acls/` | permissions, users and quotas |
+//! | `existing_copies/` | where a route continues if its target has copies |
+//! | `markers/` | the markers of identical offsets |
+//! | `loops/` | other routes, mirrors and fleets that copy the same topics |
+//!
 //! - A failing cluster pauses nothing and blocks no other route. The table keeps its facts, and `status` shows the failure. Each
 //!   inspection creates and grows topics for a limited time, then reports; the next inspection continues.
 //! - A deleted target topic is never created again automatically. A target topic that others created is never grown.

@@ -128,7 +128,7 @@ fn read(source: &Source) -> Result<Vec<u8>, String> {
     }
 }
 
-/// Reads bytes as a trust store and a key store, for fuzzing. The passwords are those of `kafka/tests/stores`.
+/// Reads bytes as a trust store and a key store, for fuzzing. The passwords are those of `kafka/net/tests/stores`.
 #[cfg(feature = "fuzz")]
 pub fn fuzz(bytes: &[u8]) {
     let password = |value| Password { property: "password", value };

@@ -4,7 +4,7 @@ use openssl::x509::X509;
 
 use super::stores::{Password, certificates, choose, private_keys};
 
-/// The files of `kafka/tests/stores`; see `make.sh` there.
+/// The files of `kafka/net/tests/stores`; see `make.sh` there.
 macro_rules! store {
     ($name:literal) => {
         include_bytes!(concat!("../../../tests/stores/", $name)).as_slice()
