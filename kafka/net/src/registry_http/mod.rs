@@ -1,12 +1,14 @@
 //! Sends HTTP requests to a schema registry, with its login, its rate limit and retries.
 //!
 //! ```text
-//!   transport ──> session ──> limiter ──> rate (pure)
+//!   transport ──> request ──> limiter ──> rate (pure)
+//!   addresses,    headers,    waits for   when the next
+//!   retries       login       its turn    request may start
 //! ```
 
 mod limiter;
 mod rate;
-mod session;
+mod request;
 mod transport;
 
 pub use transport::HttpTransport;

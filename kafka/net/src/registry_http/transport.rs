@@ -15,7 +15,7 @@ use kafka_registry::is_outage;
 use parking_lot::Mutex;
 
 use super::rate::Demand;
-use super::session::{Attempt, LIMITS, Session};
+use super::request::{Attempt, LIMITS, Session};
 
 /// Enough for a connection that the server has closed, and a concurrent write.
 const RETRIES_MAX: u32 = 4;
