@@ -1,5 +1,7 @@
 //! The command `replisome`: parses the command line, runs one verb, and returns its exit code.
 //!
+//! It may use all other crates, and it alone uses `kafka/net`.
+//!
 //! ```text
 //! main ─┬─ commands/   the nouns and verbs ─┬─ client/   finds the leader, over gRPC
 //!       │                                   └─ run/      runs a controller or a worker, with config_file/ and daemon/

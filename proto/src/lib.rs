@@ -1,6 +1,8 @@
 //! The gRPC protocol `replisome.v1`, and the conversion to and from the types of `common`. Also the messages of the
 //! controllers' data format, `replisome.store.v1`.
 //!
+//! It may use `common`.
+//!
 //! ```text
 //! proto/replisome/v1/*.proto --build.rs (protox, tonic)--> v1::*  <--convert/--> common::*
 //! ```

@@ -1,5 +1,7 @@
 //! The certificates of a fleet, and encrypted connections between its members.
 //!
+//! It may use `common` and `proto`.
+//!
 //! ```text
 //! issue ────────┐
 //!               v                                     ┌─> client   connections to controllers

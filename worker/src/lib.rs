@@ -1,5 +1,7 @@
 //! The worker copies the partitions that the leader of Replisome's controllers assigns to it.
 //!
+//! It may use `common`, `proto`, `kafka/core` and `kafka/registry`, and nothing of the controller.
+//!
 //! A *session* is one registration with the controllers, kept alive by heartbeats. The *supervisor* starts and stops
 //! partitions to match the assignment. A *lane* is a copy thread. A *claim* is the first offset commit of a new owner,
 //! and a *check* verifies that no newer owner has committed.
