@@ -21,7 +21,7 @@ mod select;
 
 use futures_util::future::try_join_all;
 use model::switch::request::Validity;
-use model::table::stored::TARGETS;
+use model::table::Feature;
 use proto::v1::ListControllersRequest;
 
 use crate::client::{Admin, Fleet, check_format, check_leader};
@@ -36,7 +36,7 @@ pub async fn switch(mut fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
     check_leader(&fleet).await?;
     if args.rolling {
         // An earlier release would ignore the flag, and switch.
-        check_format(&fleet, "rolling", TARGETS).await?;
+        check_format(&fleet, "rolling", Feature::RollingSwitch.format()).await?;
     }
     let mut selected = if args.cancel {
         cancel::reverse_switches(&fleet, &args).await?

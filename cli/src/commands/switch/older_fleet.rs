@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use common::states::SwitchState;
 use model::switch::{Listing, Machine, Observation, Stage, Step, reverse};
+use model::table::Feature;
 use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{
     AdvanceSwitchReply, ChangeReply, PauseRouteRequest, PauseTopicRequest, ResumeRouteRequest, ResumeTopicRequest,
@@ -36,9 +37,11 @@ enum Subject {
 impl OlderFleet {
     pub async fn start(fleet: &Fleet, selected: &Selected) -> Result<Self, Failure> {
         if selected.plan.detached {
-            return Err(Failure::conflict(
-                "--detach needs data format 12: leave it out, or upgrade all members and run `replisome controller upgrade-format`",
-            ));
+            return Err(Failure::conflict(format!(
+                "--detach needs data format {}: leave it out, or upgrade all members and run \
+                 `replisome controller upgrade-format`",
+                Feature::SwitchesInProgress.format()
+            )));
         }
         if !only_adds_a_route(selected) {
             check_recent_leader(fleet).await?;

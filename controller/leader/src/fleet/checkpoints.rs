@@ -15,7 +15,7 @@ use std::time::Duration;
 use common::ids::{RouteName, RoutePartition};
 use common::offsets::NextOffset;
 use model::table::stored::Item;
-use model::table::{Command, NotedCheckpoint, NotedOffset, NotedSource, PartitionRow, SourceSeen, State};
+use model::table::{Command, Feature, NotedCheckpoint, NotedOffset, NotedSource, PartitionRow, SourceSeen, State};
 use tokio::time::{Instant, sleep_until};
 
 use crate::base::entries::entries;
@@ -36,7 +36,7 @@ const QUIET_SOURCE_INTERVAL_MS: i64 = 30_000;
 
 /// Writes checkpoints until the leadership ends.
 pub(crate) async fn run(handle: LeaderHandle) -> Option<End> {
-    handle.wait_until(State::keeps_failover_state).await;
+    handle.wait_until(|state| state.supports(Feature::Checkpoints)).await;
     let mut work = handle.context.table_work();
     loop {
         let next_round = Instant::now() + ROUND_MIN;

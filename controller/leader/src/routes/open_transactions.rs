@@ -12,7 +12,7 @@ use common::plural::{counted, listed};
 use kafka_core::error::Error;
 use logs::compare::transactions::{self, OpenTransaction, TransactionWatch, WATCH_TIME};
 use model::condition::{Code, Condition};
-use model::table::State;
+use model::table::{Feature, State};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -32,7 +32,7 @@ pub async fn check(
     let (target, partitions) = checker.look(move |handle| target_partitions(handle, &route, &moving)).await?;
     let cluster = &target.name;
     let handle = &checker.handle;
-    let can_accept = handle.state().keeps_target_state();
+    let can_accept = handle.state().supports(Feature::AcceptedOpenTransactions);
     Ok(match without_progress(checker, &target, partitions).await {
         Ok(mut open) => {
             handle.transactions().lock().measure(cluster, open.iter_mut(), Instant::now());

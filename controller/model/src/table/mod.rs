@@ -23,7 +23,7 @@
 //! stored/     the data formats of the log, of snapshots and of backups
 //! queries/    what follows from the table; also its invariants, which tests check around each command
 //! rows/       the table and its rows
-//! types/      commands, outcomes, events and format numbers
+//! types/      commands, outcomes, events, format numbers, and the features of each format
 //! ```
 //!
 //! # Epochs never fall
@@ -62,6 +62,7 @@ pub use types::command::{
     PartitionFacts, Step, SwitchCommand, TopicFacts,
 };
 pub use types::event::{Change, Event, EventKind, NewEvent};
+pub use types::feature::Feature;
 pub use types::handover::{Cursor, HandedTopic, Handover, LastKnown, Loss, StrandedAction};
 pub use types::outcome::{Effect, Outcome, Rejection};
 pub use types::request_id::RequestId;

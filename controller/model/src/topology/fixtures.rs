@@ -13,7 +13,7 @@ use common::route_options::Offsets;
 use super::*;
 use crate::table::command::{Finding, TopicReport};
 use crate::table::stored::TARGETS;
-use crate::table::{Command, ConfigBaseline, Envelope, PartitionFacts, SwitchCommand, SyncChange, TopicFacts};
+use crate::table::{Command, ConfigBaseline, Envelope, Feature, PartitionFacts, SwitchCommand, SyncChange, TopicFacts};
 
 pub fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().unwrap()
@@ -133,7 +133,7 @@ impl Table {
     }
 
     pub fn set_baseline(&mut self, route: &str, topic: &str, baseline: ConfigBaseline) {
-        if !self.0.keeps_failover_state() {
+        if !self.0.supports(Feature::SyncedSettings) {
             self.apply(Command::EnableFormat { format: TARGETS });
         }
         let route: RouteName = name(route);

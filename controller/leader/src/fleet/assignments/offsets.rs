@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use common::ids::SessionId;
-use model::table::{AssignmentState, Command, NotedOffset};
+use model::table::{AssignmentState, Command, Feature, NotedOffset};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::base::context::Context;
@@ -27,7 +27,7 @@ const REST_FOR_EACH: Duration = Duration::from_millis(3);
 pub(crate) async fn run(context: Context) -> Option<End> {
     let mut work = context.table_work();
     sleep(FIRST_AFTER.min(context.config.offsets_interval)).await;
-    while !context.log.read().keeps_failover_state() {
+    while !context.log.read().supports(Feature::Checkpoints) {
         let next_round = Instant::now() + context.config.offsets_interval;
         let mut sessions = context.registry.sessions();
         while !sessions.is_empty() {

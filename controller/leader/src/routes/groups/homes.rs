@@ -59,7 +59,7 @@ impl<'a> Homes<'a> {
 
     /// Whether the data format of the fleet has homes.
     pub fn are_stored(&self) -> bool {
-        self.state.keeps_target_state()
+        self.state.supports(model::table::Feature::GroupHomes)
     }
 
     /// The routes between the two clusters whose `--groups` match.

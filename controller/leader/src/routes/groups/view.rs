@@ -138,7 +138,9 @@ impl View {
             groups_at_target: route.groups_at_target.clone(),
             is_running: !may_consume_at_target,
             is_starting: has_new_topics && !route.paused,
-            deletes: state.keeps_target_state() && !may_consume_at_target && route.switches.is_empty(),
+            deletes: state.supports(model::table::Feature::GroupDeletions)
+                && !may_consume_at_target
+                && route.switches.is_empty(),
             rewinds: settings.options.rewind_groups && !may_consume_at_target,
             mm2_checkpoints: settings.options.mm2_checkpoints,
             has_offset_syncs: settings.engine == Engine::Batches,

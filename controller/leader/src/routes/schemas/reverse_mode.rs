@@ -10,6 +10,7 @@ use kafka_core::client::schemas::TopicPair;
 use kafka_core::error::Error;
 use kafka_registry::{Failback, Report};
 use model::condition::{Code, Condition};
+use model::table::Feature;
 
 use crate::routes::schemas::subjects::Setup;
 use crate::{Checker, LeaderHandle};
@@ -101,7 +102,7 @@ impl ReverseMode {
 
 /// Until the fleet can, a route that begins to translate schema ids behaves as in 0.3.0, unless it names its topics.
 pub fn can_hold_ambiguous_ids(handle: &LeaderHandle) -> bool {
-    let has_format = handle.state().keeps_target_state();
+    let has_format = handle.state().supports(Feature::AmbiguousIds);
     has_format && handle.workers_without(|worker| worker.holds_ambiguous_ids).is_empty()
 }
 

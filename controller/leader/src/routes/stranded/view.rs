@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::{Engine, RouteConfig};
 use common::ids::{Revision, RouteName, TopicId, TopicName, TopicPartition};
 use model::name_matcher::NameMatcher;
-use model::table::{Direction, HandedTopic, Handover, Route, State};
+use model::table::{Direction, Feature, HandedTopic, Handover, Route, State};
 use model::topology::origins::Origins;
 
 pub(super) struct View {
@@ -76,7 +76,7 @@ impl View {
             topics: state.topics_of(name).map(|(topic, _)| topic.clone()).collect(),
             origins: Origins::of(state),
             direction: state.direction(route),
-            knows_failovers: state.keeps_target_state(),
+            knows_failovers: state.supports(Feature::FailoverAccounts),
         })
     }
 

@@ -9,7 +9,7 @@ use common::ids::{Revision, RouteName, RoutePartition, TopicName};
 use kafka_core::client::reader::Cancellation;
 use kafka_core::error::Error;
 use model::condition::{Code, Condition};
-use model::table::{Command, EventKind, NewEvent, State};
+use model::table::{Command, EventKind, Feature, NewEvent, State};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -239,8 +239,8 @@ impl TombstonesTask {
     /// Records events and what the next leader needs, and then shows the findings.
     async fn publish(&mut self, round: &Round<RouteFindings>) -> Result<(), End> {
         let Route { name: route, context, .. } = &*self.route;
-        let may_note = context.log.read().keeps_topology_state();
-        let keeps_first_copies = context.log.read().keeps_target_state();
+        let may_note = context.log.read().supports(Feature::TombstoneChecks);
+        let keeps_first_copies = context.log.read().supports(Feature::FirstCopyTimes);
         let mut findings = RouteFindings::new();
         for (name, topic) in &mut self.topics {
             let finding = topic.finding();

@@ -8,7 +8,7 @@ use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName, T
 use common::offsets::StartPosition;
 use common::route_options::RouteOptions;
 use model::name_matcher::{BadPattern, NameMatcher};
-use model::table::{Direction, RollingRole, Route, State, Synced, Topic, TopicFacts};
+use model::table::{Direction, Feature, RollingRole, Route, State, Synced, Topic, TopicFacts};
 use model::topology::origins::Origins;
 use model::topology::{Flow, OtherWriters, Topology};
 
@@ -121,7 +121,7 @@ impl RouteView {
                 .filter_map(|(topic, _)| Some((topic.clone(), state.rolling_role(name, topic)?)))
                 .collect(),
             sources: route.sources.clone(),
-            synced: state.keeps_failover_state().then(|| route.synced.clone()),
+            synced: state.supports(Feature::SyncedSettings).then(|| route.synced.clone()),
             source: cluster(&route.settings.source)?,
             target: cluster(&route.settings.target)?,
             topics: topics.into_iter().map(|(name, topic)| (name.clone(), topic.clone())).collect(),

@@ -6,6 +6,7 @@ use common::lag::Lag;
 use crate::table::rows::State;
 use crate::table::types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource};
 use crate::table::types::command::{NotedOffset, TopicFacts};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::Rejection;
 
 impl State {
@@ -14,7 +15,7 @@ impl State {
         self.check_checkpoint(&partition, epoch)?;
         self.partitions.set_checkpoint(&partition, checkpoint);
         if let Some(offset_syncs) = checkpoint.offset_syncs
-            && self.keeps_target_state()
+            && self.supports(Feature::FirstCopies)
         {
             self.topics.note_first_copy(
                 &partition.route,
@@ -31,7 +32,7 @@ impl State {
     }
 
     fn check_checkpoint(&self, id: &RoutePartition, epoch: Epoch) -> Result<(), Rejection> {
-        self.check_failover_format()?;
+        self.check_supports(Feature::Checkpoints)?;
         let row = self.partitions.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
         if !row.is_checkpoint_epoch(epoch) || self.is_cut_over(id) {
             return Err(Rejection::StaleCheckpoint(id.clone()));
@@ -63,7 +64,7 @@ impl State {
     }
 
     pub(super) fn note_source(&mut self, noted: &NotedSource) -> Result<(), Rejection> {
-        self.check_failover_format()?;
+        self.check_supports(Feature::Checkpoints)?;
         let route = self.routes.get(&noted.route).ok_or_else(|| Rejection::UnknownRoute(noted.route.clone()))?;
         if route.switched {
             return Err(Rejection::RouteChanged(noted.route.clone()));
@@ -82,7 +83,7 @@ impl State {
     ) {
         if old.target_topic_id.contradicts(new.target_topic_id) {
             self.topics.clear_first_copies(route, name);
-        } else if old.source_topic_id.contradicts(new.source_topic_id) && self.keeps_target_state() {
+        } else if old.source_topic_id.contradicts(new.source_topic_id) && self.supports(Feature::TopicHistory) {
             // No worker will report the partitions that the new topic lacks.
             let dropped = self.partitions_of(route, name).filter(|(id, _)| id.partition.0 >= new.partitions);
             let ends = dropped
@@ -94,7 +95,7 @@ impl State {
 
     /// Deletes the checkpoints of a topic that is copied from another position, or between other topics, from now on.
     pub(super) fn clear_checkpoints(&mut self, route: &RouteName, topic: &TopicName) {
-        if !self.keeps_failover_state() {
+        if !self.supports(Feature::Checkpoints) {
             return;
         }
         let ids: Vec<RoutePartition> = self.partitions_of(route, topic).map(|(id, _)| id.clone()).collect();

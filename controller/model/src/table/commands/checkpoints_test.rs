@@ -4,6 +4,7 @@ use common::offsets::NextOffset;
 
 use crate::table::fixtures::{assignment, done, fleet, id, ready, refused, route, session, step, topic};
 use crate::table::stored::{FAILOVER, OLDEST};
+use crate::table::types::feature::Feature;
 use crate::table::types::format::TARGETS;
 use crate::table::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortOffsetSyncs, State, Step, TombstoneCheck};
 
@@ -63,7 +64,7 @@ fn a_checkpoint_outlasts_a_backup_and_a_restore() {
     let row = &restored.partitions()[&id(0)];
     assert_eq!(row.checkpoint.as_deref(), Some(&checkpoint(250)));
     assert_eq!(row.noted_offset.get(), Some(NextOffset(249)));
-    assert!(restored.keeps_failover_state());
+    assert!(restored.supports(Feature::Checkpoints));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::table::rows::State;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
-use crate::table::types::format::{FAILOVER, TARGETS};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 
 impl State {
@@ -17,11 +17,9 @@ impl State {
         Effect::Done
     }
 
-    pub(super) fn check_failover_format(&self) -> Result<(), Rejection> {
-        if self.keeps_failover_state() { Ok(()) } else { Err(Rejection::FormatNotEnabled(FAILOVER)) }
-    }
-
-    pub(super) fn check_targets_format(&self) -> Result<(), Rejection> {
-        if self.keeps_target_state() { Ok(()) } else { Err(Rejection::FormatNotEnabled(TARGETS)) }
+    /// # Errors
+    /// If the data format of the feature is not enabled.
+    pub fn check_supports(&self, feature: Feature) -> Result<(), Rejection> {
+        if self.supports(feature) { Ok(()) } else { Err(Rejection::FormatNotEnabled(feature.format())) }
     }
 }

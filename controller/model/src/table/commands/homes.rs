@@ -12,6 +12,7 @@ use crate::table::queries::rolling::RollingRole;
 use crate::table::rows::{GROUPS_AT_TARGET_MAX, HomeCause, State};
 use crate::table::types::command::SwitchCommand;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 
 type Homes = BTreeMap<String, HomeCause>;
@@ -24,7 +25,7 @@ impl State {
         groups: &BTreeSet<String>,
         to: &ClusterName,
     ) -> Result<Effect, Rejection> {
-        self.check_targets_format()?;
+        self.check_supports(Feature::GroupHomes)?;
         let mut changed = Vec::new();
         for name in routes {
             let route = self.routes.get(name).ok_or_else(|| Rejection::UnknownRoute(name.clone()))?;
@@ -56,7 +57,7 @@ impl State {
     /// The groups whose home will be the target of the reverse route. Call it before the routes change.
     pub(super) fn homes_after(&self, command: &SwitchCommand) -> Result<Homes, Rejection> {
         if !command.staying_groups.is_empty() {
-            self.check_targets_format()?;
+            self.check_supports(Feature::GroupHomes)?;
         }
         let mut switches = self.routes[&command.route].switches.iter();
         let is_cluster_lost = command.is_whole && switches.any(|switch| switch.plan.now);

@@ -9,13 +9,14 @@ use common::ids::{Revision, RouteName, TopicName};
 use common::route_options::Schemas;
 
 use crate::table::rows::{LeftImport, State};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::Effect;
 
 impl State {
     /// Call it before a topic leaves the table.
     pub(super) fn leave_import(&mut self, route: &RouteName, topic: &TopicName) {
         let settings = &self.routes[route].settings;
-        if settings.options.schemas != Schemas::Copy || !self.keeps_target_state() {
+        if settings.options.schemas != Schemas::Copy || !self.supports(Feature::LeftImports) {
             return;
         }
         let changed = self.revision;

@@ -7,6 +7,7 @@ use common::ids::{RouteName, TopicName};
 
 use crate::table::queries::direction::Direction;
 use crate::table::rows::{Route, State};
+use crate::table::types::feature::Feature;
 
 impl State {
     /// Excludes a source topic, unless the route copies it already.
@@ -33,7 +34,7 @@ impl State {
     /// Makes reverse routes to third clusters leave out the copy of a removed topic.
     pub(super) fn leave_out_foreign_copy(&mut self, route: &RouteName, topic: &TopicName) {
         let writer = &self.routes[route];
-        if !self.keeps_target_state() || self.direction(writer) != Direction::Forward {
+        if !self.supports(Feature::LeftOutTopics) || self.direction(writer) != Direction::Forward {
             return;
         }
         let copy = self.topics[&(route.clone(), topic.clone())].target.clone();
@@ -51,7 +52,7 @@ impl State {
 
     /// Lets the reverse routes of a removed route stay reverse routes.
     pub(super) fn keep_directions(&mut self, removed: &RouteName) {
-        if !self.keeps_target_state() {
+        if !self.supports(Feature::OutlivedOriginals) {
             return;
         }
         let reverses = self.routes_where(|other| {

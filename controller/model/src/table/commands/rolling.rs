@@ -23,6 +23,7 @@ use crate::table::queries::rolling::RollingRole;
 use crate::table::rows::{Rolling, State, Topic};
 use crate::table::types::command::SwitchCommand;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 use crate::table::types::switch::SwitchPlan;
 use crate::table::types::two_way::{FirstRolling, TwoWayStart};
@@ -30,7 +31,7 @@ use crate::table::types::two_way::{FirstRolling, TwoWayStart};
 impl State {
     /// Starts the reverse route for the topics that it does not copy yet, and resumes the route.
     pub(super) fn start_rolling(&mut self, stamp: &Stamp, mut command: SwitchCommand) -> Result<Effect, Rejection> {
-        self.check_targets_format()?;
+        self.check_supports(Feature::RollingSwitch)?;
         command.topics.retain(|topic| self.rolling_role(&command.route, topic).is_none());
         command.settings.tags_copies = true;
         command.settings.way_back_of = Some(command.route.clone());

@@ -6,7 +6,7 @@ use common::plural::listed;
 use crate::table::rows::State;
 use crate::table::types::command::TopicFacts;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
-use crate::table::types::format::TARGETS;
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 use crate::table::types::schema_ids::{CopiedIds, Validity};
 
@@ -20,7 +20,7 @@ impl State {
         mut ids: Vec<CopiedIds>,
     ) -> Result<Effect, Rejection> {
         let topic = self.topic(route, name)?;
-        if topic.facts != Some(facts) || !self.keeps_target_state() {
+        if topic.facts != Some(facts) || !self.supports(Feature::SchemaIds) {
             return Err(Rejection::RouteChanged(route.clone()));
         }
         let earlier = &topic.schema_ids;
@@ -44,9 +44,7 @@ impl State {
         if !self.routes.contains_key(route) {
             return Err(Rejection::UnknownRoute(route.clone()));
         }
-        if !self.keeps_target_state() {
-            return Err(Rejection::FormatNotEnabled(TARGETS));
-        }
+        self.check_supports(Feature::SchemaIds)?;
         let topics = self.topics_of(route).filter(|(_, topic)| topic.schema_ids.iter().any(CopiedIds::is_wrong));
         let names = Vec::from_iter(topics.map(|(name, _)| name.clone()));
         if names.is_empty() {
@@ -88,7 +86,7 @@ mod tests {
         };
         let ids = [SchemaId::Number(7), SchemaId::Guid(uuid::Uuid::from_u128(8))];
         assert!(matches!(try_do(&mut state, note(&ids)), Err(Rejection::RouteChanged(_))));
-        done(&mut state, Command::EnableFormat { format: TARGETS });
+        done(&mut state, Command::EnableFormat { format: Feature::SchemaIds.format() });
         done(&mut state, note(&ids[..1]));
         done(&mut state, Command::DismissSchemaIds { route: route(0) });
         done(&mut state, note(&ids));

@@ -14,7 +14,7 @@ use common::route_options::{RouteOptions, Schemas};
 
 use crate::table::rows::{AssignmentState, PartitionRow, State, UnassignedReason};
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
-use crate::table::types::format::TARGETS;
+use crate::table::types::feature::Feature;
 use crate::table::types::handover::{
     Cursor, HandedTopic, Handover, LastKnown, Recovers, SettledRecords, StrandedAction,
 };
@@ -29,11 +29,11 @@ impl State {
         reverse: &RouteName,
         only: Option<&BTreeSet<TopicName>>,
     ) {
-        if !self.keeps_failover_state() || self.routes[route].switched {
+        if !self.supports(Feature::StrandedRecords) || self.routes[route].switched {
             return;
         }
         // A topic that was deleted before the switch strands nothing, so it gets no cursors.
-        let deleted = if self.keeps_target_state() { self.deleted_topics(route) } else { BTreeSet::new() };
+        let deleted = if self.supports(Feature::TopicHistory) { self.deleted_topics(route) } else { BTreeSet::new() };
         let mut topics = BTreeMap::new();
         for (name, topic) in self.topics_of(route) {
             if topic.leaving || topic.switched || only.is_some_and(|only| !only.contains(name)) {
@@ -69,7 +69,8 @@ impl State {
             reverse: reverse.clone(),
             finds_topics: only.is_none(),
             accepts_unknown: false,
-            is_failover: self.keeps_target_state() && self.routes[route].fails_over(only.unwrap_or(&BTreeSet::new())),
+            is_failover: self.supports(Feature::FailoverAccounts)
+                && self.routes[route].fails_over(only.unwrap_or(&BTreeSet::new())),
             topics,
         };
         self.routes.add_handover(route, handover);
@@ -158,7 +159,7 @@ impl State {
     /// `RouteSettings::holds_ambiguous_ids` for a recovery of the stranded records of this route.
     pub fn recovery_holds_ambiguous_ids(&self, route: &RouteSettings) -> bool {
         match route.options.schemas {
-            Schemas::Copy => self.enabled_format >= TARGETS || !route.options.schema_topics.is_empty(),
+            Schemas::Copy => self.supports(Feature::AmbiguousIds) || !route.options.schema_topics.is_empty(),
             _ => route.holds_ambiguous_ids,
         }
     }
@@ -246,7 +247,7 @@ impl State {
     }
 
     fn note_settled(&mut self, route: &RouteName, settled: Vec<SettledRecords>) {
-        if self.keeps_target_state() {
+        if self.supports(Feature::SettledRecords) {
             self.routes.add_settled(route, settled);
         }
     }

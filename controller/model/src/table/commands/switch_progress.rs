@@ -21,6 +21,7 @@ use common::plural::counted_with;
 use crate::table::rows::{State, Switch, SwitchPause};
 use crate::table::types::command::SwitchCommand;
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 use crate::table::types::switch::{Cutover, SwitchChange, SwitchPlan};
 
@@ -31,7 +32,7 @@ impl State {
         name: &RouteName,
         plan: SwitchPlan,
     ) -> Result<Effect, Rejection> {
-        self.check_failover_format()?;
+        self.check_supports(Feature::SwitchesInProgress)?;
         let route = self.routes.get(name).ok_or_else(|| Rejection::UnknownRoute(name.clone()))?;
         if route.leaving {
             return Err(Rejection::RouteLeaving(name.clone()));
@@ -40,7 +41,7 @@ impl State {
             return Err(Rejection::RouteChanged(name.clone()));
         }
         if plan.rolling {
-            self.check_targets_format()?;
+            self.check_supports(Feature::RollingSwitch)?;
             self.check_forward_route(name)?;
         }
         self.check_rolling_pair(name, &plan.back)?;

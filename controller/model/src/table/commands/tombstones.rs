@@ -4,6 +4,7 @@ use common::ids::{RouteName, TopicName};
 
 use crate::table::rows::State;
 use crate::table::types::command::TopicFacts;
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 use crate::table::types::tombstones::TombstoneCheck;
 
@@ -15,7 +16,7 @@ impl State {
         facts: TopicFacts,
         checks: Vec<TombstoneCheck>,
     ) -> Result<Effect, Rejection> {
-        if self.topic(route, topic)?.facts != Some(facts) || !self.keeps_topology_state() {
+        if self.topic(route, topic)?.facts != Some(facts) || !self.supports(Feature::TombstoneChecks) {
             return Err(Rejection::RouteChanged(route.clone()));
         }
         self.topics.set_tombstones(route, topic, checks);

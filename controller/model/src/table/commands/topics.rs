@@ -11,6 +11,7 @@ use common::offsets::StartPosition;
 use crate::table::rows::{AssignmentState, PartitionRow, Route, State, Topic};
 use crate::table::types::command::{Finding, PartitionFacts, TopicFacts, TopicReport};
 use crate::table::types::event::{EventKind, NewEvent, Stamp};
+use crate::table::types::feature::Feature;
 use crate::table::types::outcome::{Effect, Rejection};
 
 impl State {
@@ -138,7 +139,7 @@ impl State {
             self.check_facts(&route, &name, topic.and_then(|topic| topic.facts), facts, new_partitions)?;
         }
         self.ensure_topic(&route, &name, target);
-        if self.keeps_target_state() {
+        if self.supports(Feature::TopicHistory) {
             self.topics.note_inspection(&route, &name, &finding, seen);
         }
         match finding {
@@ -327,7 +328,8 @@ impl State {
     fn note_former_writer(&mut self, route: &RouteName, name: &TopicName) {
         let removed = &self.routes[route];
         let topic = &self.topics[&(route.clone(), name.clone())];
-        let Some(facts) = topic.facts.filter(|_| self.keeps_topology_state() && removed.recovers.is_none()) else {
+        let Some(facts) = topic.facts.filter(|_| self.supports(Feature::FormerWriters) && removed.recovers.is_none())
+        else {
             return;
         };
         let is_same = |one: TopicId, other: TopicId| one == other && one != TopicId::NONE;

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::table::types::checkpoint::Checkpoint;
 use crate::table::types::event::Event;
-use crate::table::types::format::{FAILOVER, TARGETS, TOPOLOGIES};
+use crate::table::types::feature::Feature;
 use crate::table::types::request_id::RequestId;
 
 /// The fleet id of a table before the fleet is created.
@@ -116,26 +116,16 @@ impl State {
         self.controller_epoch <= ControllerEpoch(1) && self.clusters().is_empty()
     }
 
-    /// Whether the table keeps checkpoints and switches. In an upgraded fleet, an operator must allow that first.
-    pub fn keeps_failover_state(&self) -> bool {
-        self.enabled_format >= FAILOVER
-    }
-
-    /// Whether the leader may write what format 13 has added. In an upgraded fleet, an operator must allow that first.
-    pub fn keeps_topology_state(&self) -> bool {
-        self.enabled_format >= TOPOLOGIES
-    }
-
-    /// The same for format 15.
-    pub fn keeps_target_state(&self) -> bool {
-        self.enabled_format >= TARGETS
+    /// Whether the data format of a feature is enabled. In an upgraded fleet, an operator must do that first.
+    pub fn supports(&self, feature: Feature) -> bool {
+        self.enabled_format >= feature.format()
     }
 
     /// A checkpoint without what the enabled format cannot store.
     pub fn storable(&self, mut checkpoint: Checkpoint) -> Checkpoint {
         if let Some(offset_syncs) = &mut checkpoint.offset_syncs {
-            offset_syncs.hides_sequences &= self.keeps_topology_state();
-            if !self.keeps_target_state() {
+            offset_syncs.hides_sequences &= self.supports(Feature::HiddenSequences);
+            if !self.supports(Feature::ForeignRanges) {
                 offset_syncs.foreign_until = 0;
             }
         }

@@ -25,6 +25,7 @@ use super::rows::State;
 use super::rows::requests::Fingerprint;
 use super::types::command::{Command, Envelope};
 use super::types::event::EventKind;
+use super::types::feature::Feature;
 use super::types::switch::{Risk, SwitchPlan};
 
 pub use super::types::format::{
@@ -69,24 +70,30 @@ impl State {
 /// The oldest format that can express a command. All controllers that apply the command must support it.
 pub fn format_of(command: &Command, is_audited: bool) -> u8 {
     let of_command = match command {
-        Command::ImportsEnded { .. } => TARGETS,
-        Command::UpdateSynced { .. } => FAILOVER,
+        Command::ImportsEnded { .. } => Feature::LeftImports.format(),
+        Command::UpdateSynced { .. } => Feature::SyncedSettings.format(),
         Command::AddToken { .. } | Command::RemoveToken { .. } => TOKENS,
-        Command::ForgetStarts { .. } => TARGETS,
-        Command::NoteSchemaIds { .. } | Command::DismissSchemaIds { .. } => TARGETS,
+        Command::ForgetStarts { .. } => Feature::FirstCopies.format(),
+        Command::NoteSchemaIds { .. } | Command::DismissSchemaIds { .. } => Feature::SchemaIds.format(),
         Command::ForgetTopic { .. } => GROUPS,
-        Command::JoinRolling { .. } | Command::MoveGroups { .. } => TARGETS,
-        Command::Switch(switch) if switch.rolling || !switch.left_out.is_empty() => TARGETS,
-        Command::Switch(switch) if !switch.staying_groups.is_empty() || !switch.returning_groups.is_empty() => TARGETS,
-        Command::Switch(switch) if !switch.paused.is_empty() => TOPOLOGIES,
+        Command::JoinRolling { .. } => Feature::RollingSwitch.format(),
+        Command::MoveGroups { .. } => Feature::GroupHomes.format(),
+        Command::Switch(switch) if switch.rolling => Feature::RollingSwitch.format(),
+        Command::Switch(switch) if !switch.left_out.is_empty() => Feature::LeftOutTopics.format(),
+        Command::Switch(switch) if !switch.staying_groups.is_empty() || !switch.returning_groups.is_empty() => {
+            Feature::GroupHomes.format()
+        }
+        Command::Switch(switch) if !switch.paused.is_empty() => Feature::PausedReverseTopics.format(),
         Command::Switch(_) => SWITCHES,
         Command::EnableFormat { format } => FAILOVER.max(*format),
-        Command::NoteCheckpoints(_) | Command::NoteSources(_) => FAILOVER,
+        Command::NoteCheckpoints(_) | Command::NoteSources(_) => Feature::Checkpoints.format(),
         Command::StartSwitch { plan, .. } => format_of_plan(plan),
-        Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => FAILOVER,
-        Command::NoteTombstones { checks, .. } if checks.iter().any(|check| check.first_copy_ms.is_some()) => TARGETS,
-        Command::NoteTombstones { .. } => TOPOLOGIES,
-        Command::Stranded { .. } => FAILOVER,
+        Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => Feature::SwitchesInProgress.format(),
+        Command::NoteTombstones { checks, .. } if checks.iter().any(|check| check.first_copy_ms.is_some()) => {
+            Feature::FirstCopyTimes.format()
+        }
+        Command::NoteTombstones { .. } => Feature::TombstoneChecks.format(),
+        Command::Stranded { .. } => Feature::StrandedRecords.format(),
         Command::AddRoute { settings, .. } => format_of_settings(settings),
         Command::UpdateRoute { from, to, .. } => format_of_settings(from).max(format_of_settings(to)),
         _ => OLDEST,
@@ -100,19 +107,25 @@ fn format_of_settings(settings: &RouteSettings) -> u8 {
     let RouteSettings { groups, rename, way_back_of, had_record_filter, options, .. } = settings;
     let least = if groups.is_some() || rename.is_some() || way_back_of.is_some() { GROUPS } else { OLDEST };
     let least = if *had_record_filter { RECORD_RULES } else { least };
-    let has_new_defaults = settings.has_target_defaults || settings.holds_ambiguous_ids || settings.recompresses;
-    let least = if has_new_defaults || settings.tags_copies { TARGETS } else { least };
+    let features = [
+        (settings.has_target_defaults, Feature::TargetDefaults),
+        (settings.holds_ambiguous_ids, Feature::AmbiguousIds),
+        (settings.recompresses, Feature::Recompression),
+        (settings.tags_copies, Feature::RollingSwitch),
+    ];
+    let used = features.into_iter().filter(|(is_used, _)| *is_used);
+    let least = used.map(|(_, feature)| feature.format()).fold(least, u8::max);
     options.changed().map(|(option, _)| option.format).fold(least, u8::max)
 }
 
 /// The first format that has its kind and all accepted risks.
 fn format_of_plan(plan: &SwitchPlan) -> u8 {
     match plan.accepted.last() {
-        _ if plan.rolling => TARGETS,
+        _ if plan.rolling => Feature::RollingSwitch.format(),
         Some(risk) if *risk > Risk::MissingSchemas => TARGETS,
         Some(risk) if *risk > Risk::StaleKeys => RECORD_RULES,
         Some(risk) if *risk > Risk::StrandedRecords => TOPOLOGIES,
-        _ => FAILOVER,
+        _ => Feature::SwitchesInProgress.format(),
     }
 }
 

@@ -11,6 +11,7 @@ use super::*;
 use crate::table::fixtures::{cluster, done, envelope, fleet, route, settings, try_do};
 use crate::table::random_test::{any_command, any_steps};
 use crate::table::types::event::Stamp;
+use crate::table::types::feature::Feature;
 use crate::table::{EventKind, NewEvent};
 
 /// A `string` field with a number that no message has yet.
@@ -63,7 +64,7 @@ proptest! {
             let _either = try_do(&mut state, envelope.command);
         }
         let bytes = state.to_bytes();
-        prop_assert_eq!(bytes[0], if state.keeps_failover_state() { FAILOVER } else { OLDEST });
+        prop_assert_eq!(bytes[0], if state.supports(Feature::Checkpoints) { FAILOVER } else { OLDEST });
         prop_assert_eq!(&State::from_bytes(&bytes).unwrap(), &state);
         prop_assert_eq!(&State::from_bytes(&in_format_8(&state)).unwrap(), &state);
     }

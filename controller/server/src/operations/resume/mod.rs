@@ -18,7 +18,7 @@ use kafka_core::error::Error;
 use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::checks;
-use model::table::{Command, Rejection, Topic};
+use model::table::{Command, Feature, Rejection, Topic};
 use proto::v1;
 
 use super::routes::conflicts;
@@ -99,7 +99,7 @@ pub async fn resume(server: &Server, request: v1::ResumeTopicRequest) -> Result<
                 }
             }
             checks::forget_deleted_records(&leading.handle, &route, &topics);
-            let has_format = leading.handle.state().keeps_target_state();
+            let has_format = leading.handle.state().supports(Feature::FirstCopies);
             if has_format {
                 let forget = Vec::from_iter(
                     topics.into_iter().map(|topic| Command::ForgetStarts { route: route.clone(), topic }),

@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use kafka_core::client::admin::ClusterAdmin;
 use leader::base::errors::RequestError;
 use model::switch::reverse;
-use model::table::State;
+use model::table::{Feature, State};
 use model::topology::origins::Origins;
 use model::topology::{Flow, FlowState, Topology};
 
@@ -81,7 +81,7 @@ pub async fn check_topic(
 
 /// Refuses to remove a route if its reverse route would then copy the topics of third clusters.
 pub fn check_removed_route(state: &State, route: &RouteName) -> Result<(), RequestError> {
-    if state.keeps_target_state() {
+    if state.supports(Feature::OutlivedOriginals) {
         return Ok(());
     }
     let topology = Topology::of(state);

@@ -2,7 +2,7 @@
 
 use common::ids::RouteName;
 use leader::RequestContext;
-use model::table::{Command, EventKind, NewEvent};
+use model::table::{Command, EventKind, Feature, NewEvent};
 use tracing::warn;
 
 use crate::base::Server;
@@ -11,7 +11,7 @@ use crate::base::Server;
 pub async fn record_warning(server: &Server, context: RequestContext, call: &str, route: &RouteName) {
     let Ok(leading) = server.leading().await else { return };
     // Such a fleet refuses `StartSwitch`, so even the current CLI needs the deprecated calls.
-    if !leading.handle.state().keeps_failover_state() {
+    if !leading.handle.state().supports(Feature::SwitchesInProgress) {
         return;
     }
     let text = format!(

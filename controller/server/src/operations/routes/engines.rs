@@ -16,7 +16,8 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::clusters::probes::{BRIEFLY, TIMEOUT};
 use model::name_matcher::NameMatcher;
-use model::table::stored::{MESSAGES, TARGETS};
+use model::table::Feature;
+use model::table::stored::MESSAGES;
 use proto::v1;
 
 use crate::base::{Server, parse};
@@ -204,8 +205,7 @@ async fn obstacles(
 /// Why this fleet cannot give whole batches another codec.
 async fn recompression_obstacle(server: &Server) -> Result<Option<String>, RequestError> {
     let leading = server.leading().await?;
-    let format = leading.handle.state().enabled_format();
-    if format < TARGETS {
+    if !leading.handle.state().supports(Feature::Recompression) {
         return Ok(Some("whole batches get that codec only after `replisome controller upgrade-format`".to_owned()));
     }
     older_workers(server, |worker| worker.recompression).await

@@ -27,8 +27,7 @@ use leader::base::lookup;
 use leader::routes::topics::{existing_copies, markers};
 use leader::routes::{coverage, filters, schemas, stranded};
 use model::switch::reverse;
-use model::table::stored::TARGETS;
-use model::table::{Command, State, Topic};
+use model::table::{Command, Feature, State, Topic};
 use proto::v1;
 use tokio::time::Instant;
 
@@ -151,7 +150,7 @@ pub async fn check_new(
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
         // Storing it would prevent a downgrade to an earlier release, which is the operator's decision.
-        let mut has_target_defaults = state.enabled_format() >= TARGETS;
+        let mut has_target_defaults = state.supports(Feature::TargetDefaults);
         let switched = settings::switched_route(&request)?.and_then(|name| state.routes().get(&name));
         if let Some(switched) = switched {
             reverse::inherit_schemas(&mut request, &switched.settings.options);
@@ -159,7 +158,7 @@ pub async fn check_new(
         }
         let mut settings = settings::added(route, state.fleet(), request)?;
         settings.has_target_defaults = has_target_defaults || settings.options.widen_topics == WidenTopics::On;
-        settings.recompresses = state.enabled_format() >= TARGETS;
+        settings.recompresses = state.supports(Feature::Recompression);
         if switched.is_some_and(|switched| switched.settings.assumes_schemas()) {
             settings.holds_ambiguous_ids = false;
         } else if settings.assumes_schemas() {

@@ -13,8 +13,7 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::clusters::probes::TIMEOUT;
 use leader::routes::stranded::{self, Cleanup};
-use model::table::stored::TARGETS;
-use model::table::{Command, HandedTopic, Rejection, State, StrandedAction};
+use model::table::{Command, Feature, HandedTopic, State, StrandedAction};
 use model::topology::{ClusterTopic, Flow, Topology};
 use proto::v1;
 
@@ -107,9 +106,10 @@ pub async fn dismiss_schema_ids(
     let route: RouteName = parse::name(&request.route)?;
     let handle = server.confirmed().await?.handle;
     // Even a rejected command would bring the new format into the log.
-    if !handle.state().keeps_target_state() {
-        return Err(RequestError::Conflict(Rejection::FormatNotEnabled(TARGETS).to_string()));
-    }
+    handle
+        .state()
+        .check_supports(Feature::SchemaIds)
+        .map_err(|rejection| RequestError::Conflict(rejection.to_string()))?;
     server.change(context, Command::DismissSchemaIds { route }, Vec::new()).await
 }
 

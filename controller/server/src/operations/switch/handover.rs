@@ -12,7 +12,7 @@ use leader::base::errors::RequestError;
 use leader::base::lookup;
 use leader::routes::schemas;
 use model::switch::{Observation, OwnTopics, reverse};
-use model::table::{Command, State, SwitchCommand, SwitchPlan};
+use model::table::{Command, Feature, State, SwitchCommand, SwitchPlan};
 use proto::{Malformed, v1};
 
 use crate::base::{Server, parse};
@@ -41,7 +41,7 @@ impl Handover {
 
     /// Makes the target the home of the switch's groups, except for those that stay.
     pub fn move_groups(&mut self, state: &State, observed: &Observation, plan: &SwitchPlan) {
-        if !plan.now && state.keeps_target_state() {
+        if !plan.now && state.supports(Feature::GroupHomes) {
             self.command.staying_groups = observed.staying_groups();
         }
         if let Some(back) = state.routes().get(&plan.back) {
@@ -133,7 +133,7 @@ pub async fn prepare(
     if OwnTopics::are_too_many(&own_topics) {
         settings.filter.include.clear();
         notes.push(reverse::note_without_patterns(back.as_str()));
-    } else if leading.handle.state().keeps_target_state() {
+    } else if leading.handle.state().supports(Feature::LeftOutTopics) {
         left_out = own_topics;
     } else {
         settings.filter.exclude.extend(own_topics.iter().map(|topic| regex::escape(topic.as_str())));

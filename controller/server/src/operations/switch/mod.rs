@@ -28,8 +28,7 @@ use leader::routes::coverage;
 use model::condition::{Code, Condition, ConditionState};
 use model::switch::request::{self, Mismatch, Validity};
 use model::switch::{obstacle_by, reverse};
-use model::table::stored::FAILOVER;
-use model::table::{Command, Rejection, Risk, SwitchPlan};
+use model::table::{Command, Feature, Rejection, Risk, SwitchPlan};
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 
@@ -52,8 +51,9 @@ pub async fn start(server: &Server, request: v1::StartSwitchRequest) -> Result<v
         plan.back = partner.clone();
     }
     // A client takes this error as the signal to switch by itself. A rolling switch is refused below.
-    if !leading.handle.state().keeps_failover_state() && !plan.rolling {
-        return Err(RequestError::NotEnabled(Rejection::FormatNotEnabled(FAILOVER).to_string()));
+    if !plan.rolling {
+        let supported = leading.handle.state().check_supports(Feature::SwitchesInProgress);
+        supported.map_err(|rejection| RequestError::NotEnabled(rejection.to_string()))?;
     }
     super::routes::recover::check_not_recovery(&leading.handle.state(), &route)?;
     let forward = step::route_rows(server, &route).await?;
@@ -128,9 +128,10 @@ pub async fn cancel(server: &Server, request: v1::CancelSwitchRequest) -> Result
     let leading = server.confirmed().await?;
     let runs: Vec<_> = {
         let state = leading.handle.state();
-        if !state.keeps_failover_state() {
+        if !state.supports(Feature::SwitchesInProgress) {
+            let format = Feature::SwitchesInProgress.format();
             return Err(RequestError::Conflict(format!(
-                "without data format {FAILOVER}, the fleet does not know its switches; to end an interrupted one, resume what it \
+                "without data format {format}, the fleet does not know its switches; to end an interrupted one, resume what it \
                  has paused: `replisome route resume {route}`, or `replisome topic resume --route {route} TOPIC`"
             )));
         }

@@ -13,7 +13,7 @@ use leader::routes::schemas;
 use leader::{LeaderHandle, RequestContext};
 use model::switch::request::RouteRows;
 use model::switch::{Listing, Observation, Refresh, Stage, Step, reverse};
-use model::table::{Command, Cutover, Rejection, Risk, State, Switch, SwitchChange};
+use model::table::{Command, Cutover, Feature, Rejection, Risk, State, Switch, SwitchChange};
 use proto::v1;
 use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::{Instant, timeout};
@@ -215,7 +215,7 @@ impl Execution<'_> {
             reverse::set_schemas(&mut proposed, mode);
         }
         let mut handover = handover::prepare(self.server, route, &topics, proposed, own_topics).await?;
-        if !plan.accepted.contains(&Risk::SharedTarget) && handle.state().keeps_topology_state() {
+        if !plan.accepted.contains(&Risk::SharedTarget) && handle.state().supports(Feature::PausedReverseTopics) {
             // A failover passes this check without the operator's consent.
             handover.start_paused(checks::neighbours(self.server, route, &topics).await?.topics_with_shared_target());
         }

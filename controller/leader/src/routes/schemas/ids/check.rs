@@ -7,7 +7,7 @@ use common::command;
 use common::ids::{Revision, RouteName, TopicName};
 use common::route_options::Schemas;
 use model::condition::{Code, Condition};
-use model::table::State;
+use model::table::{Feature, State};
 use tokio::time::{Instant, timeout};
 
 use crate::routes::schemas::ids::{FullRound, Results, RouteResult};
@@ -129,7 +129,8 @@ impl Request {
             return None;
         }
         Some(if self.predates_reports {
-            let detail = "the schema ids in copies from before data format 15 were only sampled";
+            let format = Feature::SchemaIds.format();
+            let detail = format!("the schema ids in copies from before data format {format} were only sampled");
             Condition::failed(Code::SchemaIds, detail, "`replisome verify` reads all").about_topics(&partly_sampled)
         } else {
             let detail = "the ids that workers have reported are valid or dismissed; any other copies, such as the last \
@@ -142,7 +143,7 @@ impl Request {
 fn wrong(state: &State, route: &RouteName, result: &RouteResult, moving: &BTreeSet<TopicName>) -> Option<Condition> {
     let mut found = Vec::new();
     for (name, topic) in state.topics_of(route).filter(|(name, _)| moving.is_empty() || moving.contains(*name)) {
-        let ids = if state.keeps_target_state() { Some(&topic.schema_ids) } else { result.wrong.get(name) };
+        let ids = if state.supports(Feature::SchemaIds) { Some(&topic.schema_ids) } else { result.wrong.get(name) };
         found.extend(ids.into_iter().flatten().find(|ids| ids.is_wrong()).map(|ids| (name, ids.pair)));
     }
     let (topic, pair) = *found.first()?;

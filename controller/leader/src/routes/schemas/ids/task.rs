@@ -15,7 +15,7 @@ use kafka_core::transform::{Field, FoundId};
 use kafka_registry::{Judge, Registries, Verdict, map_in_threads};
 use logs::compare::readable_offsets;
 use model::condition::{Code, Condition};
-use model::table::{Command, CopiedIds, IdPair, State, TopicFacts};
+use model::table::{Command, CopiedIds, Feature, IdPair, State, TopicFacts};
 use tokio::time::{Instant, sleep_until};
 
 use super::read::{Job, read};
@@ -199,7 +199,7 @@ impl SchemaIdsTask {
             topic.facts = facts;
             topic.first_copies = route.settings.way_back_of.is_some().then(|| row.first_copies.clone());
             topic.has_source = !row.is_source_missing() && !row.is_source_recreated();
-            if state.keeps_target_state() {
+            if state.supports(Feature::SchemaIds) {
                 topic.sampled.ids.clone_from(&row.schema_ids);
             }
             let may_have = |pair, partition, until| topic.sampled.may_have(pair, partition, until);
@@ -355,7 +355,7 @@ impl SchemaIdsTask {
 
     /// The next round finds out whether the table has them.
     async fn store(&mut self, name: &TopicName, verdicts: Result<Verdicts, Error>) -> Result<(), End> {
-        let may_note = self.context.log.read().keeps_target_state();
+        let may_note = self.context.log.read().supports(Feature::SchemaIds);
         let topic = self.topic(name);
         let facts = topic.facts;
         topic.error = topic.error.take().or(verdicts.as_ref().err().cloned());

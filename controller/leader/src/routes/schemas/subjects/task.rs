@@ -9,7 +9,7 @@ use common::ids::{Revision, RouteName, TopicName};
 use kafka_core::error::{Error, ErrorKind};
 use kafka_registry::{KeyedTopic, Pass, Registries, Report, Scope, end_left_imports, make_writable, shared_subjects};
 use model::condition::{Code, Condition};
-use model::table::State;
+use model::table::{Feature, State};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -301,7 +301,7 @@ impl SchemasTask {
         for attempt in 1..=LAST_ATTEMPTS_MAX {
             let topics = &imported - &setup.importing(&self.context.log.read());
             let Err(error) = self.end_import(registries, topics).await else { return };
-            if self.context.log.read().keeps_target_state() {
+            if self.context.log.read().supports(Feature::LeftImports) {
                 // The table has them as left imports, or as topics of the next incarnation.
                 return;
             }

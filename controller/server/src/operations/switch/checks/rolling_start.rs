@@ -15,8 +15,7 @@ use leader::clusters::probes::TIMEOUT;
 use model::condition::{Code, Condition};
 use model::switch::Neighbours;
 use model::switch::rolling::{ClusterTopic, Selection, unsupported};
-use model::table::stored::TARGETS;
-use model::table::{Presence, State, SwitchPlan};
+use model::table::{Feature, Presence, State, SwitchPlan};
 use model::topology::Topology;
 
 use crate::base::Server;
@@ -73,9 +72,9 @@ impl View {
         let mut conditions = Neighbours::of(&Topology::of(&state), name, &plan.topics).rolling_conditions();
         let mut refuse =
             |detail: String, remedy: &str| conditions.push(Condition::failed(Code::RollingRefused, detail, remedy));
-        if !state.keeps_target_state() {
+        if !state.supports(Feature::RollingSwitch) {
             let remedy = format!("upgrade all members, then run {}", command!("replisome controller upgrade-format"));
-            refuse(format!("--rolling needs data format {TARGETS}"), &remedy);
+            refuse(format!("--rolling needs data format {}", Feature::RollingSwitch.format()), &remedy);
         }
         let both = Vec::from_iter([name, &plan.back].into_iter().filter_map(|name| state.routes().get_key_value(name)));
         for (name, route) in &both {
