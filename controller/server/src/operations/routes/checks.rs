@@ -1,0 +1,101 @@
+//! The checks that a new route and an update share.
+
+use common::assignment::Abilities;
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::{PoolName, RouteName, TopicName};
+use leader::Checker;
+use leader::base::errors::RequestError;
+use leader::routes::{coverage, filters, schemas};
+use model::table::Command;
+use tokio::time::Instant;
+
+use super::conflicts::Topics;
+use super::{admission, engines, settings};
+use crate::base::{Server, parse};
+use crate::operations::same_cluster::{self, Comparison};
+
+/// What the route would cover with new patterns, and notes on them. Nothing without `settings`.
+pub(super) async fn covered(
+    checker: &Checker,
+    route: &RouteName,
+    settings: Option<&RouteSettings>,
+) -> Result<(String, Vec<String>), RequestError> {
+    let Some(settings) = settings else { return Ok(Default::default()) };
+    let checked = coverage::of_change(checker, route, settings).await?;
+    Ok((checked.coverage.summary(), checked.notes()))
+}
+
+/// Refuses a change that the registries do not allow. Returns notes on them, on the filter, and on request on the
+/// target topics.
+pub(super) async fn admit(
+    checker: &Checker,
+    route: &RouteName,
+    command: &Command,
+    with_topics: bool,
+    received_at: Instant,
+) -> Result<Vec<String>, RequestError> {
+    let of_topics =
+        async { if with_topics { admission::notes(checker, route, command.clone()).await } else { Vec::new() } };
+    let (of_schemas, (of_topics, of_filter)) =
+        tokio::try_join!(schemas::admit(checker, command, received_at), async {
+            Ok(tokio::join!(of_topics, filters::admission::notes(checker, route, command)))
+        })?;
+    Ok([of_schemas, of_topics, of_filter].concat())
+}
+
+/// Refuses settings that the route's engine or a worker does not support.
+pub(super) async fn check_workers(
+    server: &Server,
+    route: &RouteName,
+    settings: &RouteSettings,
+) -> Result<(), RequestError> {
+    settings::check_engine(route, settings)?;
+    let settings = settings.clone();
+    if let Some(flag) = Abilities::default().unsupported_flag(&settings)
+        && let Some(older) =
+            engines::older_workers(server, move |worker| worker.unsupported_flag(&settings).is_none()).await?
+    {
+        return Err(RequestError::Conflict(format!("{flag}: {older}")));
+    }
+    Ok(())
+}
+
+/// Whether the two clusters are really two, as far as they respond, and which topics they have. Each note names a
+/// cluster that has not responded.
+pub(super) async fn compare(
+    server: &Server,
+    route: &RouteName,
+    settings: &RouteSettings,
+    source: ClusterConfig,
+    target: ClusterConfig,
+) -> Result<(Vec<String>, Topics), RequestError> {
+    let names = (source.name.clone(), target.name.clone());
+    match same_cluster::compare(&server.probes, source, target).await {
+        Comparison::Two(source, target) => {
+            let matcher = parse::matcher(&settings.filter)?;
+            let at_target = |topic: &TopicName| {
+                let id = matcher
+                    .renamed(settings.rename.as_deref(), topic)
+                    .and_then(|renamed| target.topics.get(&renamed).copied());
+                id.unwrap_or_default()
+            };
+            let topics = source.topics.iter().map(|(topic, id)| (topic.clone(), (*id, at_target(topic))));
+            Ok((Vec::new(), topics.collect()))
+        }
+        Comparison::One => Err(RequestError::Conflict(format!(
+            "route {route}: clusters {} and {} are one Kafka cluster under two names; a route between them would copy \
+             its own copies",
+            names.0, names.1
+        ))),
+        Comparison::NoResponse(failures) => {
+            let note = |(cluster, error)| {
+                format!("cluster {cluster} can't be reached from this controller yet, so it was not checked: {error}")
+            };
+            Ok((failures.into_iter().map(note).collect(), Topics::new()))
+        }
+    }
+}
+
+pub(super) fn unserved(pool: &PoolName) -> String {
+    format!("no worker of pool {pool} takes work yet: nothing is copied until one does")
+}

@@ -1,0 +1,154 @@
+//! Checks and changes the settings of a route.
+
+use std::collections::BTreeSet;
+
+use common::config::{Engine, RouteSettings};
+use common::ids::{RouteName, TopicName};
+use common::plural::counted_with;
+use common::route_options::Schemas;
+use leader::base::errors::RequestError;
+use leader::base::lookup;
+use leader::routes::schemas;
+use leader::routes::topics::markers;
+use model::table::{Command, State, Topic};
+use proto::v1;
+use tokio::time::Instant;
+
+use super::checks::{admit, check_workers, compare, covered, unserved};
+use super::engines::{self, TargetTopics};
+use super::{conflicts, path_change, record_options, recover, rolling_limits, settings};
+use crate::base::{Server, parse};
+
+/// Changes settings of a route.
+pub async fn update(server: &Server, request: v1::UpdateRouteRequest) -> Result<v1::ChangeReply, RequestError> {
+    let server = &server.with_shared_admins();
+    let received_at = Instant::now();
+    let context = parse::context(request.context.clone())?;
+    if let Some(reply) = server.repeated(&context).await? {
+        return Ok(reply);
+    }
+    let (command, mut notes) = check_update(server, request).await?;
+    let checker = server.checker().await?;
+    let mut coverage = String::new();
+    if let Command::UpdateRoute { route, from, to, .. } = &command {
+        let has_new_patterns = from.filter != to.filter || from.groups != to.groups;
+        let (admitted, (summary, findings)) = tokio::try_join!(
+            admit(&checker, route, &command, from.filter != to.filter, received_at),
+            covered(&checker, route, has_new_patterns.then_some(to))
+        )?;
+        notes.extend([findings, admitted].concat());
+        coverage = summary;
+    }
+    let mut reply = path_change::propose(server, context, command.clone(), notes).await?;
+    if let Command::UpdateRoute { route, from, to, .. } = command
+        && to.options.keeps_offsets()
+        && (!from.options.keeps_offsets() || from.filter != to.filter)
+    {
+        reply.notes.extend(markers::notes(&checker, &route, received_at).await);
+    }
+    Ok(v1::ChangeReply { coverage, ..reply })
+}
+
+/// The command for an update, and notes on it.
+pub async fn check_update(
+    server: &Server,
+    request: v1::UpdateRouteRequest,
+) -> Result<(Command, Vec<String>), RequestError> {
+    let route: RouteName = parse::name(&request.name)?;
+    let has_start = request.start.is_some();
+    // Both engines deliver at least once, so that alone changes no engine.
+    let is_exact = request.delivery.is_some_and(engines::is_exact);
+    let wanted = (request.engine.is_some() || is_exact)
+        .then(|| engines::wanted(request.engine.unwrap_or_default(), request.delivery.unwrap_or_default()))
+        .transpose()?;
+    let (from, mut to, unmatched, unseen, targets, clusters, mut notes) = {
+        let leading = server.leading().await?;
+        let state = leading.handle.state();
+        let known = lookup::route(&state, &route)?;
+        recover::check_not_recovery(&state, &route)?;
+        let from = known.settings.clone();
+        let to = settings::updated(&route, &from, request)?;
+        rolling_limits::check_update(&state, &route, &from, &to)?;
+        record_options::check_paths(&state, &route, &to)?;
+        let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
+        let mut notes = settings::dropped_pattern_notes(&from, &to);
+        notes.extend(record_options::update_notes(&from.options, &to.options));
+        if has_start && known.surveyed {
+            notes.push(
+                "--start has no effect now: it applies to partitions that existed when the route was added".into(),
+            );
+        }
+        if from.pool != to.pool && !state.served_pools().contains(&to.pool) {
+            notes.push(unserved(&to.pool));
+        }
+        let unmatched = unmatched(&state, &route, &from, &to)?;
+        let targets = state.topics_of(&route).map(|(_, topic)| topic.target.clone()).collect();
+        let is_unseen = |topic: &Topic| topic.facts.is_none() && !topic.by_name && !topic.leaving;
+        let unseen = state.topics_of(&route).filter(|(_, topic)| is_unseen(topic));
+        let unseen: BTreeSet<TopicName> = unseen.map(|(name, _)| name.clone()).collect();
+        (from, to, unmatched, unseen, targets, clusters, notes)
+    };
+    if let Some(wanted) = wanted {
+        let exact = is_exact.then(|| TargetTopics::new(&to, targets)).transpose()?;
+        let (engine, more) = engines::find(server, wanted, &to, (&clusters.0, &clusters.1), exact).await?;
+        to.engine = engine;
+        to.recompresses |= engine == Engine::Batches && kafka_core::properties::codec(&clusters.1.properties).is_some();
+        notes.extend(more);
+    }
+    if to.assumes_schemas() && from.options.schemas != Schemas::Translate {
+        to.holds_ambiguous_ids = schemas::can_hold_ambiguous_ids(&server.leading().await?.handle);
+    }
+    check_workers(server, &route, &to).await?;
+    if (&from.filter, &from.rename, from.has_provenance()) != (&to.filter, &to.rename, to.has_provenance()) {
+        let (more, mut topics) = compare(server, &route, &to, clusters.0, clusters.1).await?;
+        notes.extend(more);
+        // Topics that are copied already were checked when they were added.
+        let known = parse::matcher(&from.filter)?;
+        topics.retain(|topic, _| !known.matches(topic) || from.has_provenance() != to.has_provenance());
+        notes.extend(conflicts::check_route(server, &route, &to, topics).await?);
+    }
+    if to.has_provenance() && !from.has_provenance() {
+        notes.push(
+            "earlier copies have no provenance header: add a route in the opposite direction with --start latest"
+                .into(),
+        );
+    }
+    // Topics that are not copied yet are found again, under their new names.
+    let is_named_alike = from.rename == to.rename && (to.rename.is_none() || from.filter == to.filter);
+    let renamed = if is_named_alike { BTreeSet::new() } else { unseen };
+    if let Some(example) = unmatched.first() {
+        let count = unmatched.len();
+        notes.push(format!(
+            "{} no longer copied, because no pattern matches, for example {example}",
+            counted_with(count, "topic", ["is", "are"])
+        ));
+    }
+    if to.options.keeps_offsets() && !from.options.keeps_offsets() {
+        conflicts::check_identical(server, &route, &to, &unmatched | &renamed).await?;
+        notes.push(format!(
+            "earlier copies keep their offsets, and partitions wait while their targets catch up; to see how long: {}",
+            common::command!("replisome route plan {}", route)
+        ));
+    }
+    if from.restarts_for(&to) {
+        notes.push("its partitions restart at their committed offsets".to_owned());
+    }
+    let unmatched = unmatched.into_iter().chain(renamed).collect();
+    Ok((Command::UpdateRoute { route, from, to, unmatched }, notes))
+}
+
+/// The topics that a route copies because of its previous patterns, and that no new pattern matches.
+fn unmatched(
+    state: &State,
+    route: &RouteName,
+    from: &RouteSettings,
+    to: &RouteSettings,
+) -> Result<BTreeSet<TopicName>, RequestError> {
+    if from.filter == to.filter {
+        return Ok(BTreeSet::new());
+    }
+    let matcher = parse::matcher(&to.filter)?;
+    let topics =
+        state.topics_of(route).filter(|(name, topic)| !topic.by_name && !topic.leaving && !matcher.matches(name));
+    Ok(topics.map(|(name, _)| name.clone()).collect())
+}
